@@ -8,7 +8,7 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
   read_only: true
   stop_signal: SIGTERM
-  entrypoint: ["python", "-m", "cluster.node.start_node", "--directory", "/node", "--nodes"]
+  entrypoint: ["python", "-m", "cluster.reference.node.start_node", "--directory", "/node", "--nodes"]
 
 services:
   n1:

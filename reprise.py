@@ -12,9 +12,9 @@ docs/python.md has examples.
 
 from cluster.systems.system import Fail, Node, System
 from cluster.worlds.world import World
+from commands.cli.programs import Result, check, load, run
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.evidence import finding
-from harness.cli.programs import Result, check, load, run
 from harness.errors import HarnessError
 from harness.generator import (
     any_of,
@@ -31,10 +31,10 @@ from harness.generator import (
 )
 from harness.history.journal import load_history
 from harness.history.operation import Operation
-from harness.results.nights import load_nights
 from harness.runner.client import Nemesis
 from harness.runner.test import Workload
 from nemesis.package import Package
+from reports.results.nights import load_nights
 
 __all__ = [
     "Checker",

@@ -20,16 +20,16 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from cluster.bugs.catalogue import CATALOGUE, get
-from harness.campaign.cross_world.replay import (
+from cluster.reference.bugs.catalogue import CATALOGUE, get
+from commands.campaign.cross_world.replay import (
     FailureToReproduce,
     failure_for_world,
     reproduce_failure,
 )
-from harness.campaign.run.jobs import run_seed
-from harness.campaign.search.bug_score import scenario_of, search_bug
-from harness.campaign.shrink.job import CannotShrink, shrink
-from harness.cli.options import known
+from commands.campaign.run.jobs import run_seed
+from commands.campaign.search.bug_score import scenario_of, search_bug
+from commands.campaign.shrink.job import CannotShrink, shrink
+from commands.cli.options import known
 from harness.errors import RunFailed, RunStuck, UserMistake
 from harness.store import Store, open_run
 

@@ -70,7 +70,7 @@ def measure_command(model: str, operations: int) -> dict[str, Any]:
     with tempfile.TemporaryDirectory(prefix="reprise-checkers-") as folder:
         file = Path(folder) / "history.jsonl"
         asked = write_file(file, model, operations)
-        command = [sys.executable, "-m", "harness.cli", "check", str(file), *asked]
+        command = [sys.executable, "-m", "commands.cli", "check", str(file), *asked]
         command += ["--out", folder, "--json"]
         for _ in range(COMMANDS):
             began_s, before_s = time.perf_counter(), children_s()

@@ -16,7 +16,7 @@ import time
 from collections.abc import Awaitable
 from pathlib import Path
 
-from cluster.node.config import NodeConfig
+from cluster.reference.node.config import NodeConfig
 from cluster.worlds.docker.daemon import connect
 from cluster.worlds.docker.image import node_image
 from cluster.worlds.docker.world import DockerOptions, DockerWorld

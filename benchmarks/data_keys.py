@@ -24,9 +24,9 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from cluster.client import NodeConnection
-from cluster.node.config import NodeConfig
-from cluster.node.requests import Reply, Request
+from cluster.reference.client import NodeConnection
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.requests import Reply, Request
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 from harness.run_keys import KEK, wrapped_data_key
 

@@ -20,9 +20,9 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from cluster.node.crash_points import CATALOGUE
-from harness.campaign.run.simulation import simulate
-from harness.campaign.search.coverage import Cell, cells_of
+from cluster.reference.node.crash_points import CATALOGUE
+from commands.campaign.run.simulation import simulate
+from harness.records.coverage import Cell, cells_of
 from harness.scenario import Scenario
 
 POINTS = tuple(point for point in CATALOGUE if not point.startswith("join."))

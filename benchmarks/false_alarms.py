@@ -18,8 +18,8 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from harness.campaign.search.many_seeds import SearchMode, search
-from harness.cli.scenarios import USUAL
+from commands.campaign.search.many_seeds import SearchMode, search
+from commands.cli.scenarios import USUAL
 from harness.scenario import Scenario
 from workloads.catalogue import WORKLOADS
 

@@ -28,9 +28,9 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 import ssh_lab
 
-from cluster.client import NodeConnection
-from cluster.node.config import NodeConfig
-from cluster.node.requests import Request
+from cluster.reference.client import NodeConnection
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.requests import Request
 from cluster.worlds.docker.daemon import connect
 from cluster.worlds.docker.image import node_image
 from cluster.worlds.docker.world import DockerOptions, DockerWorld

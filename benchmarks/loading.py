@@ -31,9 +31,9 @@ from harness.formats.catalogue import load_columns, load_operations
 from harness.history.columns import Columns
 from harness.history.conventions import CONVENTIONS, independent
 from harness.history.operation import Operation
-from harness.results.plots import write_plots
-from harness.results.run_data import load
 from reports.page import ReportData, render
+from reports.results.plots import write_plots
+from reports.results.run_data import load
 
 CLIENTS = 10
 KEYS = 100
@@ -157,7 +157,7 @@ def checked(folder: Path, rounds: int) -> dict[str, float]:
     }
     found = {}
     for name, arguments in asked.items():
-        command = [sys.executable, "-m", "harness.cli", "check", *arguments, "--out", str(folder)]
+        command = [sys.executable, "-m", "commands.cli", "check", *arguments, "--out", str(folder)]
         wall_s = cpu_s = float("inf")
         for _ in range(rounds):
             began_s, before = time.perf_counter(), children_s()

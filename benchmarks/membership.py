@@ -25,14 +25,14 @@ import msgspec
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from benchmarks.simulation import plan_of
-from cluster.machine.components import Components
-from cluster.raft.core import Raft
-from cluster.raft.errors import NotLeader, TooManyInFlight
-from cluster.raft.log import Log
-from cluster.raft.messages import Entry
-from cluster.raft.progress import Progress
-from cluster.raft.quorum import majority_value
-from harness.campaign.run.simulation import simulate_plan
+from cluster.reference.machine.components import Components
+from cluster.reference.raft.core import Raft
+from cluster.reference.raft.errors import NotLeader, TooManyInFlight
+from cluster.reference.raft.log import Log
+from cluster.reference.raft.messages import Entry
+from cluster.reference.raft.progress import Progress
+from cluster.reference.raft.quorum import majority_value
+from commands.campaign.run.simulation import simulate_plan
 
 
 class _PlainLog(Log):

@@ -19,9 +19,9 @@ import time
 from pathlib import Path
 from typing import Any
 
-from cluster.encryption.identity import full_node_id
-from cluster.node.config import NodeConfig
-from cluster.node.requests import Request
+from cluster.reference.encryption.identity import full_node_id
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.requests import Request
 from cluster.worlds.host.power_disk.power_disk import PowerDisk
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 

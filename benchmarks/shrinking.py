@@ -22,13 +22,13 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 import msgspec
 
-from cluster.bugs.catalogue import CATALOGUE, get
-from harness.campaign.run.jobs import run_seed
-from harness.campaign.run.simulation import simulate
-from harness.campaign.search.bug_score import scenario_of, search_bug
-from harness.campaign.shrink.failure_cause import Cause
-from harness.campaign.shrink.job import REPLAYS, CannotShrink, shrink
-from harness.cli.options import known
+from cluster.reference.bugs.catalogue import CATALOGUE, get
+from commands.campaign.run.jobs import run_seed
+from commands.campaign.run.simulation import simulate
+from commands.campaign.search.bug_score import scenario_of, search_bug
+from commands.campaign.shrink.job import REPLAYS, CannotShrink, shrink
+from commands.cli.options import known
+from harness.records.failure_cause import Cause
 from harness.scenario import load_scenario
 from harness.store import Store, open_run
 

@@ -51,7 +51,9 @@ def _processes() -> Iterator[str]:
             words = path.read_bytes().decode(errors="replace").split("\0")
         except (FileNotFoundError, ProcessLookupError):
             continue
-        if any(word.startswith(("cluster.node.main", "cluster.worlds.")) for word in words):
+        if any(
+            word.startswith(("cluster.reference.node.main", "cluster.worlds.")) for word in words
+        ):
             yield f"{path.parent.name} {' '.join(words)}"
 
 

@@ -18,10 +18,10 @@ from appendix_a import (
     example,
 )
 
-from cluster.node.crash_points import CATALOGUE, FAILURE_POINTS
+from cluster.reference.node.crash_points import CATALOGUE, FAILURE_POINTS
 from cluster.worlds.tape import Stream
-from harness.campaign.run.outcome import Finished
-from harness.cli.options import known
+from commands.campaign.run.outcome import Finished
+from commands.cli.options import known
 from harness.scenario import At, FaultEntry, Scenario, load_scenario
 
 FAULT_MODEL = EXAMPLES / "fault-model"

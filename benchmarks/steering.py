@@ -25,9 +25,9 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from cluster.bugs.catalogue import CATALOGUE
-from harness.campaign.search.many_seeds import SearchMode, search
-from harness.campaign.search.steering import LAG
+from cluster.reference.bugs.catalogue import CATALOGUE
+from commands.campaign.search.many_seeds import SearchMode, search
+from commands.campaign.search.steering import LAG
 from harness.scenario import Scenario
 
 MANNERS = {

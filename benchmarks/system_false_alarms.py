@@ -22,7 +22,7 @@ ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))
 
 import reprise  # noqa: E402 - needs the path
-from harness.campaign.systems.catalogue import SHIPPED  # noqa: E402 - as above
+from cluster.systems.catalogue import SHIPPED  # noqa: E402 - as above
 
 WORKLOADS = {
     **dict.fromkeys((one.name for one in SHIPPED), ("set", "register", "set", "append")),

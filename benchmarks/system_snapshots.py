@@ -27,13 +27,14 @@ import msgspec
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))
 
-from cluster.node.requests import Request  # noqa: E402 - needs the path
+from cluster.reference.node.requests import Request  # noqa: E402 - needs the path
 from cluster.systems import etcd, mariadb, mongodb, postgresql, redis  # noqa: E402 - as above
+from cluster.systems.catalogue import SHIPPED  # noqa: E402 - as above
 from cluster.systems.system import Fail, Node, System  # noqa: E402 - as above
 from cluster.worlds.isolated.hosts import IsolatedHosts  # noqa: E402 - as above
 from cluster.worlds.system.calls import CallThread, call  # noqa: E402 - as above
 from cluster.worlds.system.world import SystemWorld  # noqa: E402 - as above
-from harness.campaign.systems.catalogue import SHIPPED, load_system  # noqa: E402 - as above
+from commands.campaign.systems.catalogue import load_system  # noqa: E402 - as above
 
 LATER = 10
 """Elements that are added after the snapshot."""

@@ -95,7 +95,7 @@ def install(command: list[str]) -> None:
 def verdict_of(command: list[str], store: str) -> str:
     """Run a command of `reprise` and return its verdict, or the end of what it said."""
     install(command)
-    program = [sys.executable, "-P", str(ROOT / "harness" / "cli" / "__main__.py")]
+    program = [sys.executable, "-P", str(ROOT / "commands" / "cli" / "__main__.py")]
     done = subprocess.run(
         [*program, *command, "--quiet", "--store", store],
         cwd=ROOT,

@@ -23,9 +23,9 @@ from typing import Any
 from rival_etcd import Etcd
 from rival_pysyncobj import PySyncObj
 
-from cluster.client import NodeConnection
-from cluster.node.config import NodeConfig
-from cluster.node.requests import Request
+from cluster.reference.client import NodeConnection
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.requests import Request
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 
 IN_FLIGHT = (1, 32)

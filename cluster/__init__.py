@@ -1,4 +1,4 @@
-"""The system under test (a Raft cluster written for this project) and the worlds it runs in."""
+"""What is tested (`reference`, `systems`), and the `worlds` in which its nodes run."""
 
 from cluster.old_names import install
 

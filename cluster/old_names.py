@@ -1,14 +1,13 @@
-"""Modules and names that moved, and the import hook that still finds them in their old place.
+"""The import hook that finds packages, modules and names in their old place.
 
-`MODULES` maps an old module to its new one, `NAMES` a name in an old module to its new module and
-name. Add a row when a public module or name moves. `install` is called by the five packages; an old
-place gives a `DeprecationWarning`. The table holds the names of all packages because every one of
-them may import `cluster`.
+`cluster.moved_names` has the tables. A package that moved whole is one module under both names;
+a module or name that was renamed gives a `DeprecationWarning`. The hook lives in `cluster` because
+every package may import that one, and does.
 """
 
 from __future__ import annotations
 
-import importlib
+import importlib.util
 import sys
 import warnings
 from collections.abc import Callable, Sequence
@@ -17,7 +16,7 @@ from importlib.machinery import ModuleSpec, PathFinder
 from types import CodeType, ModuleType
 from typing import Any, Final
 
-from cluster.moved_names import MODULES, NAMES
+from cluster.moved_names import MODULES, NAMES, PACKAGES
 
 __all__ = ["MODULES", "NAMES", "install", "moved_from"]
 
@@ -28,8 +27,11 @@ def moved_from(module: str) -> Callable[[str], Any]:
     """Return a ``__getattr__`` for `module` that finds the names which it had before they moved."""
 
     def find(name: str) -> Any:
-        new_module, new_name = NAMES.get(f"{module}:{name}", (MODULES.get(module, ""), name))
-        if new_module and not name.startswith("__"):
+        if f"{module}.{name}" in MODULES:
+            return importlib.import_module(f"{module}.{name}")
+        elsewhere, _, new_name = NAMES.get(f"{module}:{name}", name).rpartition(":")
+        new_module = elsewhere or MODULES.get(module, _after_move(module))
+        if (new_module, new_name) != (_after_move(module), name) and not name.startswith("__"):
             new = importlib.import_module(new_module)
             if hasattr(new, new_name):
                 _warn(f"{module}.{name}", f"{new_module}.{new_name}")
@@ -45,6 +47,14 @@ def install() -> None:
         sys.meta_path.insert(0, _Finder())
 
 
+def _after_move(module: str) -> str:
+    """Return the name of `module` after the move of its package; the same if that stayed."""
+    for old, new in PACKAGES.items():
+        if f"{module}.".startswith(f"{old}."):
+            return new + module.removeprefix(old)
+    return module
+
+
 def _warn(old: str, new: str) -> None:
     warnings.warn(f"{old} is now {new}", DeprecationWarning, stacklevel=3)
 
@@ -57,13 +67,17 @@ class _Finder(MetaPathFinder):
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        if MODULES.get(fullname, f"{fullname}.").startswith(f"{fullname}."):
-            # Not moved, or replaced by a package of that name.
-            if fullname not in _RENAMED_IN:
-                return None
+        new = _after_move(fullname)
+        # A module may have been replaced by a package of its name.
+        if not MODULES.get(fullname, f"{new}.").startswith(f"{new}."):
+            is_package = any(old.startswith(f"{fullname}.") for old in MODULES)
+            return ModuleSpec(fullname, _Renamed(MODULES[fullname]), is_package=is_package)
+        if new != fullname and (spec := importlib.util.find_spec(new)):
+            is_package = spec.submodule_search_locations is not None
+            return ModuleSpec(fullname, _Moved(new), is_package=is_package)
+        if fullname in _RENAMED_IN:
             return _with_old_names(PathFinder.find_spec(fullname, path, target))
-        is_package = any(old.startswith(f"{fullname}.") for old in MODULES)
-        return ModuleSpec(fullname, _Loader(), is_package=is_package)
+        return None
 
 
 def _with_old_names(spec: ModuleSpec | None) -> ModuleSpec | None:
@@ -80,19 +94,30 @@ def _with_old_names(spec: ModuleSpec | None) -> ModuleSpec | None:
     return spec
 
 
-class _Loader(Loader):
-    """Makes a module that looks up every name in the new place."""
+class _Moved(Loader):
+    """Enters the module `new` under its old name."""
+
+    def __init__(self, new: str) -> None:
+        self.new = new
+
+    def exec_module(self, module: ModuleType) -> None:
+        new = sys.modules[module.__name__] = importlib.import_module(self.new)
+        vars(new).setdefault("__getattr__", moved_from(module.__name__))
+
+    def get_code(self, fullname: str) -> CodeType:
+        """Run the new module for ``python -m`` with the old name."""
+        call = f"runpy.run_module({self.new!r}, run_name='__main__', alter_sys=True)"
+        return compile(f"import runpy; {call}", fullname, "exec")
+
+
+class _Renamed(_Moved):
+    """Makes a module that looks up every name in the module `new`."""
 
     def exec_module(self, module: ModuleType) -> None:
         old = module.__name__
-        new = importlib.import_module(MODULES[old])
+        new = importlib.import_module(self.new)
         names = {name.partition(":")[2] for name in NAMES if name.startswith(f"{old}:")}
         public = getattr(new, "__all__", [name for name in vars(new) if not name.startswith("_")])
         vars(module).update(
             __doc__=new.__doc__, __all__=sorted({*public, *names}), __getattr__=moved_from(old)
         )
-
-    def get_code(self, fullname: str) -> CodeType:
-        """Run the new module for ``python -m`` with the old name."""
-        call = f"runpy.run_module({MODULES[fullname]!r}, run_name='__main__', alter_sys=True)"
-        return compile(f"import runpy; {call}", fullname, "exec")

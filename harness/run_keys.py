@@ -14,9 +14,9 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.encryption.aes_gcm import KEY_BYTES, NONCE_BYTES, decrypt, encrypt
-from cluster.encryption.errors import EncryptionApplyError
-from cluster.encryption.key_wrapping import unwrap_key, wrap_key
+from cluster.reference.encryption.aes_gcm import KEY_BYTES, NONCE_BYTES, decrypt, encrypt
+from cluster.reference.encryption.errors import EncryptionApplyError
+from cluster.reference.encryption.key_wrapping import unwrap_key, wrap_key
 
 __all__ = ["KEK", "data_key", "hidden", "is_wrapped_key", "revealed", "wrapped_data_key"]
 

@@ -34,7 +34,7 @@ HARNESS = "harness"
 STIMULI = "stimuli"
 OWN = (HARNESS, STIMULI)
 """Names of the harness's own verdicts among those of the checkers; they cannot earn a pass."""
-_PACKAGES = ("harness", "nemesis", "workloads")
+_PACKAGES = ("commands", "harness", "nemesis", "workloads")
 """Where our checkers are; all others are of users."""
 
 

@@ -1,6 +1,6 @@
 """The installed command ``reprise``, and the search path of its packages.
 
-An installation keeps the five packages below ``reprise/packages``, so that other distributions may hold packages of
+An installation keeps the six packages below ``reprise/packages``, so that other distributions may hold packages of
 the same names (PyPI has a `cluster`). ``reprise.pth`` puts that folder at the end of the path.
 """
 
@@ -12,12 +12,12 @@ from pathlib import Path
 
 __all__ = ["import_packages", "main"]
 
-PACKAGES = ("cluster", "harness", "nemesis", "reports", "workloads")
+PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
 FOLDER = Path(__file__).with_name("reprise") / "packages"
 
 
 def import_packages() -> None:
-    """Import the five packages from their own folder. Raises ImportError where others of these names are in use."""
+    """Import the six packages from their own folder. Raises ImportError where others of these names are in use."""
     for name in PACKAGES:
         other = sys.modules.get(name)
         place = Path((getattr(other, "__path__", None) or [FOLDER / name])[0])
@@ -36,6 +36,6 @@ def import_packages() -> None:
 def main() -> int:
     """Run the command line with its own packages first on the path."""
     sys.path.insert(0, str(FOLDER))
-    from harness.cli import main as command_line  # noqa: PLC0415 - found only now
+    from commands.cli import main as command_line  # noqa: PLC0415 - found only now
 
     return command_line()

@@ -10,7 +10,7 @@ stay behind is checked by `harness.checkers.raft.liveness`.
 
 from __future__ import annotations
 
-from cluster.raft.quorum import agreed_value
+from cluster.reference.raft.quorum import agreed_value
 from cluster.worlds.world import World, groups_of
 from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS
 from harness.history.operation import Operation

@@ -14,9 +14,18 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from cluster.machine.entries import ENCRYPTION_OPCODES, OPCODE_REGISTRATION, OPCODE_ROTATION
-from cluster.node.crash_points import CATALOGUE, FAILURE_POINTS, KEY_POINTS, VERSION_POINTS
-from cluster.node.requests import CrashOrder, Request
+from cluster.reference.machine.entries import (
+    ENCRYPTION_OPCODES,
+    OPCODE_REGISTRATION,
+    OPCODE_ROTATION,
+)
+from cluster.reference.node.crash_points import (
+    CATALOGUE,
+    FAILURE_POINTS,
+    KEY_POINTS,
+    VERSION_POINTS,
+)
+from cluster.reference.node.requests import CrashOrder, Request
 from cluster.worlds.world import World
 from harness.generator import SECOND_NS, Context, Generatorish, nemesis, once, stagger
 from harness.history.operation import Operation

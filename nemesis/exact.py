@@ -15,9 +15,9 @@ from typing import Any, get_args
 
 import msgspec
 
-from cluster.node.crash_points import UnknownCrashPoint, check_order
-from cluster.node.requests import CrashOrder
-from cluster.raft.peer import Role
+from cluster.reference.node.crash_points import UnknownCrashPoint, check_order
+from cluster.reference.node.requests import CrashOrder
+from cluster.reference.raft.peer import Role
 from cluster.worlds.world import World
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS

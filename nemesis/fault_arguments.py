@@ -16,8 +16,8 @@ from typing import Annotated, Literal
 
 import msgspec
 
-from cluster.node.config import Durability
-from cluster.node.requests import CrashOrder
+from cluster.reference.node.config import Durability
+from cluster.reference.node.requests import CrashOrder
 from cluster.worlds.world import DiskOperation
 from harness.errors import UserMistake, allowed_names
 from harness.scenario import SECONDS_MAX, THERE, FaultEntry

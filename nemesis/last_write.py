@@ -10,14 +10,14 @@ from __future__ import annotations
 from contextlib import closing
 from itertools import count
 
-from cluster.node.requests import Request
-from cluster.raft.quorum import agreed_value
+from cluster.reference.group_keys import key_in
+from cluster.reference.node.requests import Request
+from cluster.reference.raft.quorum import agreed_value
 from cluster.worlds.world import World, groups_of
 from harness.checkers.run.availability import LAST_WRITE, RECOVERY_LIMIT_NS
 from harness.history.operation import Operation
 from nemesis.members import configuration_of
 from nemesis.targets import leader_of
-from workloads.group_keys import key_in
 
 __all__ = ["LastWriteNemesis"]
 

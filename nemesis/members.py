@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import cast
 
-from cluster.raft.configuration import Configuration
+from cluster.reference.raft.configuration import Configuration
 from cluster.worlds.world import SpareNodes, World
 
 __all__ = ["configuration_of", "first_members", "members_in", "voters_in"]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.node.crash_points import ALL_POINTS, FAILURE_POINTS
+from cluster.reference.node.crash_points import ALL_POINTS, FAILURE_POINTS
 from harness.errors import UserMistake
 from harness.runner.triggers import ROLES, Trigger, chain_of
 from harness.scenario import THERE, FaultEntry, OnEvent

@@ -11,7 +11,7 @@ runs.
   important ones. `wording`: events, values and times as text.
 * `columns`, `rates`, `fault_spans`, `replica_lanes`, `clocks`: the data of the charts. `svg`: pictures
   without a script.
-* `site`: the pages of ``reprise serve``.
+* `site`: the pages of ``reprise serve``. `results`: runs as data frames, files and plots.
 * `assets/`: templates, styles and scripts. Colours are in ``report.css``. No page loads anything
   from elsewhere.
 

@@ -13,9 +13,9 @@ from typing import Final
 
 import msgspec
 
-from cluster.node.crash_points import CATALOGUE
-from harness.campaign.search.coverage import CRASH, RAFT, Cell
-from harness.campaign.search.coverage_files import Coverage, page_file, read_coverage
+from cluster.reference.node.crash_points import CATALOGUE
+from harness.records.coverage import CRASH, RAFT, Cell
+from harness.records.coverage_files import Coverage, page_file, read_coverage
 from harness.store import RunFolder
 from reports.page import ASSETS, environment
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.machine.kv_requests import KvRequest
+from cluster.reference.machine.kv_requests import KvRequest
 from cluster.trace import Applied, Event, ReadAnswered
 from harness.checkers.finding_order import FindingKind, alike, summary
 from harness.history.operation import NEMESIS, Operation

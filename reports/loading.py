@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.campaign.search.coverage_files import coverage_file
+from harness.records.coverage_files import coverage_file
 from harness.store import RunFolder
 from reports.page import ReportData
 

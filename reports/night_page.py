@@ -19,12 +19,12 @@ from xml.sax.saxutils import escape, quoteattr
 import msgspec
 
 from cluster.command_name import REPRISE
-from harness.campaign.nightly.folder import NightFolder, nights_of
-from harness.campaign.nightly.plan import NightPlan
-from harness.campaign.nightly.progress import RunLine
-from harness.campaign.run import code_version
+from harness import code_version
 from harness.errors import UserMistake
 from harness.history.shown import printable
+from harness.records.night_folder import NightFolder, nights_of
+from harness.records.night_plan import NightPlan
+from harness.records.night_progress import RunLine
 from harness.version import FORMAT
 from reports.night_summary import NightRow, NightView, Past, night_view, past_of, verdict_of
 from reports.page import ASSETS, environment

@@ -13,8 +13,8 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.campaign.nightly.plan import NightPlan, Step
-from harness.campaign.nightly.progress import Outcome, Progress, RunLine, grade
+from harness.records.night_plan import NightPlan, Step
+from harness.records.night_progress import Outcome, Progress, RunLine, grade
 
 __all__ = ["GRADES", "NightRow", "NightView", "Past", "night_view", "past_of", "verdict_of"]
 

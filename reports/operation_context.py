@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any, Final
 
-from cluster.machine.kv_requests import KvRequest
+from cluster.reference.machine.kv_requests import KvRequest
 from cluster.trace import Applied, Event, ReadAnswered, Stopped, WorkLost
 from harness.checkers.raft.committed_log import committed_logs, kv_requests
 from harness.checkers.raft.trace_views import once_per_trace

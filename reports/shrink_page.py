@@ -24,8 +24,8 @@ from cluster.trace import (
     Started,
     Stopped,
 )
-from harness.campaign.shrink.result_folder import Shrunk, ShrunkFolder
 from harness.history.operation import NEMESIS, Operation
+from harness.records.shrunk import Shrunk, ShrunkFiles
 from reports.findings import Card, Context, cards
 from reports.loading import read_run
 from reports.page import ASSETS, ReportData, environment
@@ -51,7 +51,7 @@ class RunEvent(msgspec.Struct, frozen=True, kw_only=True):
     text: str
 
 
-def write_shrink_page(folder: ShrunkFolder) -> None:
+def write_shrink_page(folder: ShrunkFiles) -> None:
     """Write the page into the folder. Raise NotARunFolder for missing or damaged files."""
     page = render_shrink_page(read_run(folder.run), folder.read())
     folder.page.write_text(page, encoding="utf-8")

@@ -108,7 +108,7 @@ def require() -> Callable[[str, str], str]:
 def _no_files_in_the_catalogues() -> Iterator[None]:
     """Forget workloads and nemeses that a test has added from a file."""
     yield
-    extensions = sys.modules.get("harness.campaign.extensions")
+    extensions = sys.modules.get("commands.campaign.extensions")
     if extensions is not None:
         for table in (extensions.NEMESES, extensions.WORKLOADS, extensions.ON_SYSTEMS):
             for name in filter(extensions.is_file, list(table)):

@@ -10,7 +10,7 @@ from pathlib import Path
 import click
 import pytest
 
-from harness.cli.error_handling import COMMANDS
+from commands.cli.error_handling import COMMANDS
 
 ROOT = Path(__file__).parents[1]
 PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")])
@@ -26,7 +26,7 @@ def found(pattern: str) -> Iterator[tuple[str, re.Match[str]]]:
 
 def options_of(words: list[str]) -> set[str]:
     """The options of the command that `words` begin with."""
-    command: click.Command = importlib.import_module(f"harness.cli.{words[0]}").command
+    command: click.Command = importlib.import_module(f"commands.cli.{words[0]}").command
     if isinstance(command, click.Group):
         command = command.commands.get(words[1], command)
     options = {name for one in command.params for name in (*one.opts, *one.secondary_opts)}
@@ -62,7 +62,7 @@ def test_pages_named_in_the_code_exist() -> None:
         f"{file.relative_to(ROOT)}: {line.strip()}"
         for file in (
             path
-            for top in ("cluster", "harness", "reports", "workloads", "nemesis")
+            for top in ("cluster", "commands", "harness", "reports", "workloads", "nemesis")
             for path in (ROOT / top).rglob("*.py")
         )
         for line in file.read_text(encoding="utf-8").splitlines()
@@ -88,4 +88,4 @@ def test_commands_in_the_documents_have_their_options() -> None:
 @pytest.mark.parametrize("command", COMMANDS)
 def test_every_command_explains_itself(command: str) -> None:
     """Each command has a help text."""
-    assert importlib.import_module(f"harness.cli.{command}").command.help
+    assert importlib.import_module(f"commands.cli.{command}").command.help

@@ -23,7 +23,7 @@ import workloads
 from harness.version import VERSION
 
 ROOT = Path(__file__).parents[1]
-PACKAGES = ("cluster", "harness", "nemesis", "reports", "workloads")
+PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
 
 MODULE_LINES_MAX = 600
 TABLES = ("cluster/moved_names.py",)
@@ -31,21 +31,21 @@ TABLES = ("cluster/moved_names.py",)
 FUNCTION_LINES_MAX = 70
 
 EDGES = {
-    "cluster/client.py": "a client of real processes speaks over sockets",
-    "cluster/node/connections.py": "the frames of a real connection",
-    "cluster/node/key_file.py": "real files: a pipe must not block",
-    "cluster/node/key_service.py": "a question to a real key service",
-    "cluster/node/main.py": "a real process begins here",
-    "cluster/node/server.py": "the asyncio shell around the node",
-    "cluster/node/trace_file.py": "a real process keeps its trace in a file of its own",
-    "cluster/storage/mounted_disk.py": "real files",
-    "cluster/storage/real_disk.py": "real files",
-    "cluster/storage/undo_file.py": "real files",
-    "cluster/storage/vfs.py": "SQLite wants file names made by os.path and the constants of os",
+    "cluster/reference/client.py": "a client of real processes speaks over sockets",
+    "cluster/reference/node/connections.py": "the frames of a real connection",
+    "cluster/reference/node/key_file.py": "real files: a pipe must not block",
+    "cluster/reference/node/key_service.py": "a question to a real key service",
+    "cluster/reference/node/main.py": "a real process begins here",
+    "cluster/reference/node/server.py": "the asyncio shell around the node",
+    "cluster/reference/node/trace_file.py": "a real process keeps its trace in a file of its own",
+    "cluster/reference/storage/mounted_disk.py": "real files",
+    "cluster/reference/storage/real_disk.py": "real files",
+    "cluster/reference/storage/undo_file.py": "real files",
+    "cluster/reference/storage/vfs.py": "SQLite wants file names made by os.path and the constants of os",
     "cluster/command_name.py": "how a person called the program",
-    "cluster/query_cli.py": "a question from a shell to a running cluster",
-    "cluster/node/start_rotation.py": "an administrator inside a real process",
-    "cluster/node/start_node.py": "a person starts a real process",
+    "cluster/reference/query_cli.py": "a question from a shell to a running cluster",
+    "cluster/reference/node/start_rotation.py": "an administrator inside a real process",
+    "cluster/reference/node/start_node.py": "a person starts a real process",
     "cluster/worlds/docker/": "containers, the daemon, programs that build images",
     "cluster/worlds/host/clock_library.py": "builds the library; tells it when a drift began",
     "cluster/worlds/host/files.py": "real files",
@@ -74,10 +74,11 @@ EDGES = {
     "cluster/worlds/system/": "other programs, their clients and real time",
     "cluster/worlds/ssh/": "connections, and the process that keeps a node on its host",
     "cluster/worlds/tape.py": "random.Random, seeded: the one source of all draws",
-    "harness/campaign/": "runs many seeds, in many processes, and says how long they took",
-    "harness/cli/": "the command line",
+    "commands/campaign/": "runs many seeds, in many processes, and says how long they took",
+    "commands/cli/": "the command line",
     "harness/formats/decoded.py": "a temporary copy of a compressed file",
-    "harness/templates/": "files for users, with clients and servers of their own",
+    "harness/records/night_folder.py": "a journal that is locked and synced",
+    "commands/templates/": "files for users, with clients and servers of their own",
 }
 """Where time, randomness, processes and sockets may be touched, and why."""
 

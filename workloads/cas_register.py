@@ -12,13 +12,13 @@ from typing import Annotated, Any
 
 import msgspec
 
+from cluster.reference.group_keys import keys_over
 from cluster.worlds.tape import Stream
 from harness.checkers.durability.acknowledged import logged_register
 from harness.checkers.linearizability import Linearizability
 from harness.generator import RandomSource, each_thread
 from harness.runner.test import Workload
 from harness.scenario import Percent
-from workloads.group_keys import keys_over
 from workloads.kv_checkers import shared_checkers
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
 from workloads.register import RegisterClient

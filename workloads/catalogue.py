@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from cluster.machine.entries import OPCODE_KV, OPCODE_REGISTRATION, OPCODE_ROTATION
+from cluster.reference.machine.entries import OPCODE_KV, OPCODE_REGISTRATION, OPCODE_ROTATION
 from cluster.worlds.tape import Stream
 from harness.runner.test import Workload
 from workloads import (

@@ -18,9 +18,9 @@ from typing import Any, ClassVar, Self
 
 import msgspec
 
-from cluster.machine.key_ranges import group_of
-from cluster.machine.kv_requests import STALE, KvResponse, is_read_only, micro_operations
-from cluster.node.requests import Reply, Request
+from cluster.reference.machine.key_ranges import group_of
+from cluster.reference.machine.kv_requests import STALE, KvResponse, is_read_only, micro_operations
+from cluster.reference.node.requests import Reply, Request
 from cluster.worlds.world import Connection, World, groups_of
 from harness.history.operation import Operation
 from harness.runner.client import WrongAnswer

@@ -23,9 +23,9 @@ from typing import Annotated, Any, Final, Literal
 
 import msgspec
 
-from cluster.encryption.identity import full_node_id
-from cluster.encryption.key_wrapping import WRAPPED_BYTES
-from cluster.encryption.payloads import (
+from cluster.reference.encryption.identity import full_node_id
+from cluster.reference.encryption.key_wrapping import WRAPPED_BYTES
+from cluster.reference.encryption.payloads import (
     PURPOSE_RAFT,
     PURPOSE_STORAGE,
     SUB_TAG_ENABLE_RAFT_ENVELOPE,
@@ -34,8 +34,9 @@ from cluster.encryption.payloads import (
     Registration,
     Rotation,
 )
-from cluster.machine.entries import encode_bootstrap_payload, encode_rotation_payload
-from cluster.node.requests import Request
+from cluster.reference.group_keys import keys_over
+from cluster.reference.machine.entries import encode_bootstrap_payload, encode_rotation_payload
+from cluster.reference.node.requests import Request
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import World
 from harness.checkers.durability.acknowledged import logged_register
@@ -62,7 +63,6 @@ from harness.history.operation import Operation
 from harness.run_keys import hidden, revealed, wrapped_data_key
 from harness.runner.test import Workload
 from harness.scenario import Percent
-from workloads.group_keys import keys_over
 from workloads.kv_checkers import shared_checkers
 from workloads.kv_client import TIMEOUT_NS, KeyValueConnection, answers_understood
 from workloads.leader_client import LeaderConnection

@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from cluster.node.requests import Request
+from cluster.reference.node.requests import Request
 from cluster.systems.system import System
 from cluster.worlds.world import Connection, Mailbox, World
 from harness.checkers.checker import Checker

@@ -13,6 +13,7 @@ from typing import Annotated, Any
 
 import msgspec
 
+from cluster.reference.group_keys import keys_over
 from cluster.worlds.tape import Stream
 from harness.checkers.durability.acknowledged import logged_register
 from harness.checkers.linearizability import Linearizability
@@ -21,7 +22,6 @@ from harness.generator import PENDING, Answer, Context, Generator, each_thread
 from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.scenario import Percent
-from workloads.group_keys import keys_over
 from workloads.kv_checkers import shared_checkers
 from workloads.kv_client import KeyValueClient, KeyValueConnection
 

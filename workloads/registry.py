@@ -21,11 +21,12 @@ from typing import Annotated, Any, Final, Literal
 
 import msgspec
 
-from cluster.encryption.identity import full_node_id, node16
-from cluster.encryption.payloads import Bootstrap, Registration
-from cluster.machine.entries import encode_bootstrap_payload, encode_registration_payload
-from cluster.machine.key_ranges import group_of
-from cluster.node.requests import Reply, Request
+from cluster.reference.encryption.identity import full_node_id, node16
+from cluster.reference.encryption.payloads import Bootstrap, Registration
+from cluster.reference.group_keys import key_in
+from cluster.reference.machine.entries import encode_bootstrap_payload, encode_registration_payload
+from cluster.reference.machine.key_ranges import group_of
+from cluster.reference.node.requests import Reply, Request
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import World, groups_of
 from harness.checkers.durability.acknowledged import logged_register
@@ -53,7 +54,6 @@ from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.scenario import Percent
 from workloads.fixed import Step, fixed_load, steps_from
-from workloads.group_keys import key_in
 from workloads.kv_checkers import shared_checkers
 from workloads.kv_client import answers_understood
 from workloads.leader_client import LeaderConnection

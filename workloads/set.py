@@ -14,13 +14,13 @@ from typing import Any, ClassVar
 
 import msgspec
 
+from cluster.reference.group_keys import key_in
 from cluster.worlds.tape import Stream
 from harness.checkers.objects.set_full import SetFull
 from harness.generator import RandomSource, each_thread
 from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.scenario import Percent
-from workloads.group_keys import key_in
 from workloads.kv_checkers import shared_checkers
 from workloads.kv_client import KeyValueClient, KeyValueConnection
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed

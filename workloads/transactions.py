@@ -13,9 +13,9 @@ from typing import Any, ClassVar
 
 import msgspec
 
+from cluster.reference.group_keys import key_in
 from harness.generator import Generator, Generatorish, RandomSource, each_thread, limit
 from harness.history.operation import Operation
-from workloads.group_keys import key_in
 from workloads.kv_checkers import logged_transaction
 from workloads.kv_client import KeyValueClient, KeyValueConnection
 from workloads.operation_mix import NextOperation, NumbersUsed

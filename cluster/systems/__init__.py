@@ -1,5 +1,5 @@
 """Programs that Reprise can test besides its own cluster, one short file each.
 
-`system` holds the base class, `harness/campaign/systems/catalogue.py` the names. docs/systems.md is
+`system` holds the base class, `catalogue` the names. docs/systems.md is
 the reference.
 """

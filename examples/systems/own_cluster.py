@@ -11,9 +11,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from cluster.client import NodeConnection
-from cluster.node.requests import Request
-from cluster.node.start_node import CLUSTER, PORT
+from cluster.reference.client import NodeConnection
+from cluster.reference.node.requests import Request
+from cluster.reference.node.start_node import CLUSTER, PORT
 from reprise import Fail, Node, System
 
 CHECKOUT = Path(__file__).resolve().parents[2]
@@ -31,7 +31,7 @@ class OwnCluster(System):
     def command(self, node: Node) -> Sequence[str]:
         nodes = ",".join(f"{one.name}={one.address}:{one.port}" for one in node.nodes)
         # The first release has this module under this name, later ones under both.
-        start = [sys.executable, "-m", "cluster.node.by_hand"]
+        start = [sys.executable, "-m", "cluster.reference.node.start_node"]
         return [*start, "--name", node.name, "--nodes", nodes, "--directory", str(node.data)]
 
     def environment(self, node: Node) -> Mapping[str, str]:

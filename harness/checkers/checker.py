@@ -67,7 +67,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
 
     `history` is in index order, `trace` in time order, and `options` are those of the workload.
     `final_state` maps node -> group -> the last inspected state of the node
-    (`cluster.node.inspection`); nodes that did not answer are missing. `ledgers` maps node -> the
+    (`cluster.reference.node.inspection`); nodes that did not answer are missing. `ledgers` maps node -> the
     exported ledger of its disk, for disks that keep one.
     """
 

@@ -9,9 +9,9 @@ from typing import Any, Final
 import msgspec
 
 from harness.history.operation import NEMESIS, Operation
-from harness.results.run_data import Result
 from reports.columns import rows
 from reports.facts import single_facts, tables
+from reports.results.run_data import Result
 from reports.verdicts import verdict_word
 from reports.wording import compact, duration_phrase, time_phrase
 

@@ -14,8 +14,8 @@ from typing import IO, cast
 import msgspec
 
 from harness.history.operation import Operation
-from harness.results.run_data import Result, load
 from harness.store import NotARunFolder, RunFolder
+from reports.results.run_data import Result, load
 
 __all__ = ["StoredFile", "inside", "load_inside", "pack", "stored_files"]
 

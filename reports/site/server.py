@@ -23,10 +23,10 @@ from flask import Flask, Response, abort, request, send_file
 from werkzeug.serving import BaseWSGIServer, ThreadedWSGIServer, WSGIRequestHandler
 
 from harness.errors import HarnessError, UserMistake
-from harness.results.run_data import Result
 from harness.store import Store
 from reports.index_page import IndexRow, index_rows
 from reports.page import ASSETS, environment
+from reports.results.run_data import Result
 from reports.site.comparison import compare
 from reports.site.folder_view import inside, load_inside, pack, stored_files
 from reports.site.search import choices, matching
@@ -152,7 +152,7 @@ def _protect(response: Response) -> Response:
 
 def _drawn(run: Result, name: str, temporary: Path) -> Response:
     """Draw the pictures of a run outside the store and return one."""
-    from harness.results.plots import write_plots  # noqa: PLC0415 - takes seconds to import
+    from reports.results.plots import write_plots  # noqa: PLC0415 - takes seconds to import
 
     write_plots(run, temporary)
     if not (temporary / name).exists():

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from cluster.trace import Fault, Installed
-from harness.campaign.nightly.folder import nights_of
-from harness.cli.error_handling import run_command
+from commands.cli.error_handling import run_command
+from harness.records.night_folder import nights_of
 from harness.store import NotARunFolder, RunFolder, Store
 
 STORED = Path(__file__).with_name("store_1.tar.gz")

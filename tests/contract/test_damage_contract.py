@@ -8,10 +8,10 @@ from typing import Any
 
 import pytest
 
-from cluster.node.clock import NodeClock, WallClock
-from cluster.storage.disk import Disk
-from cluster.storage.real_disk import RealDisk
-from cluster.storage.sim_disk import SimDisk
+from cluster.reference.node.clock import NodeClock, WallClock
+from cluster.reference.storage.disk import Disk
+from cluster.reference.storage.real_disk import RealDisk
+from cluster.reference.storage.sim_disk import SimDisk
 from cluster.worlds.damage import DamageImpossible, Damager, DamageTarget
 from cluster.worlds.host.files import DirectoryTree, swap_directories
 from cluster.worlds.sim.files import SimTree

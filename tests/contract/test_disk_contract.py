@@ -15,10 +15,10 @@ from descriptors import closing_files_below
 from disk_work import could_have_left, random_work, read, tree
 from power_lab import MountedHost, mounted_disk
 
-from cluster.storage.disk import SECTOR_BYTES, LockHeld
-from cluster.storage.ledger import RecordingDisk
-from cluster.storage.real_disk import RealDisk
-from cluster.storage.sim_disk import SimDisk
+from cluster.reference.storage.disk import SECTOR_BYTES, LockHeld
+from cluster.reference.storage.ledger import RecordingDisk
+from cluster.reference.storage.real_disk import RealDisk
+from cluster.reference.storage.sim_disk import SimDisk
 
 
 class SimHost:

@@ -14,16 +14,16 @@ from typing import Any
 
 import pytest
 
-from cluster.machine.components import Components
-from cluster.node.config import NodeConfig
-from cluster.node.fatal_errors import REFUSALS
-from cluster.node.node import Node
-from cluster.node.requests import CrashOrder, Reply
-from cluster.probe import SilentProbe
-from cluster.raft.messages import Message
-from cluster.storage.disk import DiskFault
-from cluster.storage.real_disk import RealDisk
-from cluster.storage.wal import LogDamaged, WriteAheadLog
+from cluster.reference.machine.components import Components
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.fatal_errors import REFUSALS
+from cluster.reference.node.node import Node
+from cluster.reference.node.requests import CrashOrder, Reply
+from cluster.reference.probe import SilentProbe
+from cluster.reference.raft.messages import Message
+from cluster.reference.storage.disk import DiskFault
+from cluster.reference.storage.real_disk import RealDisk
+from cluster.reference.storage.wal import LogDamaged, WriteAheadLog
 
 LATER_NS = 10_000_000_000
 

@@ -9,9 +9,9 @@ import docker_lab
 import pytest
 import ssh_lab
 
-from cluster.machine.components import Components
-from cluster.node.config import NodeConfig
-from cluster.node.requests import Request
+from cluster.reference.machine.components import Components
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.requests import Request
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 from cluster.worlds.sim.world import SimOptions, SimWorld
 from cluster.worlds.tape import Tape

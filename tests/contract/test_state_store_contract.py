@@ -7,13 +7,13 @@ import random
 
 import pytest
 
-from cluster.probe import Crash, SilentProbe
-from cluster.storage.directories import make_directories
-from cluster.storage.memory_store import MemoryStore
-from cluster.storage.real_disk import RealDisk
-from cluster.storage.sim_disk import SimDisk
-from cluster.storage.sqlite_store import SqliteStore
-from cluster.storage.state_store import APPLIED_INDEX_KEY, StoreFailed
+from cluster.reference.probe import Crash, SilentProbe
+from cluster.reference.storage.directories import make_directories
+from cluster.reference.storage.memory_store import MemoryStore
+from cluster.reference.storage.real_disk import RealDisk
+from cluster.reference.storage.sim_disk import SimDisk
+from cluster.reference.storage.sqlite_store import SqliteStore
+from cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StoreFailed
 
 
 class CountingProbe(SilentProbe):

@@ -14,10 +14,10 @@ import docker_lab
 import pytest
 import ssh_lab
 
-from cluster.machine.components import Components
-from cluster.node.config import NodeConfig
-from cluster.node.crash_points import UnknownCrashPoint
-from cluster.node.requests import CrashOrder, Reply, Request
+from cluster.reference.machine.components import Components
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.crash_points import UnknownCrashPoint
+from cluster.reference.node.requests import CrashOrder, Reply, Request
 from cluster.trace import Applied, Armed, HitPoint, Started, Stopped
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 from cluster.worlds.sim.world import SimOptions, SimWorld

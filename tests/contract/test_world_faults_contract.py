@@ -14,16 +14,16 @@ from typing import Any
 import pytest
 import ssh_lab
 
-from cluster.machine.components import Components
-from cluster.node.config import NodeConfig
-from cluster.node.requests import Reply, Request
+from cluster.reference.machine.components import Components
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.requests import Reply, Request
 from cluster.trace import Fault, RoleChanged
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 from cluster.worlds.sim.world import SimOptions, SimWorld
 from cluster.worlds.tape import Tape
 from cluster.worlds.world import FileDamage
-from harness.campaign.run.world_abilities import CAPABILITIES
+from commands.campaign.run.world_abilities import CAPABILITIES
 from nemesis.targets import leader_of
 
 MS = 1_000_000

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli import main
-from harness.cli.exit_codes import exit_for
+from commands.cli import main
+from commands.cli.exit_codes import exit_for
 from harness.formats.catalogue import FORMATS, detect
 
 FOLDER = Path(__file__).parent

@@ -15,7 +15,7 @@ import msgspec
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
-from harness.campaign.run.simulation import simulate
+from commands.campaign.run.simulation import simulate
 from harness.history.journal import Journal
 from harness.scenario import Scenario
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaign.run.simulation import simulate
+from commands.campaign.run.simulation import simulate
 from harness.scenario import Scenario
 
 PROGRAM = Path(__file__).with_name("fingerprints.py")

@@ -19,9 +19,9 @@ from appendix_a import (
     example,
 )
 
-from cluster.encryption.registry_rows import decode_row
+from cluster.reference.encryption.registry_rows import decode_row
 from cluster.trace import Applied, Halted, Stopped
-from harness.campaign.run.simulation import simulate
+from commands.campaign.run.simulation import simulate
 
 QUICK = range(2)
 THOROUGH = range(100)

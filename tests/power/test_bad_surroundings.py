@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.campaign.run.simulation import simulate
+from commands.campaign.run.simulation import simulate
 from harness.scenario import Scenario
 
 SEEDS = 30

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.crash_points import CATALOGUE
+from cluster.reference.node.crash_points import CATALOGUE
 
 SEEDS = 200
 BENCHMARK = Path(__file__).parents[2] / "benchmarks" / "default_scenario.py"

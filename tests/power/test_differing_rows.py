@@ -2,9 +2,9 @@
 
 import pytest
 
-from cluster.bugs.catalogue import get
-from harness.campaign.run.jobs import run_seed
-from harness.campaign.search.bug_score import scenario_of
+from cluster.reference.bugs.catalogue import get
+from commands.campaign.run.jobs import run_seed
+from commands.campaign.search.bug_score import scenario_of
 from harness.store import Store
 
 pytestmark = pytest.mark.slow

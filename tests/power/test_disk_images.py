@@ -7,8 +7,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.bugs.catalogue import CATALOGUE
-from harness.campaign.explore.disk_images import ImageCoverage, explore_images
+from cluster.reference.bugs.catalogue import CATALOGUE
+from commands.campaign.explore.disk_images import ImageCoverage, explore_images
 from harness.scenario import Scenario
 
 

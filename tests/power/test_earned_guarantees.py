@@ -7,8 +7,8 @@ import json
 import pytest
 
 import reprise
-from harness.campaign.run.guarantees import standing_alone
-from harness.cli import main
+from commands.campaign.run.guarantees import standing_alone
+from commands.cli import main
 from harness.scenario import Scenario
 
 pytestmark = pytest.mark.slow

@@ -7,15 +7,15 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.machine.components import Components
-from cluster.machine.machine import StateMachine
-from cluster.node.queries import Query
-from cluster.node.replica import Replica
+from cluster.reference.machine.components import Components
+from cluster.reference.machine.machine import StateMachine
+from cluster.reference.node.queries import Query
+from cluster.reference.node.replica import Replica
 from cluster.worlds.sim.kernel import Kernel
 from cluster.worlds.sim.livelock import Livelock, LivelockGuard
 from cluster.worlds.tape import Tape
-from harness.campaign.run.plan import make_plan
-from harness.campaign.run.simulation import simulate, simulate_plan
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.simulation import simulate, simulate_plan
 from harness.scenario import Scenario
 
 

@@ -12,7 +12,7 @@ import pytest
 from appendix_a import FAULT_MODEL, fault_model
 
 from cluster.trace import Started, Stopped
-from harness.campaign.run.simulation import simulate
+from commands.campaign.run.simulation import simulate
 
 QUICK = range(2)
 THOROUGH = range(100)

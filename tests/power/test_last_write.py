@@ -5,16 +5,16 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from cluster.bugs.catalogue import get
-from cluster.machine.components import Components
-from cluster.node.replica import Replica
-from cluster.raft.errors import NotNow
+from cluster.reference.bugs.catalogue import get
+from cluster.reference.machine.components import Components
+from cluster.reference.node.replica import Replica
+from cluster.reference.raft.errors import NotNow
 from cluster.worlds.tape import Tape
-from harness.campaign.run.plan import make_plan
-from harness.campaign.run.simulation import simulate, simulate_plan
-from harness.campaign.search.bug_score import scenario_of
-from harness.campaign.search.many_seeds import MIXED, fresh_attempt
-from harness.cli.scenarios import USUAL
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.simulation import simulate, simulate_plan
+from commands.campaign.search.bug_score import scenario_of
+from commands.campaign.search.many_seeds import MIXED, fresh_attempt
+from commands.cli.scenarios import USUAL
 from harness.scenario import Scenario
 
 pytestmark = pytest.mark.slow

@@ -4,12 +4,12 @@ import msgspec
 import pytest
 from plaintext import KEYS, files_of, late_values, readable
 
-from cluster.encryption.node_keys import NodeKeys
+from cluster.reference.encryption.node_keys import NodeKeys
 from cluster.worlds.sim.world import SimWorld
 from cluster.worlds.tape import Tape
-from harness.campaign.run.jobs import store_finished
-from harness.campaign.run.plan import make_plan
-from harness.campaign.run.simulation import simulate, simulate_plan
+from commands.campaign.run.jobs import store_finished
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.simulation import simulate, simulate_plan
 from harness.scenario import At, FaultEntry, Scenario
 from harness.store import Store
 from reports.loading import write_report

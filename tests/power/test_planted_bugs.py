@@ -10,11 +10,11 @@ import functools
 import msgspec
 import pytest
 
-from cluster.bugs.catalogue import CATALOGUE
+from cluster.reference.bugs.catalogue import CATALOGUE
 from cluster.trace import Applied, FalseClaim
 from cluster.worlds.tape import Tape
-from harness.campaign.run.plan import make_plan
-from harness.campaign.run.simulation import simulate
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.simulation import simulate
 from harness.scenario import Scenario
 
 SEEDS = range(20)

@@ -9,13 +9,13 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from cluster.bugs.catalogue import CATALOGUE, PENDING
+from cluster.reference.bugs.catalogue import CATALOGUE, PENDING
 from cluster.worlds.tape import Tape
-from harness.campaign.run.plan import make_plan
-from harness.campaign.run.simulation import simulate
-from harness.campaign.search.bug_score import scenario_of, score, search_bug
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.simulation import simulate
+from commands.campaign.search.bug_score import scenario_of, score, search_bug
+from commands.cli.options import known
 from harness.checkers.raft.invariants import RaftInvariants
-from harness.cli.options import known
 from harness.scenario import check_names, check_values
 
 SCORED = {bug_id: bug for bug_id, bug in CATALOGUE.items() if bug.way is not None}

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.bugs.catalogue import CATALOGUE
-from harness.campaign.run.simulation import simulate
+from cluster.reference.bugs.catalogue import CATALOGUE
+from commands.campaign.run.simulation import simulate
 from harness.scenario import Scenario
 
 SEEDS = 20

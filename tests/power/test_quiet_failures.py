@@ -11,12 +11,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.machine.components import Components
-from cluster.raft.core import Raft, RaftInvariantBroken
-from cluster.raft.messages import Message
+from cluster.reference.machine.components import Components
+from cluster.reference.raft.core import Raft, RaftInvariantBroken
+from cluster.reference.raft.messages import Message
 from cluster.worlds.tape import Tape
-from harness.campaign.run.plan import make_plan
-from harness.campaign.run.simulation import simulate_plan
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.simulation import simulate_plan
 from harness.scenario import Scenario
 
 LOAD_S = 6.0

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from cluster.machine.components import Components
-from cluster.node.config import NodeConfig
-from cluster.node.requests import Request
+from cluster.reference.machine.components import Components
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.requests import Request
 from cluster.worlds.sim.world import SimOptions, SimWorld
 from cluster.worlds.tape import Tape
 from nemesis.targets import leader_of

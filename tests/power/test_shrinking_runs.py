@@ -19,15 +19,15 @@ import msgspec
 import pytest
 
 from cluster.worlds.tape import Tape
-from harness.campaign.run.jobs import run_seed
-from harness.campaign.run.plan import make_plan
-from harness.campaign.run.simulation import simulate
-from harness.campaign.shrink.failure_cause import causes_of, main_cause
-from harness.campaign.shrink.job import shrink
-from harness.campaign.shrink.recorded_schedule import scenario_of, schedule_of
-from harness.campaign.shrink.result_folder import ShrunkFolder
-from harness.cli import main
-from harness.cli.options import known
+from commands.campaign.run.jobs import run_seed
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.simulation import simulate
+from commands.campaign.shrink.job import shrink
+from commands.campaign.shrink.recorded_schedule import scenario_of, schedule_of
+from commands.campaign.shrink.result_folder import ShrunkFolder
+from commands.cli import main
+from commands.cli.options import known
+from harness.records.failure_cause import causes_of, main_cause
 from harness.scenario import Scenario, load_scenario
 from harness.store import Store, open_run
 from workloads.catalogue import WORKLOADS
@@ -196,7 +196,7 @@ def test_a_run_without_a_failure_is_refused(
 @pytest.mark.real
 def test_who_was_killed_goes_on(run: Path) -> None:
     """A kill loses at most the run under way."""
-    command = [sys.executable, "-P", "-m", "harness.cli", "shrink", str(run), "--jobs", "1"]
+    command = [sys.executable, "-P", "-m", "commands.cli", "shrink", str(run), "--jobs", "1"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as killed:
         assert killed.stderr is not None
         assert killed.stderr.readline().startswith(b"shrinking")

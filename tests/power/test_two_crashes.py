@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from harness.campaign.explore.crash_pairs import explore_crashes
+from commands.campaign.explore.crash_pairs import explore_crashes
 from harness.scenario import Scenario
 
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.bugs.catalogue import get
-from cluster.machine.entries import OPCODE_KV, opcode_of
+from cluster.reference.bugs.catalogue import get
+from cluster.reference.machine.entries import OPCODE_KV, opcode_of
 from cluster.trace import Halted
-from harness.campaign.run.simulation import simulate
-from harness.campaign.search.bug_score import scenario_of
+from commands.campaign.run.simulation import simulate
+from commands.campaign.search.bug_score import scenario_of
 from harness.checkers.raft.committed_log import committed_logs
 from harness.scenario import Scenario
 

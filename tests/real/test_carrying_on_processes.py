@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaign.run.jobs import run_seed
-from harness.cli import main
+from commands.campaign.run.jobs import run_seed
+from commands.cli import main
 from harness.scenario import At, FaultEntry, Scenario
 from harness.store import Store
 

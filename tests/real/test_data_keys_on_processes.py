@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 from plaintext import KEYS, files_of, late_values, readable
 
-from harness.campaign.run.jobs import store_finished
-from harness.campaign.run.real_nodes import execute
-from harness.cli.keys import command
+from commands.campaign.run.jobs import store_finished
+from commands.campaign.run.real_nodes import execute
+from commands.cli.keys import command
 from harness.scenario import Scenario
 from harness.store import Store
 from reports.loading import write_report
@@ -57,7 +57,15 @@ def test_an_administrator_encrypts_a_cluster(tmp_path, capsys):
     key.write_bytes(os.urandom(32))
     key.chmod(0o644)
     nodes = f"n1=127.0.0.1:{free_port()}"
-    start = [sys.executable, "-m", "cluster.node.start_node", "--name", "n1", "--nodes", nodes]
+    start = [
+        sys.executable,
+        "-m",
+        "cluster.reference.node.start_node",
+        "--name",
+        "n1",
+        "--nodes",
+        nodes,
+    ]
     start += ["--directory", str(tmp_path), "--key-file", str(key)]
     refused = subprocess.run(start, cwd=ROOT, capture_output=True, text=True, check=False)
     assert refused.returncode == 1

@@ -31,7 +31,9 @@ def compose(*words):
 
 def ask(node, *words):
     """Ask the cluster from inside a node's container; returns the reply."""
-    return json.loads(compose("exec", "-T", node, "python", "-m", "cluster.query_cli", *words))
+    return json.loads(
+        compose("exec", "-T", node, "python", "-m", "cluster.reference.query_cli", *words)
+    )
 
 
 def test_five_nodes_come_up_and_answer(require):

@@ -54,7 +54,7 @@ def test_a_run_from_another_process_namespace_is_refused(
     """That happens before an image is built or a folder is made."""
     require("docker", "is the daemon")
     require("namespaces", "hides its processes")
-    hidden = ["unshare", "--pid", "--fork", "--mount-proc", sys.executable, "-m", "harness.cli"]
+    hidden = ["unshare", "--pid", "--fork", "--mount-proc", sys.executable, "-m", "commands.cli"]
     done = subprocess.run(
         [*hidden, "run", *words, "--world", "docker", "--store", str(tmp_path / "store")],
         cwd=Path(__file__).parents[2],

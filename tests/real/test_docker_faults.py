@@ -12,12 +12,12 @@ from typing import Any
 import docker_lab
 import pytest
 
-from cluster.node.config import NodeConfig
-from cluster.node.requests import Request
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.requests import Request
 from cluster.trace import Fault
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.world import FileDamage, Limits, LinkFault
-from harness.campaign.run.world_abilities import CAPABILITIES
+from commands.campaign.run.world_abilities import CAPABILITIES
 from workloads.leader_client import LeaderConnection
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

@@ -14,8 +14,8 @@ import docker_lab
 import pytest
 
 import cluster
-from cluster.node.config import NodeConfig
-from cluster.node.requests import CrashOrder, Request
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.requests import CrashOrder, Request
 from cluster.worlds.docker import container
 from cluster.worlds.docker.cleanup import RUN
 from cluster.worlds.docker.container import ContainerProcess
@@ -259,7 +259,7 @@ HARNESS = """
 import sys
 from pathlib import Path
 import docker_lab
-from cluster.node.config import NodeConfig
+from cluster.reference.node.config import NodeConfig
 
 world = docker_lab.world(Path(sys.argv[1]), NodeConfig(name="", peers=("n1", "n2")))
 
@@ -338,7 +338,7 @@ def test_an_image_that_is_up_to_date_is_not_built_again(client):
 
 def test_a_node_in_a_container_can_encrypt(client):
     """The node image holds the cipher, and it gives the tag of the known AES-256-GCM vector."""
-    program = "from cluster.encryption.aes_gcm import encrypt; print(encrypt(bytes(32), bytes(12), b'').hex())"
+    program = "from cluster.reference.encryption.aes_gcm import encrypt; print(encrypt(bytes(32), bytes(12), b'').hex())"
     sealed = client.containers.run(
         docker_lab.image(), ["python", "-c", program], network_mode="none", remove=True
     )

@@ -48,12 +48,12 @@ class Checkout:
         self.root = folder / "check out"
         self.programs = folder / "programs"
         self.log = folder / "installer.log"
-        cli = self.root / "harness" / "cli"
+        cli = self.root / "commands" / "cli"
         cli.mkdir(parents=True)
         (cli / "__main__.py").write_text("import os, sys\nprint(os.getcwd(), sys.argv[1:])\n")
         (cli.parent / "__init__.py").touch()
         (cli / "__init__.py").touch()
-        shutil.copy(SCRIPT.parent / "harness" / "cli" / "environment.py", cli)
+        shutil.copy(SCRIPT.parent / "commands" / "cli" / "environment.py", cli)
         shutil.copy(SCRIPT, self.root / "reprise")
         for lock in ("requirements.lock", "requirements-dev.lock"):
             (self.root / lock).write_text(f"# {lock}\n")
@@ -101,7 +101,7 @@ def checkout(tmp_path: Path) -> Checkout:
 
 def test_the_program_learns_how_it_was_called(checkout: Checkout) -> None:
     """Commands in its output begin so."""
-    main = checkout.root / "harness" / "cli" / "__main__.py"
+    main = checkout.root / "commands" / "cli" / "__main__.py"
     main.write_text("import os\nprint(os.environ['REPRISE_CALLED_AS'])\n")
     for folder, typed, called in (
         (checkout.root, "reprise", "./reprise"),
@@ -240,8 +240,8 @@ def test_an_environment_belongs_to_one_version_of_python(checkout: Checkout) -> 
 def test_a_damaged_environment_is_no_verdict(checkout: Checkout) -> None:
     """Exit code 1 means that a run was invalid; a start that fails ends with 254."""
     checkout.run()
-    main = checkout.root / "harness" / "cli" / "__main__.py"
-    main.write_bytes((SCRIPT.parent / "harness" / "cli" / "__main__.py").read_bytes())
+    main = checkout.root / "commands" / "cli" / "__main__.py"
+    main.write_bytes((SCRIPT.parent / "commands" / "cli" / "__main__.py").read_bytes())
     damaged = checkout.run("run")
 
     assert damaged.returncode == 254

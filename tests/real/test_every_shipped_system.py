@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 import reprise
-from harness.campaign.systems.catalogue import SHIPPED, load_system
+from cluster.systems.catalogue import SHIPPED
+from commands.campaign.systems.catalogue import load_system
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -10,8 +10,8 @@ from appendix_a import VARIANTS, equal_epoch_replay
 from frame_rows import assert_operations
 
 from cluster.trace import Halted, HitPoint
-from harness.campaign.run.real_nodes import execute
-from harness.cli.options import known
+from commands.campaign.run.real_nodes import execute
+from commands.cli.options import known
 from harness.scenario import load_scenario
 from harness.store import Store
 

@@ -94,7 +94,7 @@ def _needs(require: Callable[[str, str], str]) -> None:
 
 def reprise(*words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [sys.executable, "-m", "harness.cli", *words, "--json", "--quiet"],
+        [sys.executable, "-m", "commands.cli", *words, "--json", "--quiet"],
         cwd=ROOT,
         capture_output=True,
         text=True,

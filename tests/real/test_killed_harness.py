@@ -27,7 +27,7 @@ HARNESS = """
 import sys
 from pathlib import Path
 import docker_lab
-from cluster.node.config import NodeConfig
+from cluster.reference.node.config import NodeConfig
 from cluster.worlds.world import DiskFault, Limits, LinkFault
 
 nodes = ("n1", "n2", "n3")
@@ -92,7 +92,7 @@ def test_the_next_command_undoes_what_a_killed_harness_left_and_says_it(tmp_path
     ]
     store = ["--store", str(tmp_path / "store"), "-o", "poison=none"]
     following = subprocess.run(
-        [sys.executable, "-m", "harness.cli", *words, *store],
+        [sys.executable, "-m", "commands.cli", *words, *store],
         capture_output=True,
         text=True,
         cwd=ROOT,

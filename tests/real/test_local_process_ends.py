@@ -14,10 +14,10 @@ import msgspec
 import pytest
 
 import cluster
-from cluster.node.config import NodeConfig
-from cluster.node.main import EXIT_CONFIG, EXIT_MISTAKE, EXIT_REFUSED, main
-from cluster.node.process_config import ProcessConfig
-from cluster.storage.real_disk import RealDisk
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.main import EXIT_CONFIG, EXIT_MISTAKE, EXIT_REFUSED, main
+from cluster.reference.node.process_config import ProcessConfig
+from cluster.reference.storage.real_disk import RealDisk
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.local.ports import HOST, HeldPorts
 from cluster.worlds.local.world import LocalOptions, LocalWorld
@@ -50,7 +50,7 @@ class Place:
 
     def start(self) -> subprocess.Popen[str]:
         return subprocess.Popen(
-            [sys.executable, "-m", "cluster.node.main", "--config", str(self.file)],
+            [sys.executable, "-m", "cluster.reference.node.main", "--config", str(self.file)],
             stderr=subprocess.PIPE,
             text=True,
             env={**os.environ, "PYTHONPATH": f"{ROOT}:{SUPPORT}"},
@@ -156,7 +156,7 @@ def test_a_failure_of_the_second_group_leaves_nothing_of_the_first(place, capfd)
     ("changes", "words"),
     [
         ({"parts": ("cluster.nowhere", "Parts")}, "cluster.nowhere"),
-        ({"parts": ("cluster.machine.components", "Parts", "x")}, "parts"),
+        ({"parts": ("cluster.reference.machine.components", "Parts", "x")}, "parts"),
     ],
 )
 def test_a_wrong_configuration_ends_with_2(place, changes, words):

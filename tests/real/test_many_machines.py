@@ -19,13 +19,13 @@ from typing import Any
 
 import pytest
 
-from harness.cli import main
-from harness.cli.exit_codes import Exit
+from commands.cli import main
+from commands.cli.exit_codes import Exit
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(__file__).parents[2]
-PACKAGES = ("cluster", "harness", "nemesis", "reports", "workloads")
+PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
 PATIENCE_S = 120.0
 """How long anything may take on a busy machine."""
 
@@ -89,7 +89,7 @@ def other_code(tmp_path: Path) -> Path:
 def reprise(folder: Path, *arguments: str) -> subprocess.Popen[str]:
     """A command in a session of its own, so that it can be interrupted as from a terminal."""
     return subprocess.Popen(
-        [sys.executable, "-P", "-m", "harness.cli", *arguments],
+        [sys.executable, "-P", "-m", "commands.cli", *arguments],
         cwd=folder,
         env={**os.environ, "PYTHONPATH": str(ROOT)},
         stdout=subprocess.PIPE,

@@ -10,7 +10,7 @@ import pytest
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
-MAIN = Path(__file__).parents[2] / "harness" / "cli" / "__main__.py"
+MAIN = Path(__file__).parents[2] / "commands" / "cli" / "__main__.py"
 PLAN = """
 name = "short"
 

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli.exit_codes import Exit
+from commands.cli.exit_codes import Exit
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -51,7 +51,7 @@ def night(folder: Path) -> subprocess.Popen[bytes]:
     plan = folder / "plan.toml"
     plan.write_text(PLAN.replace("{examples}", str(EXAMPLES)), encoding="utf-8")
     return subprocess.Popen(
-        [sys.executable, "-P", "-m", "harness.cli", "nightly", str(plan), "--store", "store", "--json"],
+        [sys.executable, "-P", "-m", "commands.cli", "nightly", str(plan), "--store", "store", "--json"],
         cwd=folder,
         env={**os.environ, "PYTHONPATH": str(EXAMPLES.parent)},
         stdout=subprocess.PIPE,

@@ -7,7 +7,7 @@ import signal
 import pytest
 from local_lab import MS, NODES, SECOND, Lab, in_lab
 
-from cluster.node.requests import CrashOrder
+from cluster.reference.node.requests import CrashOrder
 from cluster.trace import FalseClaim, Stopped
 from cluster.worlds.local.world import LocalOptions
 from cluster.worlds.world import DiskFault
@@ -26,7 +26,9 @@ class MountedLab(Lab):
 class CheatingLab(Lab):
     """The same with nodes that claim a row durable without having synced it."""
 
-    options = LocalOptions(power_disk=True, parts=("cluster.bugs.catalogue", "parts_with", "B-S10"))
+    options = LocalOptions(
+        power_disk=True, parts=("cluster.reference.bugs.catalogue", "parts_with", "B-S10")
+    )
 
 
 @pytest.fixture(autouse=True)

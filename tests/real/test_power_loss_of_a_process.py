@@ -14,19 +14,19 @@ import sys
 
 import pytest
 
-from cluster.probe import SilentProbe
-from cluster.storage.directories import make_directories
-from cluster.storage.real_disk import RealDisk
-from cluster.storage.sqlite_store import SqliteStore
-from cluster.storage.wal import WriteAheadLog
+from cluster.reference.probe import SilentProbe
+from cluster.reference.storage.directories import make_directories
+from cluster.reference.storage.real_disk import RealDisk
+from cluster.reference.storage.sqlite_store import SqliteStore
+from cluster.reference.storage.wal import WriteAheadLog
 
 CHILD = """
 import sys
-from cluster.probe import SilentProbe
-from cluster.storage.directories import make_directories
-from cluster.storage.real_disk import RealDisk
-from cluster.storage.sqlite_store import SqliteStore
-from cluster.storage.wal import WriteAheadLog
+from cluster.reference.probe import SilentProbe
+from cluster.reference.storage.directories import make_directories
+from cluster.reference.storage.real_disk import RealDisk
+from cluster.reference.storage.sqlite_store import SqliteStore
+from cluster.reference.storage.wal import WriteAheadLog
 
 disk = RealDisk(sys.argv[1], undo_log=True)
 log, records = WriteAheadLog.open(disk, "raft", SilentProbe(), 1 << 20)

@@ -29,7 +29,7 @@ NO_FUSE = (
 def refusal(tmp_path: Path, *words: str, front: tuple[str, ...] = (), **changes: str) -> str:
     """The one line with which a run of `words` is refused; `front` stands before the command, `changes` in its environment."""
     store = tmp_path / "store"
-    command = [sys.executable, "-m", "harness.cli", "run", "register", "--store", str(store)]
+    command = [sys.executable, "-m", "commands.cli", "run", "register", "--store", str(store)]
     done = subprocess.run(
         [*front, *command, *words],
         cwd=ROOT,

@@ -10,12 +10,12 @@ from pathlib import Path
 import pytest
 from local_lab import SECOND, Lab, in_lab
 
-from cluster.node.repair import EPOCHS_LEFT_OUT
-from cluster.node.requests import Request
-from cluster.node.start_node import parse_addresses
-from cluster.query_cli import query_leader
-from harness.cli.keys import command as keys_command
-from harness.cli.repair import command
+from cluster.reference.node.repair import EPOCHS_LEFT_OUT
+from cluster.reference.node.requests import Request
+from cluster.reference.node.start_node import parse_addresses
+from cluster.reference.query_cli import query_leader
+from commands.cli.keys import command as keys_command
+from commands.cli.repair import command
 from harness.errors import UserMistake
 from harness.run_keys import KEK
 
@@ -80,7 +80,7 @@ class Cluster:
             self.start(name)
 
     def start(self, name):
-        arguments = [sys.executable, "-m", "cluster.node.start_node", "--name", name]
+        arguments = [sys.executable, "-m", "cluster.reference.node.start_node", "--name", name]
         arguments += ["--nodes", self.nodes, "--directory", str(self.folder / name)]
         with (self.folder / f"{name}.log").open("a") as log:
             self.running[name] = subprocess.Popen(

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli.exit_codes import Exit
+from commands.cli.exit_codes import Exit
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -24,7 +24,7 @@ def searching(store: Path) -> subprocess.Popen[bytes]:
     """A search that has run its first seeds."""
     arguments = ["registry", "--budget", "1h", "--jobs", "2", "--store", str(store)]
     search = subprocess.Popen(
-        [sys.executable, "-P", "-m", "harness.cli", "search", *arguments],
+        [sys.executable, "-P", "-m", "commands.cli", "search", *arguments],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         start_new_session=True,

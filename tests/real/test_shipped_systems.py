@@ -11,7 +11,7 @@ import pytest
 from frame_rows import assert_operations
 
 import reprise
-from harness.cli import main
+from commands.cli import main
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

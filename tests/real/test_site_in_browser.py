@@ -13,9 +13,9 @@ from browser import Browser
 from msgspec import structs
 from synthetic_runs import synthetic_run
 
-from harness.campaign.nightly.folder import open_night
-from harness.campaign.nightly.plan import NightPlan, Step
-from harness.campaign.nightly.progress import Done, Outcome, RunLine
+from harness.records.night_folder import open_night
+from harness.records.night_plan import NightPlan, Step
+from harness.records.night_progress import Done, Outcome, RunLine
 from harness.store import Store
 from reports.night_page import write_pages
 from reports.site.server import make_server

@@ -77,7 +77,7 @@ def test_a_final_read_may_take_longer_than_others(
     ]
     words += ["--nemesis", "none", "--time-limit", "0.3", "-o", "read_percent=0"]
     done = subprocess.run(
-        [sys.executable, "-m", "harness.cli", *words, "-o", "recovery_timeout_s=0.2", *options],
+        [sys.executable, "-m", "commands.cli", *words, "-o", "recovery_timeout_s=0.2", *options],
         cwd=Path(__file__).parents[2],
         capture_output=True,
         text=True,

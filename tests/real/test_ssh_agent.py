@@ -16,8 +16,8 @@ import msgspec
 import pytest
 
 import cluster
-from cluster.node.config import NodeConfig
-from cluster.node.process_config import ProcessConfig
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.process_config import ProcessConfig
 from cluster.worlds.ssh.agent_messages import (
     Answer,
     Call,

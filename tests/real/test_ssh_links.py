@@ -19,11 +19,11 @@ import pytest
 import ssh_lab
 
 import cluster
-from cluster.node.config import NodeConfig
+from cluster.reference.node.config import NodeConfig
 from cluster.trace import Fault, Stopped
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.world import DiskFault, Limits, LinkFault
-from harness.campaign.run.world_abilities import CAPABILITIES
+from commands.campaign.run.world_abilities import CAPABILITIES
 from nemesis.targets import leader_of
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -157,7 +157,7 @@ HARNESS = """
 import sys
 from pathlib import Path
 import msgspec
-from cluster.node.config import NodeConfig
+from cluster.reference.node.config import NodeConfig
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.ssh.world import SshOptions, SshWorld
 from cluster.worlds.world import Limits, LinkFault

@@ -20,12 +20,12 @@ from frame_rows import assert_operations
 from plaintext import KEYS, files_of, late_values, readable
 
 import cluster
-from cluster.node.config import NodeConfig
-from cluster.node.requests import Request
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.requests import Request
 from cluster.trace import Applied, Stopped
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.ssh import bundles, connection, site
-from harness.cli import main
+from commands.cli import main
 from harness.store import RunFolder
 from nemesis.targets import leader_of
 
@@ -174,7 +174,7 @@ HARNESS = """
 import sys
 sys.path.insert(0, sys.argv[1])
 from pathlib import Path
-from cluster.node.config import NodeConfig
+from cluster.reference.node.config import NodeConfig
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.ssh.world import SshOptions, SshWorld
 import msgspec

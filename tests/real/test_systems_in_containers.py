@@ -39,7 +39,14 @@ def test_a_system_loses_its_power_in_a_container(tmp_path: Path, require: Any) -
     others = containers_of(client, os.getpid())  # those of other tests
     words = "run set --system redis --world docker --nemesis none --time-limit 600 --quiet"
     killed = subprocess.Popen(
-        [sys.executable, "-P", "harness/cli/__main__.py", *words.split(), "--store", str(tmp_path)],
+        [
+            sys.executable,
+            "-P",
+            "commands/cli/__main__.py",
+            *words.split(),
+            "--store",
+            str(tmp_path),
+        ],
         cwd=ROOT,
     )
     while not any("Ready" in log.read_text() for log in tmp_path.glob("*/*/nodes/n1/node.log")):

@@ -43,7 +43,7 @@ def test_a_system_that_does_not_stay_is_refused(
     file.write_text(dumps({"system": system}))
     words = ["run", "set", "--system", str(file), "--store", str(tmp_path / "store")]
     done = subprocess.run(
-        [sys.executable, "-m", "harness.cli", *words, "--nemesis", "none", "--time-limit", "0.5"],
+        [sys.executable, "-m", "commands.cli", *words, "--nemesis", "none", "--time-limit", "0.5"],
         cwd=Path(__file__).parents[2],
         capture_output=True,
         text=True,

@@ -18,7 +18,7 @@ ROOT = Path(__file__).parents[2]
 TUTORIAL = (ROOT / "docs" / "test-your-database.md").read_text()
 CHAPTERS = re.split(r"^## ", TUTORIAL, flags=re.MULTILINE)[1:]
 BLOCK = re.compile(r"^```(\w+) ?(.*?)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-COMMAND = [sys.executable, "-P", str(ROOT / "harness" / "cli" / "__main__.py")]
+COMMAND = [sys.executable, "-P", str(ROOT / "commands" / "cli" / "__main__.py")]
 
 
 def run(folder: Path, words: list[str]) -> str:

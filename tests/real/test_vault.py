@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster.encryption.errors import KeyServiceFailed
-from cluster.node.key_file import key_source
-from harness.cli.keys import command
+from cluster.reference.encryption.errors import KeyServiceFailed
+from cluster.reference.node.key_file import key_source
+from commands.cli.keys import command
 from harness.errors import UserMistake
 
 ROOT = Path(__file__).parents[2]
@@ -121,7 +121,7 @@ def test_a_node_whose_key_is_in_vault_lives_through_its_whole_life_cycle(
     key = tmp_path / "node.key"
     assert keys("protect", key, "--with", "transit/reprise") == 0
     nodes = ("--nodes", f"n1=127.0.0.1:{free_port()}")
-    start = [sys.executable, "-m", "cluster.node.start_node", "--name", "n1", *nodes]
+    start = [sys.executable, "-m", "cluster.reference.node.start_node", "--name", "n1", *nodes]
     start += ["--directory", str(tmp_path), "--key-file", str(key)]
     monkeypatch.setenv("VAULT_TOKEN", vault.token(may="decrypt"))
 

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.encryption.identity import full_node_id
-from cluster.encryption.registry_rows import decode_row
+from cluster.reference.encryption.identity import full_node_id
+from cluster.reference.encryption.registry_rows import decode_row
 from cluster.trace import Applied, HitPoint, Installed, SnapshotTaken, Started, Stopped
-from harness.cli.options import known
+from commands.cli.options import known
 from harness.scenario import After, FaultEntry, Scenario, load_scenario
 
 __all__ = [

@@ -2,7 +2,7 @@
 
 from typing import Any, NoReturn
 
-from cluster.machine.components import Components
+from cluster.reference.machine.components import Components
 
 
 def broken() -> Components:

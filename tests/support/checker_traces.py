@@ -12,16 +12,21 @@ from typing import Any
 
 import msgspec
 
-from cluster.encryption.identity import full_node_id, node16
-from cluster.encryption.payloads import Registration, decode_registration
-from cluster.encryption.registry_rows import (
+from cluster.reference.encryption.identity import full_node_id, node16
+from cluster.reference.encryption.payloads import Registration, decode_registration
+from cluster.reference.encryption.registry_rows import (
     RegistryRow,
     decode_row,
     encode_row,
     registry_key,
 )
-from cluster.machine.entries import body_of, encode_entry, encode_registration_payload, opcode_of
-from cluster.machine.kv_requests import KvRequest, encode_kv
+from cluster.reference.machine.entries import (
+    body_of,
+    encode_entry,
+    encode_registration_payload,
+    opcode_of,
+)
+from cluster.reference.machine.kv_requests import KvRequest, encode_kv
 from cluster.trace import (
     Appended,
     Applied,

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
-from cluster.probe import Crash
-from cluster.storage.power_loss import Below
-from cluster.storage.sim_disk import SimDisk
+from cluster.reference.probe import Crash
+from cluster.reference.storage.power_loss import Below
+from cluster.reference.storage.sim_disk import SimDisk
 
 __all__ = ["CrashingDisk"]
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from itertools import product
 from typing import Any
 
-from cluster.storage.disk import SECTOR_BYTES
-from cluster.storage.power_loss import change_entries, surviving_content
-from cluster.storage.sim_disk import SimDisk
-from cluster.storage.sim_tree import Directory, Inode
+from cluster.reference.storage.disk import SECTOR_BYTES
+from cluster.reference.storage.power_loss import change_entries, surviving_content
+from cluster.reference.storage.sim_disk import SimDisk
+from cluster.reference.storage.sim_tree import Directory, Inode
 
 __all__ = ["could_have_left", "random_work", "read", "tree"]
 

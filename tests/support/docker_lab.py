@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from cluster.node.config import NodeConfig
+from cluster.reference.node.config import NodeConfig
 from cluster.worlds.docker.daemon import connect, require_host
 from cluster.worlds.docker.image import node_image
 from cluster.worlds.docker.world import DockerOptions, DockerWorld

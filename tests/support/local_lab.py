@@ -6,12 +6,12 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
-from cluster.client import NodeConnection
-from cluster.encryption.identity import full_node_id
-from cluster.encryption.payloads import Registration
-from cluster.machine.entries import encode_registration_payload
-from cluster.node.config import NodeConfig
-from cluster.node.requests import Reply, Request
+from cluster.reference.client import NodeConnection
+from cluster.reference.encryption.identity import full_node_id
+from cluster.reference.encryption.payloads import Registration
+from cluster.reference.machine.entries import encode_registration_payload
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.requests import Reply, Request
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 
 MS = 1_000_000

@@ -7,16 +7,16 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from cluster.encryption.identity import full_node_id
-from cluster.encryption.payloads import Registration
-from cluster.machine.components import Components
-from cluster.machine.entries import encode_registration_payload
-from cluster.node.config import NodeConfig
-from cluster.node.node import Node
-from cluster.node.requests import CrashOrder, Reply, Request
-from cluster.probe import Crash
-from cluster.raft.messages import Message
-from cluster.storage.sim_disk import SimDisk
+from cluster.reference.encryption.identity import full_node_id
+from cluster.reference.encryption.payloads import Registration
+from cluster.reference.machine.components import Components
+from cluster.reference.machine.entries import encode_registration_payload
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.node import Node
+from cluster.reference.node.requests import CrashOrder, Reply, Request
+from cluster.reference.probe import Crash
+from cluster.reference.raft.messages import Message
+from cluster.reference.storage.sim_disk import SimDisk
 from cluster.trace import Event
 
 MS = 1_000_000

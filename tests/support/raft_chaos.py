@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 from raft_network import MS, STAGES, Network
 
-from cluster.raft.core import Change, ChangeRefused, NotNow, Raft, TooManyInFlight
+from cluster.reference.raft.core import Change, ChangeRefused, NotNow, Raft, TooManyInFlight
 
 
 class Chaos:

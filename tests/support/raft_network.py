@@ -1,7 +1,7 @@
 """Raft peers in memory: nodes with a durable and a volatile part, and a network that is a list.
 
 A `Network` does nothing by itself. A test steps it: deliver this message, drop that one, wake this node.
-A node handles each Ready in the order of `cluster.raft.ready`; `Node.crash_at` ends it between two of the steps.
+A node handles each Ready in the order of `cluster.reference.raft.ready`; `Node.crash_at` ends it between two of the steps.
 Everything that happens is told to `Network.record`, which a transcript prints, and checked at once by
 `Safety`: the properties of the paper's Figure 3, and that a read never misses a commit.
 """
@@ -12,10 +12,14 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from cluster.raft.configuration import Configuration, decode_configuration, is_configuration
-from cluster.raft.core import Change, Raft, RaftConfig, Restored
-from cluster.raft.messages import Entry, HardState, Message, SnapshotMeta
-from cluster.raft.ready import Ready
+from cluster.reference.raft.configuration import (
+    Configuration,
+    decode_configuration,
+    is_configuration,
+)
+from cluster.reference.raft.core import Change, Raft, RaftConfig, Restored
+from cluster.reference.raft.messages import Entry, HardState, Message, SnapshotMeta
+from cluster.reference.raft.ready import Ready
 
 MS = 1_000_000
 STAGES = ("before_send", "before_write", "before_sync", "before_promise", "before_apply")

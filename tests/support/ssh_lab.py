@@ -18,7 +18,7 @@ from typing import Any
 
 import pytest
 
-from cluster.node.config import NodeConfig
+from cluster.reference.node.config import NodeConfig
 from cluster.worlds.docker.cleanup import labels, remove_leftovers, this_harness
 from cluster.worlds.docker.daemon import connect, require_host
 from cluster.worlds.docker.image import host_image

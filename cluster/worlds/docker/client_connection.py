@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from cluster.client import NodeConnection
-from cluster.node.requests import Reply, Request, refused
+from cluster.reference.client import NodeConnection
+from cluster.reference.node.requests import Reply, Request, refused
 
 __all__ = ["ContainerConnection"]
 

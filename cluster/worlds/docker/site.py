@@ -19,7 +19,7 @@ from zlib import crc32
 
 import msgspec
 
-from cluster.node.process_config import Address, ProcessConfig
+from cluster.reference.node.process_config import Address, ProcessConfig
 from cluster.worlds.docker.cleanup import labels, remove_leftovers, remove_run
 from cluster.worlds.docker.container import ContainerProcess
 from cluster.worlds.docker.daemon import connect, require_daemon_here, require_host, require_visible
@@ -40,7 +40,7 @@ __all__ = ["PORT", "DockerSite"]
 
 PORT = 7000
 _HOME = "/node"
-_COMMAND = f"exec python -m cluster.node.main --config {_HOME}/config.json >>{_HOME}/node.log 2>&1"
+_COMMAND = f"exec python -m cluster.reference.node.main --config {_HOME}/config.json >>{_HOME}/node.log 2>&1"
 
 
 class DockerSite:

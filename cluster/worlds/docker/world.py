@@ -12,8 +12,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from cluster.node.config import NodeConfig
-from cluster.node.process_config import LinkCuts
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.process_config import LinkCuts
 from cluster.worlds.docker.client_connection import ContainerConnection
 from cluster.worlds.docker.image import USER_ID
 from cluster.worlds.docker.site import DockerSite

@@ -1,7 +1,7 @@
 """`DirectoryTree`: a real directory as the `Tree` that `cluster.worlds.damage` changes.
 
 It works on any directory that the harness can write, also of other databases. Every change is
-fsynced. If the directory has an undo log (`cluster.storage.undo_file`), that is removed first:
+fsynced. If the directory has an undo log (`cluster.reference.storage.undo_file`), that is removed first:
 everything written counts as durable.
 """
 
@@ -12,7 +12,7 @@ import shutil
 from pathlib import Path
 from urllib.parse import quote
 
-from cluster.storage.undo_file import UNDO_DIRECTORY
+from cluster.reference.storage.undo_file import UNDO_DIRECTORY
 from cluster.worlds.host.sparse_files import copy_file
 
 __all__ = ["DirectoryTree", "swap_directories"]

@@ -11,7 +11,7 @@ from __future__ import annotations
 import socket
 from collections.abc import Sequence
 
-from cluster.node.process_config import Address
+from cluster.reference.node.process_config import Address
 
 __all__ = ["HOST", "HeldPorts"]
 

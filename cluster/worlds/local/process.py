@@ -18,7 +18,7 @@ __all__ = ["NodeProcess"]
 
 
 class NodeProcess:
-    """A running ``python -m cluster.node.main``, in its own process group so that Ctrl-C does not
+    """A running ``python -m cluster.reference.node.main``, in its own process group so that Ctrl-C does not
     reach it.
 
     Implements `cluster.worlds.process.host.Life`.
@@ -37,7 +37,7 @@ class NodeProcess:
         inherited = os.environ.get("PYTHONPATH")
         with log.open("ab") as output:
             self._popen = subprocess.Popen(
-                [sys.executable, "-m", "cluster.node.main", "--config", str(config)],
+                [sys.executable, "-m", "cluster.reference.node.main", "--config", str(config)],
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from cluster.node.process_config import Address, ProcessConfig
+from cluster.reference.node.process_config import Address, ProcessConfig
 from cluster.worlds.local.cleanup import ProcessList, end_leftovers, lists_directory
 from cluster.worlds.local.ports import HOST, HeldPorts
 from cluster.worlds.local.process import NodeProcess

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from cluster.node.config import NodeConfig
+from cluster.reference.node.config import NodeConfig
 from cluster.worlds.local.site import LocalSite
 from cluster.worlds.process.same_host import DisksAndClocks, SameHostOptions, SameHostWorld
 

@@ -16,9 +16,9 @@ from typing import Any
 
 import msgspec
 
-from cluster.node.dump import dump_disk
-from cluster.node.process_config import ProcessConfig
-from cluster.storage.real_disk import RealDisk
+from cluster.reference.node.dump import dump_disk
+from cluster.reference.node.process_config import ProcessConfig
+from cluster.reference.storage.real_disk import RealDisk
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.power_disk.device import DeviceFault
 from cluster.worlds.host.power_disk.power_disk import PowerDisk

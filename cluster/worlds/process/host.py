@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Protocol
 
-from cluster.node.process_config import Address, ProcessConfig
+from cluster.reference.node.process_config import Address, ProcessConfig
 
 __all__ = ["ExitCallback", "Host", "ProcessHandle", "Site"]
 

@@ -8,9 +8,9 @@ import signal
 from pathlib import Path
 from typing import Any
 
-from cluster.client import NodeConnection
-from cluster.node.replica import NodeHalted
-from cluster.node.requests import CrashOrder
+from cluster.reference.client import NodeConnection
+from cluster.reference.node.replica import NodeHalted
+from cluster.reference.node.requests import CrashOrder
 from cluster.worlds.process.host import ProcessHandle
 
 __all__ = ["NodeRecord", "exit_cause", "log_tail"]

@@ -17,8 +17,8 @@ from typing import Any
 import msgspec
 
 from cluster.ledger import LedgerPart, LedgerRecord
-from cluster.node.config import NodeConfig
-from cluster.node.key_file import KEY_VARIABLE
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.key_file import KEY_VARIABLE
 from cluster.worlds.damage import require_stopped
 from cluster.worlds.host.limits import limit_open_files
 from cluster.worlds.process.data_directories import DataDirectories

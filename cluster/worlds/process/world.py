@@ -22,12 +22,12 @@ from typing import Any
 
 import msgspec
 
-from cluster.client import NodeConnection
 from cluster.ledger import LedgerPart
-from cluster.node.config import NodeConfig
-from cluster.node.crash_points import check_order
-from cluster.node.process_config import LinkCuts, ProcessConfig
-from cluster.node.requests import CrashOrder, Reply, Request
+from cluster.reference.client import NodeConnection
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.crash_points import check_order
+from cluster.reference.node.process_config import LinkCuts, ProcessConfig
+from cluster.reference.node.requests import CrashOrder, Reply, Request
 from cluster.trace import Armed, Event, Fault, HitPoint, Stopped
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.process.host import Host, ProcessHandle, Site
@@ -56,7 +56,7 @@ class ProcessOptions(msgspec.Struct, frozen=True, kw_only=True):
     durability claims."""
     start_timeout_ns: int = 30 * _SECOND_NS
     """How long a node may take to serve or end after its start."""
-    parts: tuple[str, ...] = ("cluster.machine.components", "Components")
+    parts: tuple[str, ...] = ("cluster.reference.machine.components", "Components")
     """Module, callable and arguments that create the replica's `Parts` (see `ProcessConfig`)."""
 
 

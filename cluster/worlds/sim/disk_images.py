@@ -1,7 +1,7 @@
 """Which disk contents a power loss may leave: every legal image of a disk snapshot, up to a limit.
 
 An image is the result of `SimDisk.power_loss` on a copy of the disk with one sequence of answers to
-its draws. The POSIX model is in `cluster.storage.power_loss`; images that it cannot draw are not
+its draws. The POSIX model is in `cluster.reference.storage.power_loss`; images that it cannot draw are not
 listed here. Each unsynced sector, each unsynced directory change and each unsynced truncation is
 one *choice*, kept or lost. In addition, the last unsynced write of each file may be torn within a
 sector (`TEARS`) while everything else is kept.
@@ -18,9 +18,9 @@ from itertools import combinations
 
 import msgspec
 
-from cluster.storage.disk import Disk
-from cluster.storage.sim_disk import SimDisk
-from cluster.storage.sim_tree import Inode
+from cluster.reference.storage.disk import Disk
+from cluster.reference.storage.sim_disk import SimDisk
+from cluster.reference.storage.sim_tree import Inode
 
 __all__ = ["ImageSummary", "PowerLossImage", "legal_images"]
 

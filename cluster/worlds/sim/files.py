@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from cluster.storage.sim_disk import SimDisk
+from cluster.reference.storage.sim_disk import SimDisk
 from cluster.worlds.sim.node_slot import NodeSlot
 
 __all__ = ["SimTree"]

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from cluster.node.clock import NodeClock, WallClock
-from cluster.node.node import Node
-from cluster.node.requests import CrashOrder, Reply
-from cluster.storage.sim_disk import SimDisk
+from cluster.reference.node.clock import NodeClock, WallClock
+from cluster.reference.node.node import Node
+from cluster.reference.node.requests import CrashOrder, Reply
+from cluster.reference.storage.sim_disk import SimDisk
 from cluster.worlds.sim.kernel import Future
 
 __all__ = ["NEVER_NS", "NodeSlot"]

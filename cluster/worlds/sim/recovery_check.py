@@ -10,15 +10,15 @@ from typing import Any
 
 import msgspec
 
-from cluster.machine.components import Components
-from cluster.node.config import NodeConfig
-from cluster.node.fatal_errors import REFUSALS
-from cluster.node.key_guards import KeySource
-from cluster.node.node import Node
-from cluster.node.replica import NodeHalted
-from cluster.node.requests import CrashOrder, Reply
-from cluster.raft.messages import Message
-from cluster.storage.sim_disk import SimDisk
+from cluster.reference.machine.components import Components
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.fatal_errors import REFUSALS
+from cluster.reference.node.key_guards import KeySource
+from cluster.reference.node.node import Node
+from cluster.reference.node.replica import NodeHalted
+from cluster.reference.node.requests import CrashOrder, Reply
+from cluster.reference.raft.messages import Message
+from cluster.reference.storage.sim_disk import SimDisk
 
 __all__ = ["RecoveryResult", "check_recovery"]
 

@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from cluster.node.fatal_errors import REFUSALS
-from cluster.node.node import Node
-from cluster.node.replica import NodeHalted
-from cluster.probe import Crash
-from cluster.raft.messages import Message
+from cluster.reference.node.fatal_errors import REFUSALS
+from cluster.reference.node.node import Node
+from cluster.reference.node.replica import NodeHalted
+from cluster.reference.probe import Crash
+from cluster.reference.raft.messages import Message
 from cluster.trace import Stopped
 from cluster.worlds.sim.kernel import Kernel
 from cluster.worlds.sim.network import Network

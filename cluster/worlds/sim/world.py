@@ -2,7 +2,7 @@
 
 This module starts nodes, injects faults and connects the other modules: `scheduler` decides when a
 node acts and how long that takes, `network` what happens to a message, `clients` carries requests,
-`SimDisk` simulates a disk, and `recorder` stores the trace. The nodes are those of `cluster.node`.
+`SimDisk` simulates a disk, and `recorder` stores the trace. The nodes are those of `cluster.reference.node`.
 """
 
 from __future__ import annotations
@@ -12,17 +12,17 @@ from typing import Any
 
 import msgspec
 
-from cluster.machine.components import Components
-from cluster.node.clock import NodeClock, WallClock
-from cluster.node.config import NodeConfig
-from cluster.node.crash_points import check_order
-from cluster.node.dump import dump_disk
-from cluster.node.node import Node
-from cluster.node.replica import Outbox
-from cluster.node.requests import CrashOrder, Reply
-from cluster.probe import Crash
-from cluster.raft.messages import Message
-from cluster.storage.sim_disk import SimDisk
+from cluster.reference.machine.components import Components
+from cluster.reference.node.clock import NodeClock, WallClock
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.crash_points import check_order
+from cluster.reference.node.dump import dump_disk
+from cluster.reference.node.node import Node
+from cluster.reference.node.replica import Outbox
+from cluster.reference.node.requests import CrashOrder, Reply
+from cluster.reference.probe import Crash
+from cluster.reference.raft.messages import Message
+from cluster.reference.storage.sim_disk import SimDisk
 from cluster.trace import Armed, Event
 from cluster.worlds.damage import Damager, require_stopped
 from cluster.worlds.sim.clients import CLIENT, Clients, SimConnection

@@ -23,7 +23,7 @@ from zlib import crc32
 
 import msgspec
 
-from cluster.node.process_config import ProcessConfig
+from cluster.reference.node.process_config import ProcessConfig
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host import sparse_files
 from cluster.worlds.host.control_group import ControlGroup

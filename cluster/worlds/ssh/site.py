@@ -18,7 +18,7 @@ from typing import Any
 
 import msgspec
 
-from cluster.node.process_config import Address, ProcessConfig
+from cluster.reference.node.process_config import Address, ProcessConfig
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.process.host import ExitCallback as OnExit
 from cluster.worlds.process.host import Host

@@ -15,8 +15,8 @@ from typing import Any
 
 import msgspec
 
-from cluster.node.config import NodeConfig
-from cluster.node.process_config import LinkCuts
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.process_config import LinkCuts
 from cluster.worlds.damage import require_stopped
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.process.world import ProcessOptions, ProcessWorld

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from cluster.node.requests import Reply, Request, ok, refused, unknown
+from cluster.reference.node.requests import Reply, Request, ok, refused, unknown
 from cluster.systems.system import Fail, Node, System
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import open_client

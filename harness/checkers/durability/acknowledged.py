@@ -23,10 +23,10 @@ from typing import Any
 
 import msgspec
 
-from cluster.encryption.identity import node16
-from cluster.encryption.payloads import Registration
-from cluster.encryption.registry_rows import decode_row, registry_key
-from cluster.machine.entries import OPCODE_REGISTRATION
+from cluster.reference.encryption.identity import node16
+from cluster.reference.encryption.payloads import Registration
+from cluster.reference.encryption.registry_rows import decode_row, registry_key
+from cluster.reference.machine.entries import OPCODE_REGISTRATION
 from cluster.trace import (
     Applied,
     Event,

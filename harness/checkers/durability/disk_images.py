@@ -32,8 +32,8 @@ from typing import Any
 
 import msgspec
 
-from cluster.encryption.identity import node16
-from cluster.encryption.registry_rows import (
+from cluster.reference.encryption.identity import node16
+from cluster.reference.encryption.registry_rows import (
     RegistryKeyMalformed,
     RegistryValueMalformed,
     decode_key,

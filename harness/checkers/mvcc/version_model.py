@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.machine.kv_requests import KvRequest, micro_operations
+from cluster.reference.machine.kv_requests import KvRequest, micro_operations
 from harness.checkers.raft.committed_log import GroupLog, clock_ceilings, kv_requests
 
 __all__ = ["TimestampError", "Version", "VersionModel"]

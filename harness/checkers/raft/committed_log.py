@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
 
-from cluster.encryption.payloads import (
+from cluster.reference.encryption.payloads import (
     Bootstrap,
     FsmWireMalformed,
     FsmWireSubtagError,
@@ -28,7 +28,7 @@ from cluster.encryption.payloads import (
     decode_registration,
     decode_rotation,
 )
-from cluster.machine.entries import (
+from cluster.reference.machine.entries import (
     ENCRYPTION_OPCODES,
     OPCODE_BATCH,
     OPCODE_KV,
@@ -39,7 +39,7 @@ from cluster.machine.entries import (
     decode_lease,
     opcode_of,
 )
-from cluster.machine.kv_requests import KvMalformed, KvRequest, decode_batch, decode_kv
+from cluster.reference.machine.kv_requests import KvMalformed, KvRequest, decode_batch, decode_kv
 from cluster.trace import Appended, Committed, Event, Installed, KeysStored, RoleChanged, Started
 from harness.checkers.raft.encrypted_entries import EntryReader
 from harness.checkers.raft.trace_views import once_per_trace

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.encryption.envelope import unwrap_payload
-from cluster.encryption.errors import EncryptionApplyError, RaftUnwrapFailed
-from cluster.encryption.key_wrapping import unwrap_key
-from cluster.encryption.keystore import Keystore
-from cluster.encryption.node_keys import FRAME_BYTES, is_framed
-from cluster.encryption.payloads import decode_bootstrap, decode_rotation
-from cluster.machine.entries import OPCODE_BOOTSTRAP, OPCODE_ROTATION, body_of, opcode_of
+from cluster.reference.encryption.envelope import unwrap_payload
+from cluster.reference.encryption.errors import EncryptionApplyError, RaftUnwrapFailed
+from cluster.reference.encryption.key_wrapping import unwrap_key
+from cluster.reference.encryption.keystore import Keystore
+from cluster.reference.encryption.node_keys import FRAME_BYTES, is_framed
+from cluster.reference.encryption.payloads import decode_bootstrap, decode_rotation
+from cluster.reference.machine.entries import OPCODE_BOOTSTRAP, OPCODE_ROTATION, body_of, opcode_of
 from harness.run_keys import KEK
 
 __all__ = ["EntryReader"]

@@ -27,8 +27,8 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
-from cluster.encryption.identity import full_node_id, node16
-from cluster.machine.entries import ENCRYPTION_OPCODES, OPCODE_REGISTRATION
+from cluster.reference.encryption.identity import full_node_id, node16
+from cluster.reference.machine.entries import ENCRYPTION_OPCODES, OPCODE_REGISTRATION
 from cluster.trace import (
     Applied,
     Event,

@@ -21,9 +21,9 @@ from collections import Counter
 from itertools import pairwise, starmap
 from typing import Any
 
-from cluster.encryption.stored_values import version_key
-from cluster.machine.entries import OPCODE_BOOTSTRAP, OPCODE_ROTATION
-from cluster.machine.row_keys import VERSION_PREFIX, session_key, user_key
+from cluster.reference.encryption.stored_values import version_key
+from cluster.reference.machine.entries import OPCODE_BOOTSTRAP, OPCODE_ROTATION
+from cluster.reference.machine.row_keys import VERSION_PREFIX, session_key, user_key
 from cluster.trace import Applied, EpochBegun, Event, Fault, Installed, KeysStored, Started, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import LastCrash, finding, prioritise_findings

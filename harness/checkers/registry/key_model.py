@@ -10,7 +10,7 @@ from bisect import bisect_right
 
 import msgspec
 
-from cluster.encryption.payloads import (
+from cluster.reference.encryption.payloads import (
     PURPOSE_STORAGE,
     SUB_TAG_ENABLE_RAFT_ENVELOPE,
     SUB_TAG_ENABLE_STORAGE_ENVELOPE,

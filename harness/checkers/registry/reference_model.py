@@ -18,9 +18,9 @@ from operator import attrgetter
 
 import msgspec
 
-from cluster.encryption.identity import node16
-from cluster.encryption.payloads import Registration
-from cluster.encryption.registry_rows import RegistryRow, encode_row
+from cluster.reference.encryption.identity import node16
+from cluster.reference.encryption.payloads import Registration
+from cluster.reference.encryption.registry_rows import RegistryRow, encode_row
 from cluster.trace import Event
 from harness.checkers.raft.committed_log import EncryptionEntry, committed_logs, encryption_entries
 from harness.checkers.raft.trace_views import once_per_trace

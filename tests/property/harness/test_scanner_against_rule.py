@@ -16,7 +16,7 @@ from harness.formats.scanning import NotScannable, scan_events
 from harness.formats.source import Source
 from harness.history.columns import Events, Misfit, events_from
 from harness.history.journal import HistoryDamaged
-from harness.results.events import events_of
+from reports.results.events import events_of
 
 EDN = [
     "{:index 0, :time 5, :type :invoke, :process 0, :f :read, :value nil}",

@@ -9,10 +9,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from machine_lab import NODE, Lab, LabProbe, Platter, registration_payload
 
-from cluster.machine.entries import encode_entry, encode_lease_payload
-from cluster.machine.kv_requests import KvRequest, encode_kv
-from cluster.probe import Crash
-from cluster.raft.messages import Entry
+from cluster.reference.machine.entries import encode_entry, encode_lease_payload
+from cluster.reference.machine.kv_requests import KvRequest, encode_kv
+from cluster.reference.probe import Crash
+from cluster.reference.raft.messages import Entry
 
 POINTS = [
     "reg.before_get",

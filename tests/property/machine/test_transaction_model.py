@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from machine_lab import Lab
 
-from cluster.machine.kv_requests import is_read_only, micro_operations
+from cluster.reference.machine.kv_requests import is_read_only, micro_operations
 
 KEYS = "abc"
 numbers = st.integers(-2, 2)

@@ -6,8 +6,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from machine_lab import Lab
 
-from cluster.machine.entries import encode_lease_payload
-from cluster.machine.kv_requests import KvRequest, MicroOperation, encode_kv
+from cluster.reference.machine.entries import encode_lease_payload
+from cluster.reference.machine.kv_requests import KvRequest, MicroOperation, encode_kv
 
 KEYS = "ab"
 MS = 1 << 16

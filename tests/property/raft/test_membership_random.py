@@ -9,10 +9,10 @@ import random
 import pytest
 from raft_chaos import Chaos
 
-from cluster.bugs.commit_bugs import ChangesBeforeOwnCommit, ChangesOverlap
-from cluster.raft.core import Raft
-from cluster.raft.messages import SnapshotMeta
-from cluster.raft.quorum import majority_value
+from cluster.reference.bugs.commit_bugs import ChangesBeforeOwnCommit, ChangesOverlap
+from cluster.reference.raft.core import Raft
+from cluster.reference.raft.messages import SnapshotMeta
+from cluster.reference.raft.quorum import majority_value
 
 SPARES = 4
 ACTS = 600

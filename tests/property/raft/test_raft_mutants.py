@@ -5,8 +5,8 @@ import random
 import pytest
 from raft_chaos import Chaos
 
-from cluster.raft.core import Raft
-from cluster.raft.messages import AppendReply, VoteReply
+from cluster.reference.raft.core import Raft
+from cluster.reference.raft.messages import AppendReply, VoteReply
 
 SEEDS = 3000
 ACTS = 600

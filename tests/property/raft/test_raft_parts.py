@@ -3,10 +3,10 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.raft.log import NO_TERM, Log
-from cluster.raft.messages import Entry
-from cluster.raft.progress import Progress
-from cluster.raft.quorum import majority_value, vote_result
+from cluster.reference.raft.log import NO_TERM, Log
+from cluster.reference.raft.messages import Entry
+from cluster.reference.raft.progress import Progress
+from cluster.reference.raft.quorum import majority_value, vote_result
 
 VOTERS = tuple(f"n{number}" for number in range(1, 8))
 

@@ -3,9 +3,9 @@
 import pytest
 from checker_traces import ROLLBACK, TraceBuilder, invariants, registration
 
-from cluster.encryption.payloads import encode_registration
-from cluster.machine.entries import encode_entry
-from cluster.machine.kv_requests import KvRequest, encode_batch
+from cluster.reference.encryption.payloads import encode_registration
+from cluster.reference.machine.entries import encode_entry
+from cluster.reference.machine.kv_requests import KvRequest, encode_batch
 from cluster.trace import Fault, Installed, SnapshotTaken
 from harness.checkers.evidence import LastCrash
 from harness.checkers.raft.committed_log import (

@@ -3,8 +3,8 @@
 import msgspec
 from checker_traces import TraceBuilder, history
 
-from cluster.machine.entries import encode_entry
-from cluster.machine.kv_requests import KvRequest, encode_kv
+from cluster.reference.machine.entries import encode_entry
+from cluster.reference.machine.kv_requests import KvRequest, encode_kv
 from harness.checkers.linearizability import Linearizability
 from harness.checkers.raft.log_outcomes import outcomes_from_log
 

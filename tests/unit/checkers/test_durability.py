@@ -4,7 +4,7 @@ import json
 
 from checker_traces import TraceBuilder, history, invariants, registration
 
-from cluster.encryption.registry_rows import registry_key
+from cluster.reference.encryption.registry_rows import registry_key
 from cluster.trace import FalseClaim, Fault, Installed
 from harness.checkers.durability.acknowledged import Durability
 

@@ -7,10 +7,10 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.encryption.identity import full_node_id, node16
-from cluster.encryption.payloads import Bootstrap, Registration
-from cluster.encryption.registry_rows import RegistryRow, encode_row, registry_key
-from cluster.machine.entries import (
+from cluster.reference.encryption.identity import full_node_id, node16
+from cluster.reference.encryption.payloads import Bootstrap, Registration
+from cluster.reference.encryption.registry_rows import RegistryRow, encode_row, registry_key
+from cluster.reference.machine.entries import (
     encode_bootstrap_payload,
     encode_entry,
     encode_registration_payload,

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from cluster.machine.entries import encode_entry
-from cluster.machine.kv_requests import KvRequest, encode_kv
-from cluster.machine.row_keys import user_key
+from cluster.reference.machine.entries import encode_entry
+from cluster.reference.machine.kv_requests import KvRequest, encode_kv
+from cluster.reference.machine.row_keys import user_key
 from cluster.trace import Appended, Applied, Committed, Event, Installed, KeysStored, Started
 from harness.checkers.checker import Run
 from harness.checkers.registry.key_lifecycle import KeyLifecycle

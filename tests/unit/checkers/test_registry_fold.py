@@ -2,8 +2,8 @@
 
 import pytest
 
-from cluster.encryption.identity import node16
-from cluster.encryption.payloads import Registration
+from cluster.reference.encryption.identity import node16
+from cluster.reference.encryption.payloads import Registration
 from harness.checkers.raft.committed_log import EncryptionEntry
 from harness.checkers.registry.reference_model import ReferenceRegistry
 

@@ -5,8 +5,8 @@ specification is reported by name.
 import pytest
 from checker_traces import COLLISION, ROLLBACK, TraceBuilder, history, invariants
 
-from cluster.encryption.registry_rows import RegistryRow, encode_row
-from cluster.machine.entries import encode_entry
+from cluster.reference.encryption.registry_rows import RegistryRow, encode_row
+from cluster.reference.machine.entries import encode_entry
 from cluster.trace import Applied, Fault, Stopped
 from harness.checkers.registry.checker import RegistryModel
 

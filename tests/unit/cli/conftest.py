@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli import check
+from commands.cli import check
 
 
 @pytest.fixture(autouse=True)

@@ -12,8 +12,8 @@ from xml.dom import minidom
 
 import pytest
 
-from harness.cli import check, main
-from harness.cli.exit_codes import Exit
+from commands.cli import check, main
+from commands.cli.exit_codes import Exit
 from harness.formats import decoded, edn, jepsen_edn, source
 from harness.formats.catalogue import detect, load_operations
 from reports.night_page import render_junit, render_summary

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaign.run.jobs import run_seed
-from harness.cli import main
-from harness.cli.output import print_reproduction
+from commands.campaign.run.jobs import run_seed
+from commands.cli import main
+from commands.cli.output import print_reproduction
 from harness.scenario import Scenario
 from harness.store import Store
 

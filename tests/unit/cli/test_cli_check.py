@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 from object_histories import CONVICTED
 
+from commands.cli import main
+from commands.cli.exit_codes import Exit
 from harness.check.models import JUDGES
-from harness.cli import main
-from harness.cli.exit_codes import Exit
 
 STALE = (
     "0\t:invoke\t:write\t1\n0\t:ok\t:write\t1\n"
@@ -239,7 +239,7 @@ def test_viewer_asks_for_a_model(file, capsys) -> None:
 def test_documentation_names_every_model(model: str) -> None:
     """docs/check.md and --help know every model of the table."""
     root = Path(__file__).parents[3]
-    help_text = (root / "harness/cli/check.py").read_text()
+    help_text = (root / "commands/cli/check.py").read_text()
 
     assert f"`{model}`" in (root / "docs/check.md").read_text()
     assert model in help_text
@@ -249,7 +249,7 @@ def test_documentation_names_every_model(model: str) -> None:
 def test_simulation_needs_no_columns() -> None:
     """Everything that a simulated run loads does without numpy."""
     script = (
-        "import sys\nimport harness.campaign.run.jobs, harness.campaign.run.simulation, workloads.catalogue\n"
+        "import sys\nimport commands.campaign.run.jobs, commands.campaign.run.simulation, workloads.catalogue\n"
         "assert 'numpy' not in sys.modules"
     )
 

@@ -9,10 +9,10 @@ import json
 import pytest
 
 import reprise
+from commands.cli import main
+from commands.cli.exit_codes import Exit
 from harness.check.run_checker import LinearizableObject
 from harness.checkers.checker import Run
-from harness.cli import main
-from harness.cli.exit_codes import Exit
 from harness.formats.catalogue import load_operations
 
 

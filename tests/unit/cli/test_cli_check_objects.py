@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from object_histories import CONVICTED, one_by_one
 
-from harness.cli import main
-from harness.cli.exit_codes import Exit
+from commands.cli import main
+from commands.cli.exit_codes import Exit
 
 
 @pytest.fixture

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli import main
-from harness.cli.exit_codes import Exit
+from commands.cli import main
+from commands.cli.exit_codes import Exit
 
 
 @pytest.fixture

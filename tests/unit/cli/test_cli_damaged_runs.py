@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaign.run.jobs import run_seed
-from harness.cli import main
-from harness.cli.exit_codes import Exit
+from commands.campaign.run.jobs import run_seed
+from commands.cli import main
+from commands.cli.exit_codes import Exit
 from harness.scenario import Scenario
 from harness.store import Store
 

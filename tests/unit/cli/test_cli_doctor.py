@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from harness.cli import doctor, main
+from commands.cli import doctor, main
 
 
 def test_worlds_of_this_version_work_here(capsys: pytest.CaptureFixture[str]) -> None:

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from harness.cli import main
+from commands.cli import main
 
 
 @pytest.mark.slow

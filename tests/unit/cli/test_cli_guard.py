@@ -11,8 +11,8 @@ from typing import Any
 import click
 import pytest
 
-from harness.cli import error_handling, main
-from harness.cli.exit_codes import Exit, exit_for
+from commands.cli import error_handling, main
+from commands.cli.exit_codes import Exit, exit_for
 from harness.errors import UserMistake
 
 

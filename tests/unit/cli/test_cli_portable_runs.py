@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli import main
+from commands.cli import main
 from reports.verdicts import portable_command
 
 pytestmark = pytest.mark.slow

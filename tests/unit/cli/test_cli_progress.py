@@ -6,7 +6,7 @@ import io
 
 import pytest
 
-from harness.cli.progress import PLAIN_LINE_INTERVAL_NS, PlainProgress, progress
+from commands.cli.progress import PLAIN_LINE_INTERVAL_NS, PlainProgress, progress
 
 
 def test_plain_lines_come_now_and_then() -> None:

@@ -6,9 +6,9 @@ import pytest
 from key_lab import LIFE, change, lab_with_keys, settled
 from node_lab import Lab, write_out
 
-from cluster.encryption.sidecar import SIDECAR_NAME
-from cluster.node.halted import NodeHalted
-from harness.cli.repair import command
+from cluster.reference.encryption.sidecar import SIDECAR_NAME
+from cluster.reference.node.halted import NodeHalted
+from commands.cli.repair import command
 from harness.errors import UserMistake
 
 OTHER_USER = 12345

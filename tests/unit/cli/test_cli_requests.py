@@ -9,12 +9,12 @@ from typing import Any
 import click
 import pytest
 
-from harness.campaign.run import jobs
-from harness.campaign.search.many_seeds import SearchMode
-from harness.cli import main
-from harness.cli.options import Request, known, output_options, request_from, scenario_options
-from harness.cli.parameter_types import LIST, unknown_name
-from harness.cli.scenarios import scenarios_from
+from commands.campaign.run import jobs
+from commands.campaign.search.many_seeds import SearchMode
+from commands.cli import main
+from commands.cli.options import Request, known, output_options, request_from, scenario_options
+from commands.cli.parameter_types import LIST, unknown_name
+from commands.cli.scenarios import scenarios_from
 from harness.errors import UserMistake
 
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli import main
-from harness.cli.exit_codes import Exit
+from commands.cli import main
+from commands.cli.exit_codes import Exit
 from workloads.catalogue import WORKLOADS
 
 MODELS = {

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli import main, options
-from harness.cli.exit_codes import Exit
+from commands.cli import main, options
+from commands.cli.exit_codes import Exit
 
 
 @pytest.mark.parametrize("command", [["run", "set"], ["search", "set", "--seeds", "1"]])

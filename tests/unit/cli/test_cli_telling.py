@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from commands.cli.output import print_summary
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.run.stats import Stats
-from harness.cli.output import print_summary
 from harness.verdict import judge, results
 from reports.totals import USER_FACTS_MAX
 

@@ -6,9 +6,9 @@ import copy
 
 import pytest
 
-from harness.campaign import extensions
-from harness.cli import main
-from harness.cli.exit_codes import Exit
+from commands.campaign import extensions
+from commands.cli import main
+from commands.cli.exit_codes import Exit
 from harness.toml_writer import dumps
 
 AFTER = {"kind": "event", "event": "role", "role": "leader", "after": {"event": "restarted"}}

@@ -9,7 +9,7 @@ import pytest
 
 from cluster import command_name
 from cluster.command_name import as_called
-from harness.cli.output import print_summary
+from commands.cli.output import print_summary
 
 
 @pytest.mark.parametrize(

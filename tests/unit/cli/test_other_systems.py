@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.cli import main
+from commands.cli import main
 
 ROOT = Path(__file__).parents[3]
 MACOS = """
@@ -27,7 +27,7 @@ for module, names in {
         if hasattr(module, name):
             delattr(module, name)
 if __name__ == "__main__":
-    from harness.cli import main
+    from commands.cli import main
     sys.exit(main())
 """
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from cluster.encryption.envelope import unwrap_payload, wrap_payload
-from cluster.encryption.errors import (
+from cluster.reference.encryption.envelope import unwrap_payload, wrap_payload
+from cluster.reference.encryption.errors import (
     BadKeySize,
     EncryptedValueReservedState,
     EnvelopeShort,
@@ -15,10 +15,10 @@ from cluster.encryption.errors import (
     UnknownKeyId,
     WriteCountExhausted,
 )
-from cluster.encryption.key_wrapping import unwrap_key, wrap_key
-from cluster.encryption.keystore import Keystore
-from cluster.encryption.nonces import NonceFactory
-from cluster.encryption.stored_values import (
+from cluster.reference.encryption.key_wrapping import unwrap_key, wrap_key
+from cluster.reference.encryption.keystore import Keystore
+from cluster.reference.encryption.nonces import NonceFactory
+from cluster.reference.encryption.stored_values import (
     StoredValue,
     decode_value,
     encode_cleartext,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.encryption.key_state import (
+from cluster.reference.encryption.key_state import (
     KeyEntryRejected,
     KeyState,
     after_bootstrap,
@@ -10,7 +10,7 @@ from cluster.encryption.key_state import (
     decode_key_state,
     key_state_rows,
 )
-from cluster.encryption.payloads import (
+from cluster.reference.encryption.payloads import (
     PURPOSE_RAFT,
     PURPOSE_STORAGE,
     SUB_TAG_ENABLE_RAFT_ENVELOPE,

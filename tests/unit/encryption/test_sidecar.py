@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from crashing_disk import CrashingDisk
 
-from cluster.encryption import errors
-from cluster.encryption.sidecar import (
+from cluster.reference.encryption import errors
+from cluster.reference.encryption.sidecar import (
     ActiveKeys,
     Sidecar,
     SidecarKey,
@@ -16,10 +16,10 @@ from cluster.encryption.sidecar import (
     encode_sidecar,
     utc_text,
 )
-from cluster.encryption.sidecar_file import read_sidecar, write_sidecar
-from cluster.probe import Crash
-from cluster.storage.real_disk import RealDisk
-from cluster.storage.sim_disk import SimDisk
+from cluster.reference.encryption.sidecar_file import read_sidecar, write_sidecar
+from cluster.reference.probe import Crash
+from cluster.reference.storage.real_disk import RealDisk
+from cluster.reference.storage.sim_disk import SimDisk
 
 CREATED = "2026-01-02T03:04:05Z"
 SIDECAR = Sidecar(

@@ -10,10 +10,10 @@ import pytest
 
 from cluster.trace import Appended, RoleChanged
 from cluster.worlds.tape import Tape
-from harness.campaign.cross_world.event_order import leader_in, scenario_by_events
-from harness.campaign.run.plan import make_plan
-from harness.campaign.run.simulation import simulate
-from harness.campaign.shrink.recorded_schedule import healing_position
+from commands.campaign.cross_world.event_order import leader_in, scenario_by_events
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.simulation import simulate
+from commands.campaign.shrink.recorded_schedule import healing_position
 from harness.generator import PENDING, in_order, new_context, once
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import At, FaultEntry, InOrder, OnEvent, Scenario

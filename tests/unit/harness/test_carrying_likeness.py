@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.trace import HitPoint, RoleChanged
-from harness.campaign.cross_world.similarity import main_events, similarity_of
+from commands.campaign.cross_world.similarity import main_events, similarity_of
 from harness.history.operation import NEMESIS, Operation
 
 _HISTORY = [

@@ -9,7 +9,7 @@ import pytest
 from cluster.ledger import LedgerRecord
 from cluster.trace import Fault
 from cluster.worlds.host.power_disk.crash_gate import CrashGate
-from harness.campaign.explore.cluster_crashes import (
+from commands.campaign.explore.cluster_crashes import (
     cluster_crashes,
     crashes_in,
     suspect,

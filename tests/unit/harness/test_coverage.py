@@ -13,7 +13,7 @@ from cluster.trace import (
     Started,
     Stopped,
 )
-from harness.campaign.search.coverage import CRASH, ENTRY, RAFT, cells_of
+from harness.records.coverage import CRASH, ENTRY, RAFT, cells_of
 
 NODES = ("n1", "n2", "n3")
 

@@ -10,9 +10,9 @@ from typing import Any
 
 import pytest
 
-from harness.campaign.run.code_version import environment
-from harness.campaign.search import dask_pool
-from harness.campaign.search.dask_pool import DaskPool
+from commands.campaign.search import dask_pool
+from commands.campaign.search.dask_pool import DaskPool
+from harness.code_version import environment
 from harness.errors import RunFailed, UserMistake
 
 pytestmark = pytest.mark.slow  # imports dask.distributed

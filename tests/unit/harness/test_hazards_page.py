@@ -3,7 +3,7 @@
 import re
 from pathlib import Path
 
-from cluster.bugs.catalogue import CATALOGUE
+from cluster.reference.bugs.catalogue import CATALOGUE
 
 PAGE = Path(__file__).parents[3] / "docs/hazards.md"
 

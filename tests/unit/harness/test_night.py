@@ -8,15 +8,14 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from harness.campaign.nightly.folder import (
-    GOES_ON_FOR_S,
-    open_night,
-    read_runs,
-    search_progress,
-    write_run,
-)
-from harness.campaign.nightly.plan import Expected, Step
-from harness.campaign.nightly.progress import (
+from commands.campaign.nightly.search_progress import search_progress
+from commands.campaign.search.many_seeds import RunBrief
+from commands.cli import nightly, nightly_entry
+from harness.checkers.checker import Valid
+from harness.errors import UserMistake
+from harness.records.night_folder import GOES_ON_FOR_S, open_night, read_runs, write_run
+from harness.records.night_plan import Expected, Step
+from harness.records.night_progress import (
     ATTEMPTS_MAX,
     Began,
     Begun,
@@ -31,10 +30,6 @@ from harness.campaign.nightly.progress import (
     grade,
     took_s,
 )
-from harness.campaign.search.many_seeds import RunBrief
-from harness.checkers.checker import Valid
-from harness.cli import nightly, nightly_entry
-from harness.errors import UserMistake
 from harness.scenario import Scenario
 
 

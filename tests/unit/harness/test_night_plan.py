@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaign.nightly.plan import PlanContext, load_plan
-from harness.cli.options import known
-from harness.cli.scenarios import USUAL
+from commands.campaign.nightly.plan import PlanContext, load_plan
+from commands.cli.options import known
+from commands.cli.scenarios import USUAL
 from harness.errors import UserMistake
 
 EXAMPLES = Path(__file__).parents[3] / "examples"

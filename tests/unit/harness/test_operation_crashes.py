@@ -12,7 +12,7 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.power_disk.crash_gate import CrashGate
 from cluster.worlds.host.power_disk.messages import Strike
 from cluster.worlds.world import DiskCrash
-from harness.campaign.explore.operation_crashes import (
+from commands.campaign.explore.operation_crashes import (
     LINE_MAX,
     crashes_of,
     last_error,

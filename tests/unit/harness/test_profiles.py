@@ -8,16 +8,16 @@ import msgspec
 import pytest
 
 from cluster.worlds.tape import Tape
-from harness.campaign.run.plan import make_plan
-from harness.campaign.search.bug_score import search_blind
-from harness.campaign.search.profiles import (
+from commands.campaign.run.plan import make_plan
+from commands.campaign.search.bug_score import search_blind
+from commands.campaign.search.profiles import (
     KEY_PROFILES,
     PROFILES,
     VERSION_PROFILES,
     draw_profile,
 )
+from commands.cli.options import _changes, known
 from harness.checkers.run.named_faults import NamedFaults
-from harness.cli.options import _changes, known
 from harness.scenario import PROFILE, Scenario, load_scenario
 
 

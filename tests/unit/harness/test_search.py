@@ -8,13 +8,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.campaign.run.jobs import run_seeds
-from harness.campaign.run.replay import replay
-from harness.campaign.run.simulation import simulate
-from harness.campaign.search import many_seeds
-from harness.campaign.search.attempt import Attempt
-from harness.campaign.search.coverage_files import read_coverage
-from harness.campaign.search.many_seeds import (
+from commands.campaign.run.jobs import run_seeds
+from commands.campaign.run.replay import replay
+from commands.campaign.run.simulation import simulate
+from commands.campaign.search import many_seeds
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.many_seeds import (
     PLAIN,
     RunBrief,
     Search,
@@ -23,8 +22,9 @@ from harness.campaign.search.many_seeds import (
     search,
     verdict_of,
 )
-from harness.cli.options import known
+from commands.cli.options import known
 from harness.errors import UserMistake
+from harness.records.coverage_files import read_coverage
 from harness.scenario import Scenario
 from harness.store import Store, open_run
 

@@ -12,16 +12,16 @@ from typing import Any
 import pytest
 
 from cluster.worlds.sim.network import Network
-from harness.campaign.search.attempt import Attempt, finish
-from harness.campaign.search.determinism_check import (
+from commands.campaign.search.attempt import Attempt, finish
+from commands.campaign.search.determinism_check import (
     NotDeterministic,
     check_determinism,
     first_difference,
     is_checked,
     watched,
 )
-from harness.cli.error_handling import run_command
-from harness.cli.exit_codes import Exit
+from commands.cli.error_handling import run_command
+from commands.cli.exit_codes import Exit
 from harness.scenario import Scenario
 
 ATTEMPT = Attempt(0, Scenario(workload="set", nodes=3, time_limit_s=0.6, seed=4))

@@ -11,14 +11,14 @@ import msgspec
 import pytest
 
 from cluster.worlds.tape import Tape
-from harness.campaign.run.plan import make_plan
-from harness.campaign.run.simulation import simulate
-from harness.campaign.shrink.failure_cause import Cause, causes_of, fails_for, main_cause
-from harness.campaign.shrink.known_answers import KnownResults
-from harness.campaign.shrink.minimiser import TryCandidates, minimise
-from harness.campaign.shrink.passes import fewer_nodes, plainer_faults
-from harness.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of, schedule_of
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.simulation import simulate
+from commands.campaign.shrink.known_answers import KnownResults
+from commands.campaign.shrink.minimiser import TryCandidates, minimise
+from commands.campaign.shrink.passes import fewer_nodes, plainer_faults
+from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of, schedule_of
 from harness.history.operation import Operation
+from harness.records.failure_cause import Cause, causes_of, fails_for, main_cause
 from harness.scenario import At, FaultEntry, Scenario
 from workloads.exact import ExactStep
 

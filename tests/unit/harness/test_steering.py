@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import Counter
 
 from cluster.worlds.tape import Tape
-from harness.campaign.search.attempt import Attempt
-from harness.campaign.search.coverage import Cell
-from harness.campaign.search.steering import ARCHIVE_MAX, Steering, altered
-from harness.campaign.search.swarm_config import draw_configuration
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.steering import ARCHIVE_MAX, Steering, altered
+from commands.campaign.search.swarm_config import draw_configuration
+from harness.records.coverage import Cell
 from harness.scenario import SURVIVABLE, At, FaultEntry, Scenario
 
 PLAN = {"plan": [1, 2], "swarm": [3]}

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from cluster.trace import Event, Fault, Halted, Passed, RoleChanged, Started, Stopped
-from harness.campaign.run.simulation import simulate
+from commands.campaign.run.simulation import simulate
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
 from harness.runner.triggers import Trigger, TriggerMatcher

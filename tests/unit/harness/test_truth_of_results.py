@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 
 import reprise
-from harness.campaign.systems.execution import check_system
+from commands.campaign.systems.execution import check_system
 from harness.checkers.checker import check_safely
 from harness.scenario import Scenario
 

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from cluster.worlds.host import sparse_files
-from harness.campaign.run.outcome import Finished, store_run
-from harness.cli import main
+from commands.campaign.run.outcome import Finished, store_run
+from commands.cli import main
 from harness.scenario import Scenario
 from harness.store import RunFolder, Store
 

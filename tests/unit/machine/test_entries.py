@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.encryption.payloads import (
+from cluster.reference.encryption.payloads import (
     Bootstrap,
     Registration,
     Rotation,
@@ -10,7 +10,7 @@ from cluster.encryption.payloads import (
     decode_registration,
     decode_rotation,
 )
-from cluster.machine.entries import (
+from cluster.reference.machine.entries import (
     ENCRYPTION_OPCODES,
     NO_OPCODE,
     OPCODE_REGISTRATION,

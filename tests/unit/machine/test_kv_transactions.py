@@ -4,7 +4,7 @@ import msgspec
 import pytest
 from machine_lab import Lab, LabProbe
 
-from cluster.machine.kv_requests import (
+from cluster.reference.machine.kv_requests import (
     MICRO_OPERATIONS_MAX,
     KvMalformed,
     KvRequest,
@@ -18,7 +18,7 @@ from cluster.machine.kv_requests import (
     kv_request,
     micro_operations,
 )
-from cluster.machine.transactions import RESULT_BYTES_MAX
+from cluster.reference.machine.transactions import RESULT_BYTES_MAX
 
 
 @pytest.fixture

@@ -5,16 +5,16 @@ import random
 import pytest
 from machine_lab import NODE, registration_payload
 
-from cluster.encryption.applier import EncryptionApplier
-from cluster.encryption.registry import StateStoreRegistry, writer_registry_for
-from cluster.machine.entries import encode_entry
-from cluster.machine.kv_requests import KvRequest, encode_kv
-from cluster.machine.machine import MachineConfig, StateMachine
-from cluster.probe import Crash, SilentProbe
-from cluster.raft.messages import Entry
-from cluster.storage.directories import make_directories
-from cluster.storage.sim_disk import SimDisk
-from cluster.storage.sqlite_store import SqliteStore
+from cluster.reference.encryption.applier import EncryptionApplier
+from cluster.reference.encryption.registry import StateStoreRegistry, writer_registry_for
+from cluster.reference.machine.entries import encode_entry
+from cluster.reference.machine.kv_requests import KvRequest, encode_kv
+from cluster.reference.machine.machine import MachineConfig, StateMachine
+from cluster.reference.probe import Crash, SilentProbe
+from cluster.reference.raft.messages import Entry
+from cluster.reference.storage.directories import make_directories
+from cluster.reference.storage.sim_disk import SimDisk
+from cluster.reference.storage.sqlite_store import SqliteStore
 
 STORE = "g0/store"
 PAYLOADS = [

@@ -3,8 +3,8 @@
 import pytest
 from machine_lab import Lab
 
-from cluster.machine.kv_requests import KvRequest, KvResponse, encode_batch
-from cluster.machine.rows import SESSION_PREFIX
+from cluster.reference.machine.kv_requests import KvRequest, KvResponse, encode_batch
+from cluster.reference.machine.rows import SESSION_PREFIX
 
 STALE = KvResponse(False, None, "stale")
 

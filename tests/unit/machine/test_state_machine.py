@@ -3,27 +3,27 @@
 import pytest
 from machine_lab import NODE, STORE_PATH, TWIN, Lab, LabProbe, Platter, registration_payload
 
-from cluster.encryption.errors import EncryptionApplyError
-from cluster.encryption.identity import node16
-from cluster.encryption.payloads import Bootstrap, Registration, Rotation
-from cluster.encryption.registry_rows import (
+from cluster.reference.encryption.errors import EncryptionApplyError
+from cluster.reference.encryption.identity import node16
+from cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
+from cluster.reference.encryption.registry_rows import (
     RegistryRow,
     encode_index,
     encode_row,
     index_key,
     registry_key,
 )
-from cluster.machine.entries import (
+from cluster.reference.machine.entries import (
     encode_bootstrap_payload,
     encode_entry,
     encode_lease_payload,
     encode_rotation_payload,
 )
-from cluster.machine.machine import MachineConfig, MachineHalted, StateMachine
-from cluster.probe import SilentProbe
-from cluster.raft.configuration import Configuration, encode_configuration
-from cluster.raft.messages import Entry
-from cluster.storage.state_store import StoreFailed
+from cluster.reference.machine.machine import MachineConfig, MachineHalted, StateMachine
+from cluster.reference.probe import SilentProbe
+from cluster.reference.raft.configuration import Configuration, encode_configuration
+from cluster.reference.raft.messages import Entry
+from cluster.reference.storage.state_store import StoreFailed
 from cluster.trace import Applied
 
 KEY = registry_key(1, node16(NODE))

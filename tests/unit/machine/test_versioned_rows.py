@@ -3,16 +3,16 @@
 import pytest
 from machine_lab import Lab, LabProbe, Platter
 
-from cluster.encryption.stored_values import version_key
-from cluster.machine.entries import encode_lease_payload
-from cluster.machine.kv_requests import KvRequest, MicroOperation, encode_kv
-from cluster.machine.versioned_rows import (
+from cluster.reference.encryption.stored_values import version_key
+from cluster.reference.machine.entries import encode_lease_payload
+from cluster.reference.machine.kv_requests import KvRequest, MicroOperation, encode_kv
+from cluster.reference.machine.versioned_rows import (
     COMPACTION_ROWS,
     FINAL_WATERMARK_KEY,
     PENDING_WATERMARK_KEY,
 )
-from cluster.probe import Crash
-from cluster.storage.state_store import StoreRefused
+from cluster.reference.probe import Crash
+from cluster.reference.storage.state_store import StoreRefused
 
 MS = 1 << 16
 """One millisecond of a timestamp."""

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from cluster.trace import HitPoint, Passed, RoleChanged, Stopped
-from harness.campaign.run.simulation import simulate
-from harness.cli.options import known
+from commands.campaign.run.simulation import simulate
+from commands.cli.options import known
 from harness.scenario import load_scenario
 
 EXAMPLE = Path(__file__).parents[3] / "examples" / "snapshot-of-a-follower.toml"

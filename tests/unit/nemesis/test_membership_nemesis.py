@@ -5,13 +5,13 @@ found.
 import msgspec
 import pytest
 
-from cluster.machine.components import Components
-from cluster.raft.core import Raft
-from cluster.raft.quorum import majority_value
+from cluster.reference.machine.components import Components
+from cluster.reference.raft.core import Raft
+from cluster.reference.raft.quorum import majority_value
 from cluster.trace import Installed, Reconfigured
 from cluster.worlds.tape import Tape
-from harness.campaign.run.plan import make_plan
-from harness.campaign.run.simulation import simulate, simulate_plan
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.simulation import simulate, simulate_plan
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS
 from harness.scenario import At, FaultEntry, Scenario

@@ -8,8 +8,8 @@ import asyncio
 
 import pytest
 
-from cluster.client import NodeConnection
-from cluster.node.frames import (
+from cluster.reference.client import NodeConnection
+from cluster.reference.node.frames import (
     REQUEST_BYTES_MAX,
     FrameReader,
     ReplyFrame,
@@ -17,7 +17,7 @@ from cluster.node.frames import (
     decode_request_frame,
     frame,
 )
-from cluster.node.requests import Request, ok
+from cluster.reference.node.requests import Request, ok
 from cluster.worlds.local.ports import HeldPorts
 
 SECOND_NS = 1_000_000_000

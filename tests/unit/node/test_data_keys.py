@@ -5,7 +5,7 @@ from base64 import b64encode
 import pytest
 from key_lab import BOOTSTRAP, LIFE, change, lab_with_keys, rotation, settled
 
-from cluster.encryption.errors import (
+from cluster.reference.encryption.errors import (
     KekMismatch,
     KekNotConfigured,
     KekRequiredWithFlag,
@@ -13,17 +13,17 @@ from cluster.encryption.errors import (
     NodeIdCollision,
     SidecarPresentWithoutFlag,
 )
-from cluster.encryption.identity import full_node_id
-from cluster.encryption.node_keys import NodeKeys
-from cluster.encryption.payloads import Registration
-from cluster.encryption.sidecar import SIDECAR_NAME, ActiveKeys, Sidecar, SidecarKey
-from cluster.machine.entries import encode_entry, encode_registration_payload
-from cluster.node.crash_points import KEY_POINTS
-from cluster.node.key_guards import check_own_registrations
-from cluster.node.requests import CrashOrder
-from cluster.probe import Crash, SilentProbe
-from cluster.raft.messages import Entry
-from cluster.storage.sim_disk import SimDisk
+from cluster.reference.encryption.identity import full_node_id
+from cluster.reference.encryption.node_keys import NodeKeys
+from cluster.reference.encryption.payloads import Registration
+from cluster.reference.encryption.sidecar import SIDECAR_NAME, ActiveKeys, Sidecar, SidecarKey
+from cluster.reference.machine.entries import encode_entry, encode_registration_payload
+from cluster.reference.node.crash_points import KEY_POINTS
+from cluster.reference.node.key_guards import check_own_registrations
+from cluster.reference.node.requests import CrashOrder
+from cluster.reference.probe import Crash, SilentProbe
+from cluster.reference.raft.messages import Entry
+from cluster.reference.storage.sim_disk import SimDisk
 from cluster.trace import EpochBegun, Halted, KeysStored
 from harness.run_keys import KEK, data_key, wrapped_data_key
 

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.node.frames import (
+from cluster.reference.node.frames import (
     FRAME_BYTES_MAX,
     FrameDamaged,
     FrameReader,
@@ -25,8 +25,8 @@ from cluster.node.frames import (
     decode_request_frame,
     frame,
 )
-from cluster.node.requests import Reply, Request
-from cluster.raft.messages import Append, Entry, VoteReply
+from cluster.reference.node.requests import Reply, Request
+from cluster.reference.raft.messages import Append, Entry, VoteReply
 
 HELLO = Hello(version=1, kind="peer", cluster="c", node="n1", incarnation=2, to="n2")
 

@@ -4,9 +4,9 @@ import node_lab
 import pytest
 from node_lab import Lab
 
-from cluster.node.replica import NodeHalted
-from cluster.node.requests import CrashOrder
-from cluster.storage.wal import LogFailed
+from cluster.reference.node.replica import NodeHalted
+from cluster.reference.node.requests import CrashOrder
+from cluster.reference.storage.wal import LogFailed
 
 
 def test_a_full_disk_halts_although_the_halt_cannot_be_written_down(monkeypatch):

@@ -2,11 +2,11 @@
 
 import pytest
 
-from cluster.node.journal import Journal, RecoveredLog
-from cluster.probe import Crash, SilentProbe
-from cluster.raft.messages import Entry, HardState, SnapshotMeta
-from cluster.storage.sim_disk import SimDisk
-from cluster.storage.wal import LogDamaged
+from cluster.reference.node.journal import Journal, RecoveredLog
+from cluster.reference.probe import Crash, SilentProbe
+from cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
+from cluster.reference.storage.sim_disk import SimDisk
+from cluster.reference.storage.wal import LogDamaged
 
 
 def journal_on(disk: SimDisk) -> Journal:

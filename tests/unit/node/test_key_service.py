@@ -11,11 +11,11 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from key_lab import BOOTSTRAP, change, lab_with_keys, rotation, settled
 
-from cluster.encryption.errors import BadKeySize, KeyServiceFailed
-from cluster.node import key_service
-from cluster.node.key_file import KEY_VARIABLE, key_source
-from cluster.node.key_service import unwrap_text, wrap_text
-from harness.cli.keys import command
+from cluster.reference.encryption.errors import BadKeySize, KeyServiceFailed
+from cluster.reference.node import key_service
+from cluster.reference.node.key_file import KEY_VARIABLE, key_source
+from cluster.reference.node.key_service import unwrap_text, wrap_text
+from commands.cli.keys import command
 from harness.errors import UserMistake
 from harness.run_keys import KEK
 

@@ -9,9 +9,9 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from cluster.encryption.errors import KeyServiceFailed
-from cluster.node import key_service
-from cluster.node.key_service import VaultTransit
+from cluster.reference.encryption.errors import KeyServiceFailed
+from cluster.reference.node import key_service
+from cluster.reference.node.key_service import VaultTransit
 
 CALL = "/v1/transit/encrypt/k"
 

@@ -3,10 +3,10 @@
 import pytest
 from node_lab import MS, Lab
 
-from cluster.node.dump import dump_disk
-from cluster.node.membership import PendingTransfer
-from cluster.node.requests import CrashOrder
-from cluster.probe import Crash
+from cluster.reference.node.dump import dump_disk
+from cluster.reference.node.membership import PendingTransfer
+from cluster.reference.node.requests import CrashOrder
+from cluster.reference.probe import Crash
 from cluster.trace import Reconfigured
 
 WITH_LEARNER = {"index": 2, "voters": ["n1"], "outgoing": [], "learners": ["n2"]}

@@ -6,15 +6,15 @@ import pytest
 from key_lab import LIFE, change, lab_with_keys, settled
 from node_lab import Lab
 
-from cluster.encryption.errors import LocalEpochRollback, SidecarMalformed
-from cluster.encryption.identity import full_node_id
-from cluster.encryption.payloads import Registration
-from cluster.encryption.sidecar import SIDECAR_NAME
-from cluster.machine.entries import encode_registration_payload
-from cluster.node.dump import copy_disk
-from cluster.node.halted import NodeHalted
-from cluster.node.inspection import inspect_disk
-from cluster.node.repair import (
+from cluster.reference.encryption.errors import LocalEpochRollback, SidecarMalformed
+from cluster.reference.encryption.identity import full_node_id
+from cluster.reference.encryption.payloads import Registration
+from cluster.reference.encryption.sidecar import SIDECAR_NAME
+from cluster.reference.machine.entries import encode_registration_payload
+from cluster.reference.node.dump import copy_disk
+from cluster.reference.node.halted import NodeHalted
+from cluster.reference.node.inspection import inspect_disk
+from cluster.reference.node.repair import (
     EPOCHS_LEFT_OUT,
     RepairRefused,
     carry_out,
@@ -22,8 +22,8 @@ from cluster.node.repair import (
     plan_resync,
     plan_skip,
 )
-from cluster.node.skipped_entries import read_skipped
-from cluster.storage.disk import LockHeld
+from cluster.reference.node.skipped_entries import read_skipped
+from cluster.reference.storage.disk import LockHeld
 from cluster.trace import Applied, EpochBegun
 
 

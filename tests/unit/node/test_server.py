@@ -9,9 +9,9 @@ import time
 
 import pytest
 
-from cluster.client import NodeConnection
-from cluster.node.config import NodeConfig
-from cluster.node.frames import (
+from cluster.reference.client import NodeConnection
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.frames import (
     PROTOCOL_VERSION,
     FrameReader,
     Hello,
@@ -20,10 +20,10 @@ from cluster.node.frames import (
     decode_reply_frame,
     frame,
 )
-from cluster.node.process_config import LinkCuts, ProcessConfig
-from cluster.node.requests import Request, ok
-from cluster.node.server import Server
-from cluster.raft.messages import Heartbeat
+from cluster.reference.node.process_config import LinkCuts, ProcessConfig
+from cluster.reference.node.requests import Request, ok
+from cluster.reference.node.server import Server
+from cluster.reference.raft.messages import Heartbeat
 from cluster.worlds.local.ports import HeldPorts
 
 SECOND_NS = 1_000_000_000

@@ -8,19 +8,19 @@ from typing import Any
 import pytest
 from node_lab import MS, Lab
 
-from cluster.encryption.payloads import (
+from cluster.reference.encryption.payloads import (
     PURPOSE_RAFT,
     SUB_TAG_ENABLE_RAFT_ENVELOPE,
     Registration,
     Rotation,
 )
-from cluster.machine.entries import encode_rotation_payload
-from cluster.machine.sealed_rows import has_keys_of
-from cluster.node.halted import NodeHalted
-from cluster.raft.messages import SnapshotChunk, SnapshotMeta, SnapshotReply
-from cluster.raft.snapshot_transfer import REFUSED
+from cluster.reference.group_keys import key_in
+from cluster.reference.machine.entries import encode_rotation_payload
+from cluster.reference.machine.sealed_rows import has_keys_of
+from cluster.reference.node.halted import NodeHalted
+from cluster.reference.raft.messages import SnapshotChunk, SnapshotMeta, SnapshotReply
+from cluster.reference.raft.snapshot_transfer import REFUSED
 from harness.run_keys import KEK, wrapped_data_key
-from workloads.group_keys import key_in
 
 KEYS = [key_in(group, "k", 2) for group in (0, 1)]
 

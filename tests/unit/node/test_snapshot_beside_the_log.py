@@ -3,9 +3,9 @@
 import pytest
 from node_lab import Lab
 
-from cluster.node.node import Node
-from cluster.node.requests import CrashOrder
-from cluster.probe import Crash
+from cluster.reference.node.node import Node
+from cluster.reference.node.requests import CrashOrder
+from cluster.reference.probe import Crash
 
 
 def snapshot_now(lab: Lab, node: Node) -> None:

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import time
 
-from cluster.node.trace_file import TraceFile
+from cluster.reference.node.trace_file import TraceFile
 from cluster.trace import Applied, Committed
 from cluster.worlds.process.trace_reader import TraceReader
 

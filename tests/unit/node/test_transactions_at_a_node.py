@@ -2,9 +2,9 @@
 
 from node_lab import MS, Lab
 
-from cluster.machine.kv_requests import KvResponse
-from cluster.node.waiting_reads import READ_TIMEOUT_NS
-from cluster.raft.messages import Heartbeat
+from cluster.reference.machine.kv_requests import KvResponse
+from cluster.reference.node.waiting_reads import READ_TIMEOUT_NS
+from cluster.reference.raft.messages import Heartbeat
 
 
 def leader():

@@ -2,9 +2,9 @@
 
 from raft_peers import acknowledged, entries, lead, make, restored, work
 
-from cluster.bugs.commit_bugs import CommitsOwnTail
-from cluster.raft.core import Raft
-from cluster.raft.messages import Append, AppendReply, HardState, VoteRequest
+from cluster.reference.bugs.commit_bugs import CommitsOwnTail
+from cluster.reference.raft.core import Raft
+from cluster.reference.raft.messages import Append, AppendReply, HardState, VoteRequest
 from cluster.trace import MatchLost, ReadConfirmed, Truncated, VoteDecided
 
 

@@ -2,7 +2,7 @@
 
 from raft_peers import acknowledged, entries, lead, make, restored, work
 
-from cluster.raft.messages import Append, AppendReply, HardState
+from cluster.reference.raft.messages import Append, AppendReply, HardState
 
 
 def test_news_behind_the_commit_index_is_taken_in():

@@ -6,8 +6,8 @@ Every docstring says in own words what the section demands and where it stands.
 import pytest
 from raft_network import MS, Network
 
-from cluster.raft.core import NotLeader, RaftInvariantBroken
-from cluster.raft.messages import (
+from cluster.reference.raft.core import NotLeader, RaftInvariantBroken
+from cluster.reference.raft.messages import (
     Append,
     AppendReply,
     Entry,

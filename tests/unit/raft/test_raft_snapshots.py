@@ -3,8 +3,8 @@
 import pytest
 from raft_peers import VOTERS, acknowledged, entries, lead, make, restored, work
 
-from cluster.raft.core import RaftInvariantBroken, RaftMisused
-from cluster.raft.messages import (
+from cluster.reference.raft.core import RaftInvariantBroken, RaftMisused
+from cluster.reference.raft.messages import (
     Append,
     HardState,
     SnapshotChunk,

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 
-from cluster.node.crash_points import CATALOGUE
-from harness.campaign.search.coverage import Cell
-from harness.campaign.search.coverage_files import Coverage
-from harness.campaign.search.failure_causes import Group
+from cluster.reference.node.crash_points import CATALOGUE
+from harness.records.cause_groups import Group
+from harness.records.coverage import Cell
+from harness.records.coverage_files import Coverage
 from reports.coverage_page import Column, growth, matrix, render_coverage_page
 
 STRUCK: Cell = ("crash", "wal.after_fsync", "kill", "leader", "serving", 3)

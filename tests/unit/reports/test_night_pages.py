@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaign.nightly.folder import NightFolder, open_night
-from harness.campaign.nightly.plan import NightPlan, Step
-from harness.campaign.nightly.progress import Done, Ended, Outcome, RunLine
+from commands.cli.find_run import find_run_path
 from harness.checkers.checker import Valid
-from harness.cli.find_run import find_run_path
+from harness.records.night_folder import NightFolder, open_night
+from harness.records.night_plan import NightPlan, Step
+from harness.records.night_progress import Done, Ended, Outcome, RunLine
 from reports.night_page import write_pages
 
 

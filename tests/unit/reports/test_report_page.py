@@ -11,7 +11,7 @@ import msgspec
 import pytest
 from synthetic_runs import synthetic_run
 
-from harness.campaign.search.coverage_files import Coverage, coverage_file, page_file
+from harness.records.coverage_files import Coverage, coverage_file, page_file
 from harness.store import NotARunFolder, RunFolder, Store
 from reports.index_page import index_rows, render_index, write_index
 from reports.loading import read_run, write_report

@@ -10,10 +10,10 @@ import pytest
 from flask.testing import FlaskClient
 from synthetic_runs import synthetic_run
 
-from harness.cli import main
-from harness.results.run_data import load
+from commands.cli import main
 from harness.store import RunFolder, Store
 from reports.index_page import index_rows
+from reports.results.run_data import load
 from reports.site.comparison import compare
 from reports.site.search import matching
 from reports.site.server import make_app

@@ -9,7 +9,7 @@ from pathlib import Path
 import pandas as pd
 import pytest
 
-from harness.cli import main
+from commands.cli import main
 from harness.store import Store
 
 pytestmark = pytest.mark.slow

@@ -17,9 +17,9 @@ from synthetic_runs import synthetic_run
 import reprise
 from harness.errors import UserMistake
 from harness.history.operation import Operation
-from harness.results.events import events_of, read_events
-from harness.results.frames import operations_frame
 from harness.store import RunFolder, Store
+from reports.results.events import events_of, read_events
+from reports.results.frames import operations_frame
 
 pytestmark = pytest.mark.slow
 
@@ -105,7 +105,7 @@ def test_a_check_is_loaded_with_the_history_it_was_about(tmp_path: Path) -> None
         "{:process 0, :type :ok, :f :write, :value 1, :time 9}\n"
     )
     command = [
-        sys.executable, "-m", "harness.cli", "check", str(history), "--model", "register", "--out", str(tmp_path / "out"),
+        sys.executable, "-m", "commands.cli", "check", str(history), "--model", "register", "--out", str(tmp_path / "out"),
     ]  # fmt: skip
     subprocess.run(command, check=True, capture_output=True)
     run = reprise.load(tmp_path / "out")

@@ -10,7 +10,7 @@ import zipfile
 import pandas as pd
 import pytest
 
-from harness.cli import main
+from commands.cli import main
 from reports.site.folder_view import load_inside
 from reports.site.server import make_app
 

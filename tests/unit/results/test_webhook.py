@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.campaign.nightly.folder import open_night
-from harness.campaign.nightly.webhook import post_summary
+from commands.campaign.nightly.webhook import post_summary
+from harness.records.night_folder import open_night
 
 
 class Chat(BaseHTTPRequestHandler):

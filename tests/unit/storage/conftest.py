@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from descriptors import closing_files_below
 
-from cluster.probe import Crash, SilentProbe
+from cluster.reference.probe import Crash, SilentProbe
 
 
 class StrikingProbe(SilentProbe):

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.storage.disk import DiskFull
-from cluster.storage.ledger import RecordingDisk
-from cluster.storage.sim_disk import SimDisk
+from cluster.reference.storage.disk import DiskFull
+from cluster.reference.storage.ledger import RecordingDisk
+from cluster.reference.storage.sim_disk import SimDisk
 
 
 @pytest.fixture

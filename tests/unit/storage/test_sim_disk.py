@@ -8,8 +8,8 @@ import timeit
 
 import pytest
 
-from cluster.storage.disk import DiskFault, DiskFull
-from cluster.storage.sim_disk import SimDisk
+from cluster.reference.storage.disk import DiskFault, DiskFull
+from cluster.reference.storage.sim_disk import SimDisk
 
 
 def make(path="a", data=b"x" * 100):

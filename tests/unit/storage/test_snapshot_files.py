@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from crc32c import crc32c
 
-from cluster.probe import Crash, SilentProbe
-from cluster.storage.sim_disk import SimDisk
-from cluster.storage.snapshot_files import (
+from cluster.reference.probe import Crash, SilentProbe
+from cluster.reference.storage.sim_disk import SimDisk
+from cluster.reference.storage.snapshot_files import (
     SnapshotCorrupt,
     SnapshotFiles,
     SnapshotMissing,

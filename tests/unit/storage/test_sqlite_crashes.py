@@ -16,11 +16,11 @@ from collections import Counter
 import apsw
 import pytest
 
-from cluster.probe import Crash, SilentProbe
-from cluster.storage import vfs
-from cluster.storage.directories import make_directories
-from cluster.storage.sim_disk import SimDisk
-from cluster.storage.sqlite_store import SqliteStore
+from cluster.reference.probe import Crash, SilentProbe
+from cluster.reference.storage import vfs
+from cluster.reference.storage.directories import make_directories
+from cluster.reference.storage.sim_disk import SimDisk
+from cluster.reference.storage.sqlite_store import SqliteStore
 
 KEYS = 20
 

@@ -9,14 +9,14 @@ import sys
 import apsw
 import pytest
 
-from cluster.probe import SilentProbe
-from cluster.storage import vfs
-from cluster.storage.directories import make_directories
-from cluster.storage.disk import DiskFault
-from cluster.storage.sim_disk import SimDisk
-from cluster.storage.sqlite_store import CHECKPOINT_LOG_BYTES, SqliteStore
-from cluster.storage.state_store import StoreFailed, StoreRefused
-from cluster.storage.vfs import (
+from cluster.reference.probe import SilentProbe
+from cluster.reference.storage import vfs
+from cluster.reference.storage.directories import make_directories
+from cluster.reference.storage.disk import DiskFault
+from cluster.reference.storage.sim_disk import SimDisk
+from cluster.reference.storage.sqlite_store import CHECKPOINT_LOG_BYTES, SqliteStore
+from cluster.reference.storage.state_store import StoreFailed, StoreRefused
+from cluster.reference.storage.vfs import (
     PAGE_BYTES,
     VFS_NAME,
     Opening,
@@ -329,9 +329,9 @@ def test_abandoning_is_quiet_in_every_state():
 def test_an_open_store_does_not_crash_the_interpreter_at_exit():
     """A process that ends with a store open ends cleanly."""
     script = (
-        "from cluster.probe import SilentProbe\n"
-        "from cluster.storage.sim_disk import SimDisk\n"
-        "from cluster.storage.sqlite_store import SqliteStore\n"
+        "from cluster.reference.probe import SilentProbe\n"
+        "from cluster.reference.storage.sim_disk import SimDisk\n"
+        "from cluster.reference.storage.sqlite_store import SqliteStore\n"
         "disk = SimDisk(); disk.mkdir('s')\n"
         "store = SqliteStore.open(disk, 's', SilentProbe())\n"
         "store.batch([(b'a', b'1')], sync=False)\n"

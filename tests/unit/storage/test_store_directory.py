@@ -7,10 +7,10 @@ import random
 import apsw
 import pytest
 
-from cluster.probe import Crash, SilentProbe
-from cluster.storage.sim_disk import SimDisk
-from cluster.storage.state_store import APPLIED_INDEX_KEY, StoreFailed, StoreRefused
-from cluster.storage.store_directory import StoreDirectory
+from cluster.reference.probe import Crash, SilentProbe
+from cluster.reference.storage.sim_disk import SimDisk
+from cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StoreFailed, StoreRefused
+from cluster.reference.storage.store_directory import StoreDirectory
 
 POINTS = [
     "inst.before_restore",

@@ -6,11 +6,11 @@ import errno
 
 import pytest
 
-from cluster.probe import Crash, SilentProbe
-from cluster.storage.disk import DiskFault
-from cluster.storage.sim_disk import SimDisk
-from cluster.storage.wal import LogDamaged, LogFailed, WriteAheadLog
-from cluster.storage.wal_frames import (
+from cluster.reference.probe import Crash, SilentProbe
+from cluster.reference.storage.disk import DiskFault
+from cluster.reference.storage.sim_disk import SimDisk
+from cluster.reference.storage.wal import LogDamaged, LogFailed, WriteAheadLog
+from cluster.reference.storage.wal_frames import (
     FRAME_HEADER_BYTES,
     SEGMENT_HEADER_BYTES,
     encode_frame,

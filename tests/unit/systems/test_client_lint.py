@@ -11,8 +11,8 @@ from unittest.mock import Mock
 import pytest
 
 from cluster.systems.system import Fail, Node, System
-from harness.campaign.systems import client_lint
-from harness.campaign.systems.client_lint import (
+from commands.campaign.systems import client_lint
+from commands.campaign.systems.client_lint import (
     METHODS,
     ClientFails,
     Lost,
@@ -20,7 +20,7 @@ from harness.campaign.systems.client_lint import (
     lint_client,
     problem_of,
 )
-from harness.cli import main
+from commands.cli import main
 
 
 class Store:
@@ -227,7 +227,7 @@ def test_the_command_names_what_fails_without_any_fault(
     file = tmp_path / "db.toml"
     file.write_text('[system]\ncommand = ["db"]\nclient = ["client"]\n')
     found = [MethodLint("add", 1, 1, ""), MethodLint("write", 0, 0, "", "it fails: 401")]
-    monkeypatch.setattr("harness.cli.lint.ensure_isolation", lambda: None)
+    monkeypatch.setattr("commands.cli.lint.ensure_isolation", lambda: None)
     monkeypatch.setattr(client_lint, "lint_system", lambda *_: (found, []))
 
     assert main(["lint", "--quiet", "--system", str(file)]) == 2

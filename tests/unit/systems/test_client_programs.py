@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node.requests import Reply, Request
+from cluster.reference.node.requests import Reply, Request
 from cluster.systems.system import Node
 from cluster.worlds.system.client_programs import _POOLS, end_clients, keep_errors
 from cluster.worlds.system.connection import SystemConnection
-from harness.campaign.systems.catalogue import load_system
+from commands.campaign.systems.catalogue import load_system
 
 SECOND_NS = 1_000_000_000
 

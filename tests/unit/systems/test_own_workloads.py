@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from harness.campaign.extensions import (
+from commands.campaign.extensions import (
     _FILES,
     keep_files,
     register,
@@ -16,8 +16,8 @@ from harness.campaign.extensions import (
     registered_files,
     reload,
 )
-from harness.campaign.systems.catalogue import load_system
-from harness.cli import main
+from commands.campaign.systems.catalogue import load_system
+from commands.cli import main
 from harness.errors import UserMistake
 from harness.history.operation import Operation
 from harness.store import RunFolder

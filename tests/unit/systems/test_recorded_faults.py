@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from cluster.trace import RoleChanged
-from harness.campaign.systems.recorded_faults import written_down
+from commands.campaign.systems.recorded_faults import written_down
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS
 from harness.history.operation import NEMESIS, Operation

@@ -9,15 +9,15 @@ from typing import Any
 import msgspec
 import pytest
 
-from harness.campaign.run.outcome import Finished
-from harness.campaign.shrink.failure_cause import Cause
-from harness.campaign.systems import repeats
-from harness.campaign.systems.repeats import Failure, recorded_failure, repeat_failure
-from harness.campaign.systems.shrink import PROOF, fails_reliably, is_proved, shrink_system
-from harness.campaign.systems.smaller_scenarios import smaller_scenarios
-from harness.cli import main
-from harness.cli.options import known
+from commands.campaign.run.outcome import Finished
+from commands.campaign.systems import repeats
+from commands.campaign.systems.repeats import Failure, recorded_failure, repeat_failure
+from commands.campaign.systems.shrink import PROOF, fails_reliably, is_proved, shrink_system
+from commands.campaign.systems.smaller_scenarios import smaller_scenarios
+from commands.cli import main
+from commands.cli.options import known
 from harness.errors import RunFailed, UserMistake
+from harness.records.failure_cause import Cause
 from harness.scenario import At, FaultEntry, Scenario, dump_scenario
 from harness.store import RunFolder
 

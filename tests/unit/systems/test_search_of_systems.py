@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from harness.campaign.search.many_seeds import SearchState
-from harness.campaign.search.parallel_runs import RunBrief
-from harness.campaign.systems import search
-from harness.campaign.systems.search import search_system
-from harness.cli import main
+from commands.campaign.search.many_seeds import SearchState
+from commands.campaign.search.parallel_runs import RunBrief
+from commands.campaign.systems import search
+from commands.campaign.systems.search import search_system
+from commands.cli import main
 from harness.errors import RunFailed
 from harness.scenario import Scenario
 from harness.store import Store

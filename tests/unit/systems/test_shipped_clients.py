@@ -13,9 +13,10 @@ from typing import Any
 import pytest
 
 from cluster.systems import mariadb, mongodb, nats, rabbitmq, redis, zookeeper
+from cluster.systems.catalogue import SHIPPED
 from cluster.systems.redis_client import ErrorReply
 from cluster.systems.system import Fail, Node
-from harness.campaign.systems.catalogue import SHIPPED, load_system, with_options
+from commands.campaign.systems.catalogue import load_system, with_options
 
 NODE = Node("n1", number=1, address="", port=0, data=Path(), folder=Path(), runs=lambda _: None)
 

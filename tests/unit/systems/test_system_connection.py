@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from cluster.node.requests import Reply, Request
+from cluster.reference.node.requests import Reply, Request
 from cluster.systems.system import Fail, Node, System
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.connection import SystemConnection

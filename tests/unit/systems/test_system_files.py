@@ -9,17 +9,12 @@ from typing import Any
 
 import pytest
 
+from cluster.systems.catalogue import SHIPPED
 from cluster.systems.system import Node, System
 from cluster.worlds.system.programs import command_of
-from harness.campaign.systems.catalogue import (
-    SHIPPED,
-    changed_options,
-    load_system,
-    name_of,
-    with_options,
-)
-from harness.campaign.systems.execution import found_system, scenario_from_file
-from harness.cli import main
+from commands.campaign.systems.catalogue import changed_options, load_system, name_of, with_options
+from commands.campaign.systems.execution import found_system, scenario_from_file
+from commands.cli import main
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 from harness.toml_writer import dumps

@@ -10,8 +10,8 @@ import pytest
 from cluster.systems.described import Description
 from cluster.systems.system import Node
 from cluster.worlds.system.programs import command_of
-from harness.campaign.systems.catalogue import load_system
-from harness.campaign.systems.execution import check_system
+from commands.campaign.systems.catalogue import load_system
+from commands.campaign.systems.execution import check_system
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 from harness.toml_writer import dumps

@@ -11,8 +11,8 @@ import pytest
 from cluster.worlds.docker.system_image import ImageSource
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.system.programs import portable
-from harness.campaign.systems.catalogue import load_system
-from harness.campaign.systems.places import Run, image_source
+from commands.campaign.systems.catalogue import load_system
+from commands.campaign.systems.places import Run, image_source
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 

@@ -10,8 +10,8 @@ import pytest
 from generator_runs import Draws, quick
 
 import reprise
+from cluster.systems.catalogue import SHIPPED
 from cluster.systems.system import Node, System
-from harness.campaign.systems.catalogue import SHIPPED
 from harness.generator import clients, new_context
 from workloads.on_systems import ON_SYSTEMS
 

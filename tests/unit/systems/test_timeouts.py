@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from cluster.systems.system import System
-from harness.campaign.systems.catalogue import load_system
-from harness.campaign.systems.plan import system_with_options
+from commands.campaign.systems.catalogue import load_system
+from commands.campaign.systems.plan import system_with_options
 from harness.checkers.checker import Run
 from harness.checkers.run.recovery import Recovery
 from harness.errors import UserMistake

@@ -11,9 +11,9 @@ from cluster.systems.system import Node, System
 from cluster.trace import VersionStarted
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.system.programs import command_of, program_versions
-from harness.campaign.systems.catalogue import load_system
-from harness.campaign.systems.plan import check_faults, system_with_options
-from harness.campaign.systems.versions import first_versions, running_versions
+from commands.campaign.systems.catalogue import load_system
+from commands.campaign.systems.plan import check_faults, system_with_options
+from commands.campaign.systems.versions import first_versions, running_versions
 from harness.errors import UserMistake
 from harness.scenario import At, FaultEntry, Scenario
 from reports.wording import version_phrase, versions_phrase

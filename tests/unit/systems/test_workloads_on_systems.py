@@ -8,15 +8,15 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.node.requests import Reply, Request, ok, refused, unknown
+from cluster.reference.node.requests import Reply, Request, ok, refused, unknown
 from cluster.systems.redis import Client as RedisClient
 from cluster.systems.system import System
 from cluster.trace import Fault, Logged
 from cluster.worlds.process.timeline import WallTimeline
 from cluster.worlds.tape import Tape
-from harness.campaign.systems.catalogue import load_system
-from harness.campaign.systems.execution import check_system
-from harness.campaign.systems.plan import check_faults, plan_system, system_with_options
+from commands.campaign.systems.catalogue import load_system
+from commands.campaign.systems.execution import check_system
+from commands.campaign.systems.plan import check_faults, plan_system, system_with_options
 from harness.checkers.checker import Run
 from harness.checkers.run.logged_errors import LoggedErrors
 from harness.errors import UserMistake

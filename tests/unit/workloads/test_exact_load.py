@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from cluster.worlds.tape import Stream
-from harness.campaign.run.simulation import simulate
-from harness.cli.options import known
+from commands.campaign.run.simulation import simulate
+from commands.cli.options import known
 from harness.errors import UserMistake
 from harness.generator import PENDING, Context, new_context
 from harness.scenario import Scenario, dump_scenario, load_scenario

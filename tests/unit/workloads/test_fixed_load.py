@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.worlds.tape import Stream
-from harness.campaign.run.simulation import simulate
+from commands.campaign.run.simulation import simulate
 from harness.errors import UserMistake
 from harness.generator import PENDING, new_context
 from harness.scenario import Scenario

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.machine.key_ranges import group_of
+from cluster.reference.group_keys import key_in, keys_over
+from cluster.reference.machine.key_ranges import group_of
 from cluster.worlds.tape import Tape
-from harness.campaign.run.plan import make_plan
+from commands.campaign.run.plan import make_plan
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 from workloads.catalogue import WORKLOADS
-from workloads.group_keys import key_in, keys_over
 
 
 def test_with_one_group_keys_have_their_plain_names() -> None:

@@ -7,12 +7,12 @@ The faulty clusters have state machines with one small bug each, planted like se
 import msgspec
 import pytest
 
-from cluster.machine.components import Components
-from cluster.machine.kv_requests import STALE, KvResponse
-from cluster.machine.machine import StateMachine
+from cluster.reference.machine.components import Components
+from cluster.reference.machine.kv_requests import STALE, KvResponse
+from cluster.reference.machine.machine import StateMachine
 from cluster.worlds.tape import Stream, Tape
-from harness.campaign.run.plan import make_plan
-from harness.campaign.run.simulation import simulate, simulate_plan
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.simulation import simulate, simulate_plan
 from harness.generator import new_context
 from harness.scenario import Scenario
 from workloads.catalogue import WORKLOADS

@@ -9,12 +9,12 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
-from cluster.bugs.catalogue import CATALOGUE
-from cluster.machine.kv_requests import KvResponse
-from cluster.node.requests import Reply, ok, refused, unknown
+from cluster.reference.bugs.catalogue import CATALOGUE
+from cluster.reference.machine.kv_requests import KvResponse
+from cluster.reference.node.requests import Reply, ok, refused, unknown
 from cluster.worlds.tape import Stream
-from harness.campaign.run.simulation import simulate
-from harness.cli.run import command
+from commands.campaign.run.simulation import simulate
+from commands.cli.run import command
 from harness.generator import new_context
 from harness.history.operation import Operation
 from harness.scenario import Scenario

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.storage.sim_disk import SimDisk
+from cluster.reference.storage.sim_disk import SimDisk
 from cluster.worlds.sim.disk_images import legal_images
 from cluster.worlds.tape import Tape
 

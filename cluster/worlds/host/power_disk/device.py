@@ -5,7 +5,7 @@
 ``short``  a write takes at most `amount` bytes (at least one); the program must write the rest
 ``slow``   every fsync takes `amount` nanoseconds longer
 
-`cluster.storage.sim_faults` has the faults of the simulated disk.
+`cluster.reference.storage.sim_faults` has the faults of the simulated disk.
 """
 
 from __future__ import annotations

@@ -28,7 +28,13 @@ from typing import Any, ParamSpec, TypeVar
 import mfusepy  # type: ignore[import-untyped]  # it has no types
 import msgspec
 
-from cluster.storage.mounted_disk import MARK, NO_DATA, POWER_OFF, UNSYNCED_FILE, UnsyncedWork
+from cluster.reference.storage.mounted_disk import (
+    MARK,
+    NO_DATA,
+    POWER_OFF,
+    UNSYNCED_FILE,
+    UnsyncedWork,
+)
 from cluster.worlds.host.power_disk.caller import span_to_sync
 from cluster.worlds.host.power_disk.crash_gate import CrashGate
 from cluster.worlds.host.power_disk.messages import Strike

@@ -14,7 +14,7 @@ from unittest.mock import Mock
 import pytest
 
 import cluster
-from cluster.node.requests import Request
+from cluster.reference.node.requests import Request
 from cluster.worlds.docker import daemon, system_hosts
 from cluster.worlds.docker.cleanup import is_dead, labels, this_harness
 from cluster.worlds.docker.client_connection import ContainerConnection
@@ -22,7 +22,7 @@ from cluster.worlds.docker.image import program_files
 from cluster.worlds.docker.network import POOL, free_subnets, routed_networks
 from cluster.worlds.docker.wheels import IMAGE, ImagePython, pins
 from cluster.worlds.errors import WorldMissing
-from harness.campaign.run import world_factory
+from commands.campaign.run import world_factory
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 

@@ -1,0 +1,41 @@
+"""Errors that end a node without a defect in its code: disks, ports, locks, damaged files, wrong
+configuration.
+
+Worlds report these as one line and an exit code. Any other exception of a node is a defect and must
+stay visible.
+"""
+
+from __future__ import annotations
+
+from cluster.reference.encryption.errors import (
+    EncryptionApplyError,
+    EncryptionStartRefused,
+    InsecureKekFile,
+    UnsupportedFilesystem,
+    UnsupportedStoreForWriterRegistry,
+)
+from cluster.reference.machine.snapshot_stream import SnapshotError
+from cluster.reference.node.peers import WrongDisk
+from cluster.reference.raft.errors import RaftInvariantBroken
+from cluster.reference.storage.snapshot_files import SnapshotUnusable
+from cluster.reference.storage.state_store import StoreFailed, StoreRefused
+from cluster.reference.storage.wal import LogDamaged, LogFailed
+
+__all__ = ["REFUSALS"]
+
+REFUSALS: tuple[type[Exception], ...] = (
+    EncryptionApplyError,
+    EncryptionStartRefused,
+    InsecureKekFile,
+    LogDamaged,
+    LogFailed,
+    OSError,
+    RaftInvariantBroken,
+    SnapshotError,
+    SnapshotUnusable,
+    StoreFailed,
+    StoreRefused,
+    UnsupportedFilesystem,
+    UnsupportedStoreForWriterRegistry,
+    WrongDisk,
+)

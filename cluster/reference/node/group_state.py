@@ -1,0 +1,43 @@
+"""The parts of one replica: configuration, disk, log, snapshots, store, state machine and Raft
+core.
+
+`replica.Replica` extends this class with the order of work. Functions that only need the parts
+(`snapshots`, `membership`) take a `GroupState`.
+"""
+
+from __future__ import annotations
+
+from cluster.reference.machine.components import Components
+from cluster.reference.node.config import NodeConfig
+from cluster.reference.node.crash_points import NodeProbe
+from cluster.reference.node.recovery import RecoveredGroup
+from cluster.reference.raft.core import Raft
+from cluster.reference.storage.disk import Disk
+
+__all__ = ["GroupState"]
+
+
+class GroupState:
+    """The parts of one replica, as recovery opened them."""
+
+    def __init__(
+        self,
+        *,
+        config: NodeConfig,
+        group: int,
+        disk: Disk,
+        parts: Components,
+        probe: NodeProbe,
+        opened: RecoveredGroup,
+    ) -> None:
+        self.group = group
+        self.config = config
+        self.probe = probe
+        self.parts = parts
+        self.disk = disk
+        self.journal = opened.journal
+        self.shelf = opened.shelf
+        self.directory = opened.directory
+        self.machine = opened.machine
+        self.raft: Raft = opened.raft
+        self.snapshot_index = opened.snapshot_index

@@ -1,0 +1,20 @@
+"""`Outbox`: where a node's messages and replies go. The protocol only."""
+
+from __future__ import annotations
+
+from typing import Protocol
+
+from cluster.reference.node.requests import Reply
+from cluster.reference.raft.messages import Message
+
+__all__ = ["Outbox"]
+
+
+class Outbox(Protocol):
+    """Receives a node's messages and replies, in order."""
+
+    def send(self, group: int, message: Message) -> None:
+        """Send a message to a peer (`message.to`)."""
+
+    def complete(self, request: int, reply: Reply) -> None:
+        """Send the reply to local request number `request`."""

@@ -1,0 +1,75 @@
+"""`MountedDisk`: a `Disk` on a file system that can simulate power losses.
+
+The file system is `cluster.worlds.host.power_disk`. It tracks itself what is durable, for all
+programs that use it. This module has its interface: extended attributes that mark a crash point and
+cut the power, and a hidden file that lists un-synced data.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import msgspec
+
+from cluster.reference.storage.disk import Lines, Lock
+from cluster.reference.storage.power_loss import Below
+from cluster.reference.storage.real_disk import RealDisk
+from cluster.reference.storage.unsynced import Unsynced
+
+__all__ = ["MARK", "NO_DATA", "POWER_OFF", "UNSYNCED_FILE", "MountedDisk", "UnsyncedWork"]
+
+MARK = "user.reprise.point"
+"""Set on the mount point when a crash point is passed: its name, a space, and the entry in hand."""
+POWER_OFF = "user.reprise.power"
+"""Set on the mount point to cut the power; the value is the reason.
+
+All operations on the mount fail until the harness turns the power on.
+"""
+NO_DATA = "user.reprise.no_data"
+"""Set on a new file whose name counts as durable."""
+UNSYNCED_FILE = ".reprise-unsynced"
+"""A file at the mount point: `UnsyncedWork` as JSON, at the time when the file is opened."""
+
+
+class UnsyncedWork(msgspec.Struct, frozen=True):
+    """Un-synced data: (path, first byte, end) of files and (directory, name) of entries."""
+
+    files: list[tuple[str, int, int]]
+    entries: list[tuple[str, str]]
+
+
+class MountedDisk(RealDisk):
+    """A `RealDisk` whose `root` is the mount point."""
+
+    def __init__(self, root: str | Path) -> None:
+        super().__init__(root)
+        self._mount = str(root)
+
+    def lock(self, path: str) -> Lock:
+        """See `Disk.lock`."""
+        fresh = not self.exists(path)
+        lock = super().lock(path)
+        if fresh:
+            os.setxattr(f"{self._mount}/{path}", NO_DATA, b"")
+        return lock
+
+    def unsynced(self, path: str) -> Lines:
+        """See `Disk.unsynced`."""
+        report = Path(self._mount, UNSYNCED_FILE).read_bytes()
+        work = msgspec.json.decode(report, type=UnsyncedWork)
+        ledger = Unsynced()
+        for name, first, end in work.files:
+            ledger.wrote(ledger.file(name), first, end)
+        for directory, name in work.entries:
+            ledger.changed(f"{directory}/{name}" if directory else name)
+        return ledger.lines(path)
+
+    def mark(self, point: str, in_hand: str) -> None:
+        """Record that a crash point was passed, with the entry `in_hand`."""
+        os.setxattr(self._mount, MARK, f"{point} {in_hand}".encode())
+
+    def roll_back(self, below: Below | None) -> None:
+        """Cut the power: un-synced data is lost, and the disk fails until its owner turns it on."""
+        assert below is None, "the owner of the disk draws which un-synced data survives"
+        os.setxattr(self._mount, POWER_OFF, b"")

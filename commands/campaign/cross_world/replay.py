@@ -1,0 +1,152 @@
+"""Run a failure of a stored run in another world, or search for it in simulation, and report
+whether it fails alike.
+
+`event_order` converts the run. Runs fail alike if the same checker reports the same anomaly after
+the same crash point (`harness.records.failure_cause`); any other failure does not count.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.tape import Tape
+from commands.campaign.cross_world.event_order import scenario_by_events
+from commands.campaign.cross_world.similarity import main_events, similarity_of
+from commands.campaign.run.jobs import run_real, run_seed
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.requirements import check_requirements
+from commands.campaign.run.simulation import simulate
+from commands.campaign.run.world_factory import PLACES, Say, prepare
+from harness.errors import RunStuck, UserMistake
+from harness.records.failure_cause import Cause, causes_of, fails_for, main_cause
+from harness.scenario import Known, Scenario, load_scenario
+from harness.store import RunFolder, Store, open_run
+
+__all__ = [
+    "FailureToReproduce",
+    "NothingToReproduce",
+    "failure_for_world",
+    "reproduce_failure",
+    "search_reproduction",
+]
+
+
+class NothingToReproduce(UserMistake):
+    """The run has no failure to look for in another world."""
+
+
+class FailureToReproduce(msgspec.Struct, frozen=True, kw_only=True):
+    """A failure to reproduce in another world: its scenario there, the cause that must appear
+    again, and the events of the first run.
+    """
+
+    run: str
+    scenario: Scenario
+    cause: Cause
+    story: list[str]
+
+
+def failure_for_world(folder: RunFolder, known: Known, world: str) -> FailureToReproduce:
+    """Return the failure in `folder` as a scenario for `world`, after checking that `world`
+    supports it.
+
+    Raises CannotCarry, NotARunFolder, ScenarioError, HistoryDamaged, WorldCannot.
+    """
+    results = folder.read_results()
+    cause = main_cause(results)
+    if cause is None:
+        raise NothingToReproduce(
+            f"{folder.path}: the run is not invalid; there is no failure to reproduce"
+        )
+    scenario = load_scenario(folder.read_scenario(), known)
+    recorded = folder.read_tape() if scenario.world == "sim" else None
+    history, trace = folder.read_history().operations, folder.read_trace()
+    converted = scenario_by_events(
+        make_plan(scenario, Tape(scenario.seed, recorded)), history, trace, world
+    )
+    check_requirements(converted)
+    return FailureToReproduce(
+        run=str(folder.path), scenario=converted, cause=cause, story=main_events(history, trace)
+    )
+
+
+def reproduce_failure(
+    failure: FailureToReproduce,
+    store: Store,
+    start_time: str,
+    say: Say,
+    reach: SshAccess | None = None,
+) -> dict[str, Any]:
+    """Run `failure` once in the world of its scenario, store the run and return its summary. Raises
+    RunFailed, UserMistake.
+
+    In the summary ``again`` says whether the run failed alike, ``causes_there`` why it failed.
+    """
+    scenario = failure.scenario
+    if scenario.world in PLACES:
+        prepare(scenario, say, reach)
+        summary = run_real(scenario, store, start_time, reach)
+    else:
+        summary = run_seed(scenario, store, start_time)
+    return _compared(failure, summary)
+
+
+def search_reproduction(
+    failure: FailureToReproduce,
+    store: Store,
+    start_time: str,
+    *,
+    seeds: int | None,
+    budget_s: float | None,
+    progress: Callable[[int], None],
+) -> dict[str, Any]:
+    """Simulate `failure` with one seed after the other until a run fails alike, and store that run.
+
+    Ends after `seeds` runs or `budget_s` seconds. Returns the summary of the run that failed alike,
+    else of the first seed; its ``seeds`` is the number of runs.
+    """
+    began_s = time.monotonic()
+    tried, found = 0, False
+    while not found and (seeds is None or tried < seeds):
+        if tried and budget_s is not None and time.monotonic() - began_s >= budget_s:
+            break
+        found = _fails_alike(failure, tried)
+        tried += 1
+        progress(tried)
+    seed = tried - 1 if found else 0
+    summary = run_seed(_with_seed(failure.scenario, seed), store, start_time)
+    return {**_compared(failure, summary), "seeds": tried}
+
+
+def _fails_alike(failure: FailureToReproduce, seed: int) -> bool:
+    try:
+        finished = simulate(_with_seed(failure.scenario, seed))
+    except (RunStuck, UserMistake):
+        return False
+    return fails_for(failure.cause, finished.results, finished.history)
+
+
+def _compared(failure: FailureToReproduce, summary: dict[str, Any]) -> dict[str, Any]:
+    """Return the `summary` of a run with its comparison to the first run."""
+    folder = open_run(Path(summary["run"]))
+    history = folder.read_history().operations
+    return {
+        **summary,
+        "again": fails_for(failure.cause, summary, history),
+        "cause": msgspec.to_builtins(failure.cause),
+        "causes_there": msgspec.to_builtins(causes_of(summary)),
+        "likeness": round(
+            similarity_of(failure.story, main_events(history, folder.read_trace())), 3
+        ),
+        "carried_from": failure.run,
+    }
+
+
+def _with_seed(scenario: Scenario, seed: int) -> Scenario:
+    return msgspec.structs.replace(scenario, seed=seed)

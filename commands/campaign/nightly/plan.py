@@ -1,0 +1,236 @@
+"""The plan of a nightly run: searches and runs, each with a time budget, as a TOML file.
+
+    name = "nightly"
+
+    [[entries]]
+    name = "many seeds"
+    search = "registry"              # a workload, or a scenario file next to the plan
+    budget = "4m"
+    [entries.scenario]               # differences from the workload's default scenario
+    nemesis = ["crash-replay", "partition"]
+
+    [[entries]]
+    name = "a rollback halts"
+    run = "a2-rollback-halts.toml"
+    worlds = ["sim", "local"]
+    budget = "1m"
+
+The whole plan is checked before anything runs; an error is one line that names the entry.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Annotated, Any
+
+import msgspec
+
+from commands.campaign.extensions import files_in, register
+from commands.campaign.run.requirements import check_requirements
+from commands.campaign.systems.catalogue import absolute_paths
+from commands.campaign.systems.execution import (
+    check_system,
+    found_system,
+    scenario_from_file,
+    usual_size,
+)
+from harness.errors import UserMistake, allowed_names
+from harness.records.night_plan import Expected, NightPlan, Step
+from harness.scenario import OWN_SYSTEM, Known, Scenario, check_names, load_scenario
+from harness.toml_reader import NotToml, parse_toml
+
+__all__ = ["Entry", "PlanContext", "load_plan"]
+
+ENTRIES_MAX = 1_000
+_SECONDS = {"s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
+_CHANGES = tuple(name for name in Scenario.__struct_fields__ if name not in ("workload", "world"))
+_NAME = r"^[A-Za-z0-9][A-Za-z0-9._+-]*\Z"
+
+
+class Entry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """One entry as written in the file, with either `search` or `run`: a workload's name or the
+    path of a scenario file.
+
+    `budget` is its time (``90s``, ``4m``, ``1h``). A search uses all of it, unless it finds a
+    failure and does not `keep_going`; a run that takes longer is stopped. `expect` is the expected
+    verdict.
+    """
+
+    name: Annotated[str, msgspec.Meta(min_length=1, max_length=100)]
+    budget: str
+    search: str = ""
+    run: str = ""
+    worlds: list[str] = []
+    expect: Expected = "valid"
+    keep_going: bool = False
+    scenario: dict[str, Any] = {}
+
+
+class _File(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The whole file. `shrink` is the time for each failing run (``0s``: none), `keep` the age up to
+    which runs that passed are kept (empty: for ever), `webhook` an address for the summary.
+    """
+
+    name: Annotated[str, msgspec.Meta(pattern=_NAME, max_length=100)]
+    shrink: str = "1m"
+    keep: str = ""
+    webhook: Annotated[str, msgspec.Meta(pattern=r"^(https?://\S+)?$")] = ""
+    entries: Annotated[list[Entry], msgspec.Meta(min_length=1, max_length=ENTRIES_MAX)]
+
+
+class PlanContext(msgspec.Struct, frozen=True, kw_only=True):
+    """What is needed to read a plan.
+
+    `known` are the existing names, `usual` the default scenario fields by world, and `read` returns
+    the text of a scenario file by its path in the plan. `folder` is that of the plan; files that it
+    names are found there.
+    """
+
+    known: Known
+    usual: Mapping[str, Mapping[str, Any]]
+    read: Callable[[str], str]
+    folder: Path = Path()
+
+
+def load_plan(text: str, about: PlanContext) -> NightPlan:
+    """Return the plan in the TOML `text`. Raises UserMistake, and the errors of `about.read`."""
+    try:
+        raw = parse_toml(text)
+    except NotToml as error:
+        raise UserMistake(f"the plan is not TOML: {error}") from None
+    _refuse_unknown_keys(raw)
+    try:
+        file = msgspec.convert(raw, _File)
+    except msgspec.ValidationError as error:
+        raise UserMistake(_one_line(str(error))) from None
+    steps: dict[str, Step] = {}
+    for number, entry in enumerate(file.entries):
+        try:
+            step = _step(entry, about)
+        except UserMistake as mistake:
+            raise UserMistake(f"entries[{number}] {entry.name!r}: {mistake}") from None
+        if step.name in steps:
+            raise UserMistake(f"entries[{number}]: there are two entries named {entry.name!r}")
+        steps[step.name] = step
+    return NightPlan(
+        name=file.name,
+        text=text,
+        steps=tuple(steps.values()),
+        shrink_s=0.0 if file.shrink == "0s" else _seconds(file.shrink, "shrink"),
+        keep_s=_seconds(file.keep, "keep") if file.keep else 0.0,
+        webhook=file.webhook,
+    )
+
+
+def _refuse_unknown_keys(raw: Mapping[str, Any]) -> None:
+    """Raise UserMistake for the first key that a plan, or an entry, does not have."""
+    entries = raw.get("entries")
+    tables = [("", raw, _File.__struct_fields__)]
+    for number, entry in enumerate(entries if isinstance(entries, list) else ()):
+        if isinstance(entry, Mapping):
+            where = f"entries[{number}] {entry.get('name', '')!r}: "
+            tables.append((where, entry, Entry.__struct_fields__))
+    for where, table, allowed in tables:
+        for key in table:
+            if key not in allowed:
+                hint = allowed_names(key, allowed)
+                raise UserMistake(f"{where}{key}: there is no such key; {hint}")
+
+
+def _step(entry: Entry, about: PlanContext) -> Step:
+    if bool(entry.search) == bool(entry.run):
+        raise UserMistake("it needs either search or run")
+    if entry.search and entry.worlds not in ([], ["sim"]):
+        raise UserMistake(
+            "worlds: a search runs in simulation; to run one scenario elsewhere, use run"
+        )
+    what = entry.search or entry.run
+    about = _with_files(what, entry.scenario, about)
+    scenarios = [_scenario(what, world, entry.scenario, about) for world in entry.worlds or [""]]
+    if entry.search and scenarios[0].world != "sim" and scenarios[0].system == OWN_SYSTEM:
+        raise UserMistake(
+            f"search: {what} runs on {scenarios[0].world}; a search runs in simulation"
+        )
+    return Step(
+        name=entry.name,
+        kind="search" if entry.search else "run",
+        budget_s=_seconds(entry.budget),
+        expect=entry.expect,
+        keep_going=entry.keep_going,
+        fresh=not what.endswith(".toml") and "seed" not in entry.scenario,
+        scenarios=tuple(scenarios),
+        said=None if what.endswith(".toml") else frozenset(entry.scenario),
+    )
+
+
+def _with_files(what: str, changes: Mapping[str, Any], about: PlanContext) -> PlanContext:
+    """Add the workload and the nemeses that an entry names as files. Raises UserMistake."""
+    tables = [{"workload": what, **changes}]
+    if what.endswith(".toml"):
+        with suppress(NotToml):  # reported when the scenario is loaded
+            tables.append(parse_toml(about.read(what)))
+    for table in tables:
+        workloads, nemeses = files_in(table)
+        register(workloads, nemeses, about.folder)
+        known = msgspec.structs.replace(
+            about.known,
+            workloads=about.known.workloads.union(workloads),
+            nemeses=about.known.nemeses.union(nemeses),
+        )
+        about = msgspec.structs.replace(about, known=known)
+    return about
+
+
+def _scenario(
+    what: str,
+    world: str,
+    changes: Mapping[str, Any],
+    about: PlanContext,
+) -> Scenario:
+    """Return the scenario of a file or workload in `world`, with `changes`; an empty `world` means
+    the default one.
+    """
+    if not isinstance(changes.get("system", ""), str):
+        raise UserMistake(f"scenario.system: {changes['system']!r} is not allowed; allowed: text")
+    if "system" in changes:
+        changes = {**changes, "system": found_system(str(changes["system"]), about.folder)}
+    if "options" in changes:
+        changes = {**changes, "options": absolute_paths(changes["options"], about.folder)}
+    if what.endswith(".toml"):
+        base = load_scenario(about.read(what), about.known)
+        base = scenario_from_file(base, about.folder / what)
+        world = world or base.world
+        fields = {**msgspec.to_builtins(base), **changes, "world": world}
+    else:
+        system = changes.get("system", OWN_SYSTEM)
+        world = world or ("sim" if system == OWN_SYSTEM else "local")
+        usual = about.usual.get(world, {}) if system == OWN_SYSTEM else usual_size(str(system))
+        fields = {**usual, **changes, "workload": what, "world": world}
+    wrong = [name for name in changes if name not in _CHANGES]
+    if wrong:
+        hint = allowed_names(wrong[0], _CHANGES)
+        raise UserMistake(f"scenario.{wrong[0]}: there is no such key; {hint}")
+    try:
+        scenario = msgspec.convert(fields, Scenario)
+    except msgspec.ValidationError as error:
+        raise UserMistake(f"scenario: {_one_line(str(error))}") from None
+    check_names(scenario, about.known)
+    (check_requirements if scenario.system == OWN_SYSTEM else check_system)(scenario)
+    return scenario
+
+
+def _seconds(text: str, key: str = "budget") -> float:
+    match = re.fullmatch(r"(\d{1,9}(?:\.\d+)?)([smhd])", text)
+    if match is None or float(match[1]) == 0:
+        raise UserMistake(f"{key}: {text!r} is not a duration; write 90s, 4m or 1h")
+    return float(match[1]) * _SECONDS[match[2]]
+
+
+def _one_line(message: str) -> str:
+    """Translate a message of msgspec: first the key, then the problem."""
+    problem, _, path = message.partition(" - at ")
+    where = path.strip("`").removeprefix("$").removeprefix(".")
+    return f"{where}: {problem}".replace("`", "") if where else problem.replace("`", "")

@@ -1,0 +1,76 @@
+"""Delete old runs that passed, as ``keep`` in the plan says. A run that did not pass always stays.
+
+The runs are those that earlier nightly runs of the same plan name in their results. Their pages
+stay; links to deleted runs lead nowhere.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterable
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from harness.records.night_folder import NightFolder, nights_of
+from harness.store import NotARunFolder, RunFolder, open_run
+
+__all__ = ["Pruned", "prune"]
+
+_START = "%Y%m%dT%H%M%SZ"
+
+
+class Pruned(msgspec.Struct, frozen=True):
+    """How many runs were deleted, and how many old ones stay because they did not pass."""
+
+    deleted: int
+    kept: int
+
+
+def prune(store: Path, name: str, keep_s: float, now_s: float) -> Pruned:
+    """Delete the passed runs of nightly runs `name` that began more than `keep_s` seconds ago."""
+    deleted = kept = 0
+    for night in nights_of(store, name):
+        began = _began_s(night)
+        if began is None or now_s - began <= keep_s:
+            continue
+        for run in _runs_of(night, store):
+            if _passed(run):
+                shutil.rmtree(run.path)
+                shutil.rmtree(night.runs / run.test_name / run.start_time, ignore_errors=True)
+                deleted += 1
+            else:
+                kept += 1
+    return Pruned(deleted, kept)
+
+
+def _began_s(night: NightFolder) -> float | None:
+    try:
+        return datetime.strptime(night.path.name, _START).replace(tzinfo=UTC).timestamp()
+    except ValueError:
+        return None
+
+
+def _runs_of(night: NightFolder, store: Path) -> Iterable[RunFolder]:
+    """Yield the runs that the night's results name and that are still in `store`."""
+    try:
+        results = msgspec.json.decode(night.results.read_bytes(), type=dict[str, Any])
+    except (OSError, msgspec.MsgspecError):
+        return
+    for entry in results.get("entries", ()):
+        for run in entry.get("runs", ()):
+            # Only the last two parts count: the store may have been moved since.
+            path = store.absolute().joinpath(*Path(run["report"]).parts[-3:-1])
+            try:
+                yield open_run(path)
+            except NotARunFolder:
+                continue
+
+
+def _passed(run: RunFolder) -> bool:
+    try:
+        return run.read_results()["valid"] is True
+    except NotARunFolder:
+        return False

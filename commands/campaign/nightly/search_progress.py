@@ -1,0 +1,41 @@
+"""The finished seeds of a nightly search, so that it continues after an interruption."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from commands.campaign.search.parallel_runs import RunBrief
+from harness.records.night_folder import whole_lines
+
+__all__ = ["search_progress"]
+
+
+class _FinishedSeed(msgspec.Struct, frozen=True):
+    brief: RunBrief
+    spent_s: float
+
+
+_finished_seeds: msgspec.json.Decoder[_FinishedSeed] = msgspec.json.Decoder(_FinishedSeed)
+
+
+@contextmanager
+def search_progress(step: Path) -> Iterator[tuple[list[RunBrief], float, Any]]:
+    """Yield the seeds that earlier processes of a search finished, the seconds they took, and a
+    function that records another.
+
+    Each process writes its own file; the files are numbered in the order of the starts.
+    """
+    files = sorted(step.glob("seeds-*.jsonl"))
+    done = [line for file in files for line in _finished_seeds.decode_lines(whole_lines(file))]
+    briefs = [seed.brief for seed in done]
+    with (step / f"seeds-{len(files):06}.jsonl").open("xb", buffering=0) as file:
+
+        def remember(brief: RunBrief, spent_s: float) -> None:
+            file.write(msgspec.json.encode(_FinishedSeed(brief, spent_s)) + b"\n")
+
+        yield briefs, done[-1].spent_s if done else 0.0, remember

@@ -1,0 +1,62 @@
+"""The three guarantees of the workload ``registry``, and what a run must show of them.
+
+Under the nemesis ``crash-replay`` a pass needs a replayed entry: of a run that stands alone, and of
+the seeds of a search together. A single valid run names the guarantees that it did not exercise.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+
+from cluster.worlds.tape import Tape
+from commands.campaign.run.plan import ALWAYS, EXACT, make_plan
+from harness.scenario import OWN_SYSTEM, Scenario
+
+__all__ = ["EARNING", "GUARANTEES", "needed_replays", "not_exercised", "standing_alone"]
+
+_WORKLOAD: Final = "registry"
+
+GUARANTEES: Final = {
+    "replayed_noops": "replays of an equal epoch are no-ops",
+    "rollbacks_halted": "rollbacks halt",
+    "acked_sync_writes": "synced writes survive",
+}
+"""The fact that shows that a guarantee was exercised -> the guarantee."""
+
+EARNING: Final = {"durability": "data", "poison": "rollback"}
+"""Options under which one run exercises every guarantee: restarts replay registrations onto their rows,
+and a rollback ends the run.
+"""
+
+
+def needed_replays(scenario: Scenario) -> dict[str, int]:
+    """Return the stimuli that crashes and replays of `scenario` must bring about, if it has any."""
+    if scenario.workload != _WORKLOAD or scenario.system != OWN_SYSTEM:
+        return {}
+    nemeses = make_plan(scenario, Tape(scenario.seed)).drawn["nemesis"]
+    return {"replayed_entries": 1} if ALWAYS in nemeses else {}
+
+
+def standing_alone(scenario: Scenario) -> Scenario:
+    """Return `scenario` for a run whose verdict no other seed supports. What it sets itself stays.
+
+    A run on real nodes costs too much to leave to the seed what it exercises.
+    """
+    needed = needed_replays(scenario)
+    if not needed:
+        return scenario
+    listed = not {EXACT, "operations"}.isdisjoint(scenario.options)
+    options = {} if scenario.world == "sim" or listed else EARNING
+    return msgspec.structs.replace(
+        scenario, options={**options, **scenario.options}, stimuli={**needed, **scenario.stimuli}
+    )
+
+
+def not_exercised(results: Mapping[str, Any]) -> list[str]:
+    """Return the guarantees that a valid run with these results says nothing about."""
+    if results["workload"] != _WORKLOAD or results["valid"] is not True:
+        return []
+    return [words for fact, words in GUARANTEES.items() if not results["facts"].get(fact)]

@@ -1,0 +1,123 @@
+"""Judge a finished run of any world, and write its run folder."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from types import MappingProxyType
+from typing import Any
+
+import msgspec
+
+from cluster.ledger import LedgerPart
+from cluster.trace import Event
+from cluster.worlds.world import World
+from commands.campaign.extensions import keep_files
+from commands.campaign.run.plan import Planned
+from harness.checkers.checker import Checker, Run
+from harness.code_version import environment
+from harness.history.journal import Journal
+from harness.history.operation import Operation
+from harness.scenario import Scenario, dump_scenario
+from harness.store import RunFolder
+from harness.verdict import judge, results
+from harness.version import FORMAT
+
+__all__ = ["Finished", "environment", "final_state", "judge_run", "store_run"]
+
+
+class Finished(msgspec.Struct, frozen=True, kw_only=True):
+    """A run with its verdict. `results` is the content of results.json, `draws` that of the
+    tape.
+    """
+
+    scenario: Scenario
+    results: dict[str, Any]
+    history: Sequence[Operation]
+    trace: Sequence[Event]
+    draws: dict[str, list[int]]
+
+
+def judge_run(
+    *,
+    plan: Planned,
+    journal: Journal,
+    trace: Sequence[Event],
+    state: Mapping[str, Any],
+    raft: Checker | None,
+    draws: dict[str, list[int]],
+    ledgers: Mapping[str, Iterable[LedgerPart]] = MappingProxyType({}),
+    **about_the_run: Any,
+) -> Finished:
+    """Judge a finished run. `raft` checks the Raft invariants: during a simulated run, after a real
+    one, and is None for other systems.
+
+    `ledgers` are records of disks that outlive their world.
+    """
+    scenario = plan.scenario
+    run = Run(
+        nodes=plan.test.nodes,
+        history=journal.operations,
+        trace=trace,
+        options=plan.test.options,
+        final_state=state,
+        ledgers=ledgers,
+    )
+    judgement = judge(
+        (*plan.test.checkers, *([raft] if raft else ())),
+        run,
+        stimuli=plan.test.stimuli,
+        harness_facts=journal.facts,
+        harness_error=journal.first_error,
+    )
+    return Finished(
+        scenario=scenario,
+        results=results(
+            judgement,
+            format=FORMAT,
+            name=plan.test.name,
+            workload=scenario.workload,
+            world=scenario.world,
+            seed=scenario.seed,
+            nodes=list(plan.test.nodes),
+            **({"groups": scenario.groups} if scenario.groups > 1 else {}),
+            plan=plan.drawn,
+            bug=scenario.bug,
+            compat=scenario.compat,
+            environment=environment(),
+            notes=[[time_ns, text] for time_ns, text in journal.notes],
+            **about_the_run,
+        ),
+        history=journal.operations,
+        trace=trace,
+        draws=draws,
+    )
+
+
+async def final_state(world: World, groups: int) -> dict[str, dict[str, Any]]:
+    """Return the live state of every node that still answers: node -> group -> state."""
+    found: dict[str, dict[str, Any]] = {}
+    for node in world.nodes:
+        for group in range(groups):
+            state = await world.inspect(node, group) if world.running(node) else None
+            if state is not None:
+                found.setdefault(node, {})[str(group)] = state
+    return found
+
+
+def store_run(finished: Finished, folder: RunFolder) -> None:
+    """Write the run to `folder`. The results come last: a folder with results is complete.
+
+    The disks of real nodes are removed if the run passed, unless its scenario keeps them.
+    """
+    folder.write_scenario(dump_scenario(finished.scenario))
+    keep_files(folder)
+    if not folder.history.exists():
+        with folder.open_history() as file:
+            journal = Journal(file)
+            for operation in finished.history:
+                journal.record(operation, operation.time_ns)
+            journal.close()
+    folder.write_trace(finished.trace)
+    folder.write_tape(finished.draws)
+    folder.settle_disks(keep=finished.scenario.keep_disks or finished.results["valid"] is not True)
+    folder.write_results(finished.results)

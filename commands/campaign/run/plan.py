@@ -1,0 +1,395 @@
+"""Turn a scenario and a seed into a `Plan`: everything that a run needs. Nothing is started here.
+
+What the scenario leaves open is drawn from the tape (stream ``plan``), so a seed stands for one
+exact run and each seed has its own mix of faults, replay mode, snapshot frequency and network
+(*swarm testing*, Groce et al. 2012). A seeded bug reaches the run only here, as replaced components
+of the nodes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Any
+
+import msgspec
+
+from cluster.reference.bugs.catalogue import node_parts
+from cluster.reference.machine.components import Components
+from cluster.reference.node.config import NodeConfig
+from cluster.worlds.sim.network import LinkModel
+from cluster.worlds.sim.world import SimOptions
+from cluster.worlds.tape import Stream, Tape
+from commands.campaign.run.options import check_options
+from commands.campaign.run.world_abilities import named_nemeses
+from harness.checkers.checker import Checker
+from harness.checkers.run.availability import CATCH_UP, LAST_WRITE
+from harness.checkers.run.exact_faults import ExactFaults
+from harness.checkers.run.named_faults import NamedFaults
+from harness.checkers.run.wall_clocks import WallClocks
+from harness.errors import UserMistake
+from harness.generator import (
+    NOTHING,
+    SECOND_NS,
+    Generatorish,
+    any_of,
+    limit,
+    nemesis,
+    phases,
+    sleep,
+    time_limit,
+)
+from harness.run_keys import KEK
+from harness.runner.client import NO_CLIENT
+from harness.runner.test import Test, Workload, arrange, exact_faults, triggers_of
+from harness.scenario import NO_NEMESIS, OWN_SYSTEM, PROFILE, At, Scenario
+from nemesis.aim import aimed
+from nemesis.catalogue import NEMESES, NEMESIS_CLASSES, OPERATIONS, strikes_of
+from nemesis.catch_up import CatchUpNemesis
+from nemesis.exact import ExactNemesis
+from nemesis.fault_arguments import check_fault
+from nemesis.last_write import LastWriteNemesis
+from nemesis.membership import SPARES, MembershipNemesis
+from nemesis.package import Composed, Package, compose
+from nemesis.process import ProcessNemesis
+from nemesis.trigger_validation import check_trigger, points_to_watch
+from workloads.catalogue import WORKLOADS
+from workloads.exact import continued, exact_load
+
+__all__ = ["CLOSING", "EXACT", "MODES", "Plan", "Planned", "exact_package", "make_plan"]
+
+_MS = 1_000_000
+MODES = ("data", "data", "data", "every", "snapshot")
+"""Replay modes, repeated by how often they are drawn; `data` is the specification's default."""
+
+EXACT = "exact_operations"
+"""The option that replaces a workload's load and final reads with listed operations
+(`workloads.exact`).
+"""
+CLOSING = "closing_operations"
+"""The option that lets so many operations of the workload's own load follow the listed ones, and then
+its final operations.
+"""
+
+ALWAYS = "crash-replay"
+"""Takes part in every run whose candidates include it."""
+TIMING_MS = {"sim": (300, 60), "local": (1000, 100), "docker": (1000, 100), "ssh": (1000, 100)}
+"""World -> election timeout and heartbeat interval in milliseconds. Real disks have slow fsyncs."""
+WAL_SEGMENT_BYTES = 8 * 1024
+"""About eighty entries: small enough that runs create and delete segments and restarts read
+little.
+"""
+INTERVALS_S = (0.3, 0.7, 1.5, 3.0)
+"""Seconds between the faults of one nemesis; drawn for each where a scenario names several."""
+FREQUENT_S = 0.2
+"""With less time between faults, those that a search drew need none before the random schedule."""
+_CLUSTER = ("nodes", "groups", "mvcc")
+"""What nemeses know of the cluster."""
+WARM_UP_NS = SECOND_NS // 2
+"""When faults begin. Before a leader is elected all faults have the same effect."""
+
+
+class Planned(msgspec.Struct, frozen=True, kw_only=True):
+    """What is judged at the end of a run: its scenario and test."""
+
+    scenario: Scenario
+    test: Test
+    drawn: dict[str, Any]
+    """The values that were drawn or given, for the results."""
+
+
+class Plan(Planned, frozen=True, kw_only=True):
+    """A test, and the configuration of its nodes and its world."""
+
+    node: NodeConfig
+    parts: Components
+    surroundings: SimOptions
+    needs: frozenset[str]
+
+
+def make_plan(scenario: Scenario, tape: Tape) -> Plan:
+    """Return the plan of `scenario`, whose names were checked before. Raises ScenarioError for an
+    invalid option.
+    """
+    _refuse_impossible(scenario)
+    draw = tape.stream("plan")
+    offer = WORKLOADS[scenario.workload]
+    check_options(scenario.options, scenario.workload, offer.options)
+    nodes = tuple(f"n{number}" for number in range(1, scenario.nodes + 1))
+    given = {name: value for name, value in scenario.options.items() if name != EXACT}
+    options = {**_defaults(draw), **given, "nodes": nodes, "groups": scenario.groups}
+    options = offer.swarm(draw, options)
+    workload, listed = _as_listed(scenario, offer.make(options))
+    about = {name: options.get(name) for name in _CLUSTER} | {"opcode": offer.opcode, **given}
+    named = named_nemeses(scenario, about)
+    asked = [name for name in scenario.nemesis if name in NEMESES]
+    names = _swarm(tape.stream("swarm"), named, asked) if named else _enabled(draw, offer.nemeses)
+    spares = _spares(scenario, names)
+    all_nodes = (*nodes, *spares)
+    intervals_s: dict[str, float] = {}
+    if scenario.faults:
+        names, faults = [], exact_package(scenario, all_nodes)
+    else:
+        about = {**about, "nodes": all_nodes, "spares": len(spares)}
+        if len(named) > 1:
+            intervals_s = _intervals(tape.stream("swarm"), names, given)
+        faults = _compose(names, about, intervals_s, asked)
+    exact = exact_faults(scenario.faults) if scenario.faults else None
+    node = _node_config(scenario, options, nodes)
+    test = Test(
+        name=scenario.name or scenario.workload,
+        workload=scenario.workload,
+        nodes=all_nodes,
+        concurrency=scenario.concurrency,
+        client=workload.client,
+        nemesis=faults.nemesis,
+        generator=arrange(
+            workload,
+            rate_hz=scenario.rate,
+            time_limit_ns=round(scenario.time_limit_s * SECOND_NS),
+            faults=None if scenario.faults else _until_calm(scenario, faults.generator),
+            exact=exact if listed is None else any_of(listed, exact),
+            healing=[{"f": "resume"}, faults.final_generator, {"f": "start"}, *_catch_up(node)],
+            ending={"f": LAST_WRITE} if _catch_up(node) else None,
+        ),
+        checkers=(
+            *workload.checkers,
+            *_fault_checkers(scenario, {name: strikes_of(name, about) for name in asked}),
+            *([WallClocks(jump_needed=not intervals_s)] if "realtime" in faults.needs else ()),
+        ),
+        options=workload.options,
+        stimuli={**workload.stimuli, **scenario.stimuli},
+        time_limit_ns=round(scenario.time_limit_s * SECOND_NS),
+        triggers=triggers_of(scenario.faults),
+    )
+    return Plan(
+        scenario=scenario,
+        test=test,
+        node=node,
+        parts=node_parts(scenario.bug, scenario.compat if offer.encryption else ""),
+        surroundings=_links(draw, options, KEK if offer.encryption else b""),
+        needs=faults.needs.union(
+            *[NEMESES[name](about).needs for name in named if name in NEMESES]
+        ),
+        drawn=_drawn(names, intervals_s, options),
+    )
+
+
+def _drawn(
+    nemeses: list[str], intervals_s: Mapping[str, float], options: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return `Planned.drawn`."""
+    return {
+        "nemesis": list(nemeses),
+        **({"nemesis_interval_s": intervals_s} if intervals_s else {}),
+        **{key: value for key, value in options.items() if key not in ("nodes", "groups")},
+    }
+
+
+def _refuse_impossible(scenario: Scenario) -> None:
+    """Raise UserMistake for the run of another system (`commands.campaign.systems`), and for a workload
+    that cannot use all Raft groups of the nodes.
+    """
+    if scenario.system != OWN_SYSTEM:
+        raise UserMistake(
+            f"{scenario.system} cannot be simulated: only our own cluster can; reprise replay repeats a "
+            "failing run of it, and reprise shrink makes it smaller"
+        )
+    one_group = WORKLOADS[scenario.workload].one_group
+    if scenario.groups > 1 and one_group:
+        raise UserMistake(
+            f"groups: {scenario.workload} needs nodes with one group, not {scenario.groups}: {one_group}"
+        )
+
+
+def _fault_checkers(scenario: Scenario, asked: Mapping[str, Collection[str]]) -> list[Checker]:
+    """Return the checkers that each fault of the scenario happened, exact or `asked` for by name;
+    `asked` has the operations of each nemesis. Nobody asked for the faults that a search drew.
+    """
+    checkers: list[Checker] = []
+    if scenario.faults:
+        checkers.append(ExactFaults(scenario.faults))
+    if asked and PROFILE not in scenario.options:
+        checkers.append(NamedFaults(asked))
+    return checkers
+
+
+def _defaults(draw: Stream) -> dict[str, Any]:
+    """Draw the options of the cluster."""
+    return {
+        "durability": MODES[draw.below(len(MODES))],
+        "snapshot_threshold": (8, 16, 32, 64)[draw.below(4)],
+        "log_entries_kept": (0, 0, 8)[draw.below(3)],
+        "loss_percent": (0, 0, 1, 5)[draw.below(4)],
+        "duplication_percent": (0, 1, 5)[draw.below(3)],
+    }
+
+
+def _enabled(draw: Stream, nemeses: tuple[str, ...]) -> list[str]:
+    """Draw which of the workload's nemeses take part; `ALWAYS` does."""
+    return [name for name in nemeses if name == ALWAYS or draw.below(2)]
+
+
+def _as_listed(scenario: Scenario, workload: Workload) -> tuple[Workload, Generatorish]:
+    """Return the workload, and the load that the scenario lists, if any; it replaces the workload's
+    own operations. Raises UserMistake for a workload that only other systems can run.
+    """
+    if workload.client is NO_CLIENT:
+        raise UserMistake(
+            f"{scenario.workload} has no client for our own cluster: name a system with --system"
+        )
+    raw = scenario.options.get(EXACT)
+    if raw is None:
+        if CLOSING in scenario.options:
+            raise UserMistake(f"option {CLOSING}: they follow {EXACT}, and there are none")
+        return workload, None
+    load, last = (exact_load(raw, scenario.concurrency, last=last) for last in (False, True))
+    if CLOSING in scenario.options:
+        own = limit(scenario.options[CLOSING], continued(workload.generator, raw))
+        last = phases(last, own, workload.final_generator)
+    workload = msgspec.structs.replace(workload, generator=NOTHING, final_generator=last)
+    return workload, load
+
+
+def _swarm(draw: Stream, named: list[str], asked: Collection[str]) -> list[str]:
+    """Draw which nemeses of a group take part: `ALWAYS`, every other with probability 1/2, but at
+    least one. Those that the user `asked` for by name all do.
+    """
+    if len(named) == 1:
+        return named
+    enabled = [name for name in named if draw.below(2) or name == ALWAYS or name in asked]
+    return enabled or [named[draw.below(len(named))]]
+
+
+def _intervals(draw: Stream, names: list[str], given: Mapping[str, Any]) -> dict[str, float]:
+    """Draw the seconds between faults for each of several named nemeses, unless the scenario has
+    `interval_s`.
+    """
+    if "interval_s" in given:
+        return {}
+    return {name: INTERVALS_S[draw.below(len(INTERVALS_S))] for name in names}
+
+
+def _until_calm(scenario: Scenario, faults: Generatorish) -> Generatorish:
+    """Return the random faults after the warm-up. They stop `calm_s` before the end of the load."""
+    calm_s = scenario.options.get("calm_s", 0)
+    if calm_s:
+        left_ns = round((scenario.time_limit_s - calm_s) * SECOND_NS) - WARM_UP_NS
+        faults = time_limit(max(1, left_ns), faults)
+    return [sleep(WARM_UP_NS), faults]
+
+
+def _spares(scenario: Scenario, names: Collection[str]) -> tuple[str, ...]:
+    """Return the nodes that are not members at first: none, unless the scenario has spares or
+    changes the membership.
+    """
+    asked = {entry.f for entry in scenario.faults}
+    changes = asked & MembershipNemesis.fs if asked else "membership" in names
+    count = scenario.options.get("spares", SPARES if changes else 0)
+    return tuple(f"n{scenario.nodes + number}" for number in range(1, count + 1))
+
+
+def _compose(
+    names: list[str],
+    options: Mapping[str, Any],
+    intervals_s: Mapping[str, float],
+    asked: Collection[str],
+) -> Package:
+    """Compose the named nemeses, each with its interval, and those that end every run. Those in
+    `asked` strike at least once.
+    """
+    packages = [
+        NEMESES[name](
+            {**options, **({"interval_s": intervals_s[name]} if name in intervals_s else {})}
+        )
+        for name in names
+        if name != NO_NEMESIS
+    ]
+    by_user = PROFILE not in options
+    rare = options.get("interval_s", FREQUENT_S) >= FREQUENT_S
+    ending = Package(
+        name="ending",
+        nemesis=Composed([ExactNemesis(), ProcessNemesis(), CatchUpNemesis(), LastWriteNemesis()]),
+        generator=None,
+    )
+    package = compose([*packages, ending], first=asked if by_user or rare else ())
+    random_faults = aimed(package.generator, options["groups"])
+    return msgspec.structs.replace(package, generator=random_faults)
+
+
+def exact_package(scenario: Scenario, nodes: tuple[str, ...]) -> Package:
+    """Return the package of a scenario's exact faults. Raises UserMistake for an invalid fault."""
+    if set(scenario.nemesis) - {NO_NEMESIS}:
+        raise UserMistake("nemesis and faults: a scenario has either random faults or exact ones")
+    for number, entry in enumerate(scenario.faults):
+        try:
+            check_fault(entry, nodes, scenario.groups)
+            check_trigger(entry, nodes)
+        except UserMistake as mistake:
+            raise UserMistake(f"faults[{number}]: {mistake}") from None
+        if isinstance(entry.when, At) and entry.when.time_s >= scenario.time_limit_s:
+            raise UserMistake(
+                f"faults[{number}]: at {entry.when.time_s:g} s the run is over (time_limit_s is {scenario.time_limit_s:g})"
+            )
+    ending = [{"f": "heal"}, {"f": "disarm"}]
+    if any(entry.f in MembershipNemesis.fs for entry in scenario.faults):
+        ending.append({"f": "settle-membership"})
+    return Package(
+        name="exact",
+        nemesis=Composed([make() for make in (*NEMESIS_CLASSES, LastWriteNemesis)]),
+        generator=None,
+        final_generator=nemesis(ending),
+        needs=frozenset().union(*[OPERATIONS[entry.f] for entry in scenario.faults]),
+    )
+
+
+def _node_config(
+    scenario: Scenario, options: Mapping[str, Any], nodes: tuple[str, ...]
+) -> NodeConfig:
+    timing = TIMING_MS[scenario.world]
+    return NodeConfig(
+        name="",
+        peers=nodes,
+        groups=scenario.groups,
+        election_timeout_ns=int(options.get("election_timeout_ms", timing[0])) * _MS,
+        heartbeat_interval_ns=int(options.get("heartbeat_ms", timing[1])) * _MS,
+        applied_index_durability=options["durability"],
+        row_replay_guard="epoch" if scenario.compat == "original" else "index",
+        snapshot_threshold=options["snapshot_threshold"],
+        log_entries_kept=options["log_entries_kept"],
+        wal_segment_bytes=WAL_SEGMENT_BYTES,
+        inspection=True,
+        crash_points=True,
+        watched_points=points_to_watch(triggers_of(scenario.faults)),
+        forward_writes=options.get("forward_writes", False),
+        mvcc=options.get("mvcc", False),
+        clock_lease_ns=options.get("clock_lease_ms", 10_000) * _MS,
+        version_retention_ns=options.get("version_retention_ms", 0) * _MS,
+        encryption=WORKLOADS[scenario.workload].encryption,
+    )
+
+
+def _catch_up(node: NodeConfig) -> list[dict[str, Any]]:
+    """Return the last step of the healing: wait until all nodes have caught up.
+
+    With heartbeats rarer than election timeouts the cluster never becomes quiet, and there is no
+    such step.
+    """
+    return [{"f": CATCH_UP}] if node.heartbeat_interval_ns < node.election_timeout_ns else []
+
+
+def _links(draw: Stream, options: Mapping[str, Any], kek: bytes) -> SimOptions:
+    delay_min_ms = 1 + draw.below(5)
+    delay_max_ms = delay_min_ms + 1 + draw.below(10)
+    delay_min_ms = options.get("delay_min_ms", delay_min_ms)
+    delay_max_ms = options.get("delay_max_ms", max(delay_min_ms, delay_max_ms))
+    if delay_min_ms > delay_max_ms:
+        raise UserMistake(f"delay_min_ms {delay_min_ms} is above delay_max_ms {delay_max_ms}")
+    return SimOptions(
+        kek=kek,
+        link=LinkModel(
+            delay_min_ns=delay_min_ms * _MS,
+            delay_max_ns=delay_max_ms * _MS,
+            loss=options["loss_percent"] / 100,
+            duplication=options["duplication_percent"] / 100,
+        ),
+    )

@@ -1,0 +1,73 @@
+"""Carry out one run on real nodes. Time is real; load and random faults still come from the
+tape.
+"""
+
+from __future__ import annotations
+
+import time
+from typing import Any
+
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.process.world import ProcessWorld
+from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.tape import Tape
+from commands.campaign.run.outcome import Finished, final_state, judge_run
+from commands.campaign.run.plan import Plan, make_plan
+from commands.campaign.run.world_factory import make_world
+from harness.checkers.raft.invariants import RaftChecker
+from harness.errors import RunFailed
+from harness.history.journal import Journal
+from harness.runner.interpreter import run as interpret
+from harness.scenario import Scenario, dump_scenario
+from harness.store import RunFolder
+
+__all__ = ["execute"]
+
+
+def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = None) -> Finished:
+    """Run `scenario` on real nodes whose files are in `folder`; the history is written during the
+    run.
+
+    Raises RunFailed with the end of a node's log if the cluster does not start.
+    """
+    tape = Tape(scenario.seed)
+    plan = make_plan(scenario, tape)
+    folder.write_scenario(dump_scenario(scenario))
+    state: dict[str, Any] = {}
+    with folder.open_history() as file:
+        journal = Journal(file, time.monotonic_ns)
+        try:
+            world = make_world(plan, folder.path, reach)
+            world.run(_main(plan, world, journal, tape, state, folder=folder))
+        except WorldFailed as failure:
+            raise RunFailed(str(failure)) from failure
+    journal.facts |= world.facts()
+    return judge_run(
+        plan=plan,
+        journal=journal,
+        trace=world.trace(),
+        state=state,
+        raft=RaftChecker(),
+        draws=tape.draws(),
+        ledgers=world.ledgers(),
+        fingerprint="",
+        duration_ns=world.now_ns(),
+    )
+
+
+async def _main(
+    plan: Plan,
+    world: ProcessWorld,
+    journal: Journal,
+    tape: Tape,
+    state: dict[str, Any],
+    *,
+    folder: RunFolder,
+) -> None:
+    try:
+        await world.up()
+        folder.begin()
+        await interpret(plan.test, world, journal, tape.stream("generator"))
+        state.update(await final_state(world, plan.node.groups))
+    finally:
+        await world.down()

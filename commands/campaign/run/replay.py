@@ -1,0 +1,90 @@
+"""Replay a stored run from its tape and report whether it is the same run."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from cluster.command_name import CALLED
+from commands.campaign.run.simulation import simulate
+from harness.code_version import environment
+from harness.errors import UserMistake
+from harness.scenario import Known, load_scenario
+from harness.store import NotARunFolder, RunFolder
+
+__all__ = ["CannotReplay", "replay"]
+
+
+class CannotReplay(UserMistake):
+    """The run was not simulated, so it cannot be replayed byte for byte."""
+
+
+def replay(folder: RunFolder, known: Known) -> dict[str, Any]:
+    """Run the folder's scenario from its tape again and compare fingerprint, verdict, history and
+    trace.
+
+    Other code may run differently; then only the verdicts are compared.
+
+    Returns ``identical``, both fingerprints, both verdicts, ``same_code``, ``differs`` (what is not
+    the same) and ``words`` (a sentence). Raises CannotReplay, NotARunFolder, ScenarioError, HistoryDamaged.
+    """
+    scenario = load_scenario(folder.read_scenario(), known)
+    if scenario.world != "sim":
+        raise CannotReplay(
+            f"{folder.path} ran on {scenario.world}, in real time: it can be run again "
+            f"({CALLED} run --scenario {folder.scenario}), but not replayed byte for byte"
+        )
+    before = folder.read_results()
+    history, trace = _bytes(folder.history), _bytes(folder.trace)
+    finished = simulate(scenario, recorded=folder.read_tape())
+    now = finished.results
+    encoder = msgspec.json.Encoder()
+    differs = [
+        what
+        for what, same in (
+            ("fingerprint", before.get("fingerprint") == now["fingerprint"]),
+            ("verdict", before["valid"] == now["valid"]),
+            ("history", history == encoder.encode_lines(finished.history)),
+            ("trace", trace == encoder.encode_lines(finished.trace)),
+        )
+        if not same
+    ]
+    now_versions = environment()
+    old_versions = {"code": "an earlier release", **before.get("environment", {})}
+    other_versions = {
+        name: [version, now_versions.get(name, "gone")]
+        for name, version in old_versions.items()
+        if now_versions.get(name, "gone") != version
+    }
+    return {
+        "identical": not differs,
+        "differs": differs,
+        "fingerprint": now["fingerprint"],
+        "fingerprint_before": before.get("fingerprint"),
+        "valid": now["valid"],
+        "valid_before": before["valid"],
+        "same_code": not other_versions,
+        "other_environment": other_versions,
+        "words": _words(differs, other_versions, now["fingerprint"]),
+    }
+
+
+def _bytes(path: Path) -> bytes:
+    try:
+        return path.read_bytes()
+    except OSError as error:
+        raise NotARunFolder(
+            f"{path} cannot be read, so there is nothing to compare with: {error.strerror}"
+        ) from None
+
+
+def _words(differs: list[str], other: dict[str, list[str]], fingerprint: str) -> str:
+    if not differs:
+        return f"identical: fingerprint {fingerprint}, history and trace byte for byte"
+    if not other:
+        return f"not the same run: {', '.join(differs)} differ with equal code: it is not deterministic"
+    versions = ", ".join(f"{name} was {old}, is {new}" for name, (old, new) in other.items())
+    verdict = "another verdict" if "verdict" in differs else "the same verdict"
+    return f"{verdict}, but not the same run, because the versions differ ({versions})"

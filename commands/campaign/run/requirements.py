@@ -1,0 +1,70 @@
+"""Check before a run that its options exist and that its world supports its faults.
+
+A scenario that cannot run as written is refused; it is never weakened silently.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from cluster.worlds.errors import WorldMissing
+from cluster.worlds.host.power_disk.power_disk import require_mount
+from cluster.worlds.tape import Tape
+from commands.campaign.run.options import check_options
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.world_abilities import CAPABILITIES, supported_faults
+from harness.errors import UserMistake
+from harness.scenario import OWN_SYSTEM, Scenario
+from workloads.catalogue import WORKLOADS
+from workloads.listed_values import check_listed_values
+
+__all__ = ["UnsupportedByWorld", "check_requirements"]
+
+_MOUNTED = ("sim", "local", "docker", "ssh")
+
+
+class UnsupportedByWorld(UserMistake):
+    """The scenario needs something that its world does not support."""
+
+
+def check_requirements(scenario: Scenario) -> None:
+    """Raise UserMistake if `scenario` cannot be planned or its world does not support what it
+    needs.
+    """
+    if scenario.system == OWN_SYSTEM:
+        check_options(scenario.options, scenario.workload, WORKLOADS[scenario.workload].options)
+        check_listed_values(scenario.workload, scenario.options)
+    plan = make_plan(scenario, Tape(scenario.seed))
+    if scenario.options.get("disk") == "mounted":
+        _check_mounted(scenario.world)
+    missing = sorted(plan.needs - supported_faults(scenario))
+    if missing:
+        able = sorted(world for world, words in CAPABILITIES.items() if plan.needs <= words)
+        raise UnsupportedByWorld(
+            f"the world {scenario.world!r} does not support {', '.join(missing)}, which the nemeses need; "
+            f"worlds that do: {', '.join(able) or 'none'}{_with_mounted_disks(scenario, plan.needs)}"
+        )
+
+
+def _with_mounted_disks(scenario: Scenario, needs: frozenset[str]) -> str:
+    """Return a hint if the world of `scenario` would support `needs` with mounted disks."""
+    options = {**scenario.options, "disk": "mounted"}
+    mounted = msgspec.structs.replace(scenario, options=options)
+    able = scenario.world in _MOUNTED and needs <= supported_faults(mounted)
+    return "; this one too with -o disk=mounted" if able else ""
+
+
+def _check_mounted(world: str) -> None:
+    """Raise UserMistake if `world` has no mounted disks or this machine cannot mount them.
+
+    Simulated disks need nothing; remote hosts are checked when they are reached.
+    """
+    if world not in _MOUNTED:
+        raise UnsupportedByWorld(
+            f"option disk: the world {world!r} has no mounted disks; worlds with them: {', '.join(_MOUNTED)}"
+        )
+    if world in ("local", "docker"):
+        try:
+            require_mount()
+        except WorldMissing as missing:
+            raise UserMistake(f"option disk: {missing}; try: {missing.remedy}") from None

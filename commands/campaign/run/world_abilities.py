@@ -1,0 +1,93 @@
+"""Which faults each world supports, and which nemeses a scenario can therefore use.
+
+Extend `CAPABILITIES` when a world learns a new kind of fault; the world itself lists the same once
+it runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from harness.scenario import ALL_NEMESES, SURVIVABLE, Scenario
+from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES
+
+__all__ = ["CAPABILITIES", "named_nemeses", "supported_faults"]
+
+_PROCESSES = frozenset(
+    {"kill", "power", "pause", "cut", "crash-points", "inspect", "disk-dump", "membership"}
+)
+
+_ON_THIS_MACHINE = ("local", "docker")
+"""Worlds whose mounted disks are on this machine."""
+
+CAPABILITIES: dict[str, frozenset[str]] = {
+    "sim": _PROCESSES
+    | {
+        "link-faults",
+        "clock-rate",
+        "disk-faults",
+        "cut-clients",
+        "file-faults",
+        "realtime",
+        "disk-errors",
+    },
+    "local": _PROCESSES | {"clock-rate", "file-faults", "limit-files", "realtime"},
+    "docker": _PROCESSES
+    | {
+        "clock-rate",
+        "cut-clients",
+        "file-faults",
+        "limit-files",
+        "limits",
+        "link-faults",
+        "realtime",
+    },
+    "ssh": _PROCESSES
+    | {
+        "clock-rate",
+        "cut-clients",
+        "file-faults",
+        "limit-files",
+        "limits",
+        "link-faults",
+        "realtime",
+    },
+}
+"""World -> what it supports.
+
+A remote host may lack some of this; `commands.campaign.run.world_factory` finds out when it reaches
+the host.
+"""
+
+
+def supported_faults(scenario: Scenario) -> frozenset[str]:
+    """Return what the world of `scenario` supports.
+
+    Mounted disks can fail, and those on this machine can also be limited in size.
+    """
+    supported = CAPABILITIES[scenario.world]
+    if scenario.options.get("disk") == "mounted":
+        supported |= {"disk-faults"} | (
+            {"limit-disk"} if scenario.world in _ON_THIS_MACHINE else set()
+        )
+    return supported
+
+
+def named_nemeses(scenario: Scenario, about: Mapping[str, Any]) -> list[str]:
+    """Return the nemeses that `scenario` names; ``all`` and ``survivable`` are replaced by those
+    that its world supports. Files of users are not among them: they must be named.
+
+    `about` is the argument of the nemesis factories.
+    """
+    supported = [
+        name
+        for name, make in NEMESES.items()
+        if make(about).needs <= supported_faults(scenario) and not name.endswith(".py")
+    ]
+    groups = {
+        ALL_NEMESES: supported,
+        SURVIVABLE: [name for name in supported if name not in NEED_NOT_SURVIVE],
+    }
+    names = [member for name in scenario.nemesis for member in groups.get(name, [name])]
+    return list(dict.fromkeys(names))

@@ -1,0 +1,1 @@
+"""Search many seeds of one scenario in parallel, and measure what the runs covered."""

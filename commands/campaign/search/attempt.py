@@ -1,0 +1,37 @@
+"""An `Attempt`: one run of a search as a value, from which any process can carry it out again."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Literal
+
+import msgspec
+
+from commands.campaign.run.outcome import Finished
+from commands.campaign.run.simulation import simulate
+from harness.scenario import Scenario
+
+__all__ = ["Attempt", "How", "finish"]
+
+How = Literal["fresh", "again", "altered"]
+"""How a search chose an attempt."""
+
+
+class Attempt(msgspec.Struct, frozen=True):
+    """Run `number` of a search.
+
+    `recorded` holds draws by stream that the tape returns before it draws anything. `like` is the
+    attempt that they come from, -1 for none. `how` is explained in
+    `commands.campaign.search.steering`.
+    """
+
+    number: int
+    scenario: Scenario
+    how: How = "fresh"
+    like: int = -1
+    recorded: dict[str, list[int]] = {}
+
+
+def finish(attempt: Attempt, interrupt: Callable[[], None] | None = None) -> Finished:
+    """Carry out an attempt. The result is the same each time, unless `interrupt` raises."""
+    return simulate(attempt.scenario, recorded=attempt.recorded, interrupt=interrupt)

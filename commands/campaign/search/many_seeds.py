@@ -1,0 +1,286 @@
+"""Run many seeds of one scenario in simulation until enough runs are made, the budget is used up,
+or a run is invalid.
+
+A run whose verdict is unknown proved nothing: it is counted, and the search goes on. Run number n has the scenario's seed plus n. A *wide* search also draws the settings that nobody
+chose (`commands.campaign.search.swarm_config`); a *steered* one repeats and varies runs that reached
+rare situations (`commands.campaign.search.steering`). The attempts of a steered search depend on its
+first seed only.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from collections.abc import Callable, Sequence
+from collections.abc import Set as AbstractSet
+from itertools import count
+from math import inf
+from typing import Any
+
+import msgspec
+
+from cluster.worlds.tape import Tape
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.determinism_check import is_checked
+from commands.campaign.search.parallel_runs import AttemptResult, OutOfTime, RunBrief, run_attempts
+from commands.campaign.search.profiles import draw_profile
+from commands.campaign.search.steering import Steering
+from commands.campaign.search.swarm_config import draw_configuration
+from commands.campaign.search.worker_process import Workers
+from harness.checkers.checker import Valid
+from harness.errors import UserMistake
+from harness.records.cause_groups import CAUSES_KEPT_MAX, Group, grouped
+from harness.records.coverage import Cell
+from harness.scenario import Scenario
+
+__all__ = [
+    "MIXED",
+    "NOTHING_YET",
+    "PLAIN",
+    "Search",
+    "SearchMode",
+    "SearchState",
+    "fact_total",
+    "fresh_attempt",
+    "search",
+    "sum_facts",
+    "verdict_of",
+]
+
+SELF_CHECK_SHARE = 0.01
+"""Fraction of the runs that are carried out twice."""
+FIRST_RUN_S = 30.0
+"""How long the first run of a search may last, however short the budget is."""
+UNKNOWN_SHARE_MAX = 0.01
+"""Fraction of runs that may prove nothing in a valid search."""
+_NOT_SUMMED = ("latency_ns", "ok_fraction")
+
+
+class SearchMode(msgspec.Struct, frozen=True, kw_only=True):
+    """How a search chooses and checks its runs.
+
+    `said` are the fields of the scenario that the user chose; a `wide` search draws the others.
+    With `profiles` each seed draws one of `commands.campaign.search.profiles`, unless the scenario
+    names its faults. `self_check` is the fraction of runs that are carried out twice.
+    """
+
+    steered: bool = False
+    wide: bool = False
+    profiles: bool = False
+    said: AbstractSet[str] = frozenset()
+    self_check: float = SELF_CHECK_SHARE
+
+
+PLAIN = SearchMode()
+"""Run the scenario as it is, seed after seed."""
+
+MIXED = SearchMode(profiles=True)
+"""Let each seed draw a profile of faults."""
+
+
+class SearchState(msgspec.Struct, frozen=True):
+    """The state of a search that can be killed at any time and continue in another process:
+    finished runs and the time used.
+
+    `remember(brief, spent_s)` is called after each further run; `spent_s` counts the seconds of all
+    processes so far.
+    """
+
+    briefs: Sequence[RunBrief]
+    spent_s: float
+    remember: Callable[[RunBrief, float], None]
+
+
+def _forget(_brief: RunBrief, _spent_s: float) -> None:
+    """Most searches need no memory: they run in one process."""
+
+
+NOTHING_YET = SearchState((), 0.0, _forget)
+"""The memory of a new search."""
+
+
+class Search(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of a search.
+
+    `valid` is explained in `verdict_of`; `facts` are summed over all runs. `first` is the first run
+    with that verdict, None for a valid search. `interrupted` says whether the user ended the search.
+    """
+
+    valid: Valid
+    briefs: list[RunBrief]
+    facts: dict[str, Any]
+    seeds_with: dict[str, int]
+    """Fact -> number of runs in which it was above zero."""
+    first: RunBrief | None
+    causes: list[Group]
+    cells: dict[Cell, int]
+    """Cell -> number of runs that reached it."""
+    wall_s: float
+    cpu_s: float
+    interrupted: bool
+
+
+class _Progress:
+    """The runs made so far; decides on the next one."""
+
+    def __init__(
+        self, scenario: Scenario, seeds: int | None, manner: SearchMode, memory: SearchState
+    ) -> None:
+        self._scenario, self._manner = scenario, manner
+        done = len(memory.briefs)
+        self.briefs = list(memory.briefs)
+        self.failed = sum(brief.valid is not True for brief in self.briefs)
+        self.stops = any(brief.valid is False for brief in self.briefs)
+        self._causes = {brief.cause for brief in self.briefs if brief.cause}
+        self._kept = Counter(brief.valid for brief in self.briefs if brief.run)
+        self.steering = Steering(Tape(scenario.seed + done).stream("steering"))
+        for number, brief in enumerate(memory.briefs):
+            self.steering.remember(number, brief.opened)
+        self._numbers = count(done) if seeds is None else iter(range(done, seeds))
+
+    def decide(self) -> Attempt | None:
+        """Return the next attempt, None if there are no more."""
+        number = next(self._numbers, None)
+        if number is None:
+            return None
+        fresh = fresh_attempt(self._scenario, number, self._manner)
+        return self.steering.attempt(fresh) if self._manner.steered else fresh
+
+    def record(self, reached: AttemptResult, keep: Callable[[Attempt], str]) -> RunBrief:
+        """Record the result of an attempt and return its brief. The first run of each cause is
+        stored.
+        """
+        attempt, brief = reached.attempt, reached.brief
+        plan = reached.plan if brief.valid is True else None
+        opened = tuple(self.steering.took(attempt, reached.cells, plan))
+        brief = msgspec.structs.replace(brief, opened=opened)
+        if brief.cause:
+            self.failed += 1
+            if brief.cause not in self._causes and self._kept[brief.valid] < CAUSES_KEPT_MAX:
+                brief = msgspec.structs.replace(brief, run=keep(attempt))
+                self._kept[brief.valid] += 1
+            self._causes.add(brief.cause)
+        self.stops = self.stops or brief.valid is False
+        self.briefs.append(brief)
+        return brief
+
+
+def fresh_attempt(scenario: Scenario, number: int, manner: SearchMode) -> Attempt:
+    """Return run `number` of a search of `scenario` that is not steered."""
+    seed = scenario.seed + number
+    if manner.wide:
+        scenario = draw_configuration(scenario, manner.said, Tape(seed).stream("widths"))
+    elif manner.profiles:
+        scenario = draw_profile(scenario, manner.said, Tape(seed).stream("profile"))
+    return Attempt(number, msgspec.structs.replace(scenario, seed=seed))
+
+
+def search(
+    scenario: Scenario,
+    *,
+    seeds: int | None,
+    budget_s: float | None,
+    jobs: int,
+    stop_at_first: bool,
+    progress: Callable[[int, int], None],
+    keep: Callable[[Attempt], str],
+    manner: SearchMode = PLAIN,
+    memory: SearchState = NOTHING_YET,
+    workers: Workers | None = None,
+) -> Search:
+    """Run until `seeds` runs are made, `budget_s` seconds have passed, or a run is invalid.
+
+    A run that is not over when the time is up does not count.
+
+    `progress(done, not_valid)` is called after each run, `keep(attempt)` for the first run of each
+    cause; it returns the run's folder. With a `memory` an earlier search continues. `workers`
+    replace the `jobs` processes of this machine. Ctrl-C ends the search; the result covers the runs
+    made so far, if there are any. Raises NotDeterministic, WorkerDied, the errors of an invalid plan,
+    and UserMistake if not even one run ended in time.
+    """
+    began_s = time.monotonic() - memory.spent_s
+    runs = _Progress(scenario, seeds, manner, memory)
+    interrupted = False
+
+    def over() -> bool:
+        late = budget_s is not None and time.monotonic() - began_s >= budget_s
+        return bool(runs.briefs) and (late or (runs.stops and stop_at_first))
+
+    end_s = inf if budget_s is None else time.time() + budget_s - memory.spent_s
+
+    def until(attempt: Attempt) -> float:
+        return end_s if attempt.number else max(end_s, time.time() + FIRST_RUN_S)
+
+    try:
+        checked = is_checked(manner.self_check)
+        results = run_attempts(
+            runs.decide, jobs, checked, until=until, steered=manner.steered, workers=workers
+        )
+        for reached in () if over() else results:
+            brief = runs.record(reached, keep)
+            memory.remember(brief, time.monotonic() - began_s)
+            progress(len(runs.briefs), runs.failed)
+            if over():
+                break
+    except OutOfTime:
+        if not runs.briefs:
+            raise UserMistake(
+                "the time was up before a run was over: give more (--budget), or make the runs "
+                "shorter (--time-limit)"
+            ) from None
+    except KeyboardInterrupt:
+        if not runs.briefs:
+            raise
+        interrupted = True
+    return _summed(runs, time.monotonic() - began_s, interrupted=interrupted)
+
+
+def verdict_of(verdicts: Sequence[Valid]) -> Valid:
+    """Return the verdict of a search: invalid if a run is, ``unknown`` if more than
+    `UNKNOWN_SHARE_MAX` of the runs proved nothing.
+    """
+    if False in verdicts:
+        return False
+    unknown = sum(valid == "unknown" for valid in verdicts)
+    return "unknown" if unknown > UNKNOWN_SHARE_MAX * len(verdicts) else True
+
+
+def _summed(runs: _Progress, wall_s: float, *, interrupted: bool) -> Search:
+    briefs = runs.briefs
+    valid = verdict_of([brief.valid for brief in briefs])
+    facts: dict[str, Any] = {}
+    seeds_with: dict[str, int] = {}
+    for brief in briefs:
+        sum_facts(facts, brief.facts)
+        for name, value in brief.facts.items():
+            seeds_with[name] = seeds_with.get(name, 0) + (fact_total(value) > 0)
+    return Search(
+        valid=valid,
+        briefs=briefs,
+        facts=facts,
+        seeds_with=seeds_with,
+        first=next((brief for brief in briefs if valid is not True and brief.valid == valid), None),
+        causes=grouped(briefs),
+        cells=runs.steering.runs_by_cell(),
+        wall_s=wall_s,
+        cpu_s=sum(brief.cpu_s for brief in briefs),
+        interrupted=interrupted,
+    )
+
+
+def sum_facts(total: dict[str, Any], facts: dict[str, Any]) -> None:
+    """Add `facts` to `total`, tables entry by entry; skip facts that cannot be summed."""
+    for name, value in facts.items():
+        if name in _NOT_SUMMED or isinstance(value, str | float | list):
+            continue
+        if isinstance(value, dict):
+            sum_facts(total.setdefault(name, {}), value)
+        else:
+            total[name] = total.get(name, 0) + int(value)
+
+
+def fact_total(value: Any) -> int:
+    """Return a fact as a number; a table counts as its sum."""
+    if isinstance(value, dict):
+        return sum(fact_total(entry) for entry in value.values())
+    return int(value) if isinstance(value, int) else 0

@@ -1,0 +1,154 @@
+"""Carry out the runs of a search on all cores and yield their results in the order of their
+numbers.
+
+`decide` chooses each attempt and sees the results of earlier ones. A worker returns only a `RunBrief`
+and the coverage; to get the whole run, carry out the attempt again, which gives exactly the same
+run. Some attempts are carried out twice at once (`commands.campaign.search.determinism_check`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future
+from concurrent.futures.process import BrokenProcessPool
+from math import inf
+from typing import Any
+
+import msgspec
+
+from commands.campaign.search.attempt import Attempt, How, finish
+from commands.campaign.search.determinism_check import check_determinism
+from commands.campaign.search.steering import LAG, PLAN_STREAMS
+from commands.campaign.search.worker_process import Workers, worker_pool
+from harness.checkers.checker import Valid
+from harness.errors import RunFailed
+from harness.records.cause_groups import cause_of
+from harness.records.coverage import Cell, cells_of
+
+__all__ = ["AttemptResult", "OutOfTime", "RunBrief", "WorkerDied", "run_attempts"]
+
+
+class WorkerDied(RunFailed):
+    """A worker process died; the message names the seed that it ran."""
+
+
+class RunBrief(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What a search remembers of a run.
+
+    `cause` is empty if the run was valid, `run` (its folder) if it was not stored.
+    """
+
+    seed: int
+    valid: Valid
+    fingerprint: str
+    facts: dict[str, Any]
+    cpu_s: float
+    how: How = "fresh"
+    cause: str = ""
+    opened: tuple[Cell, ...] = ()
+    """Cells that no earlier run reached."""
+    run: str = ""
+    checked: bool = False
+    """Whether the run was carried out twice."""
+
+
+class AttemptResult(msgspec.Struct, frozen=True):
+    """The result of an attempt, with the cells that it reached and the draws of its plan."""
+
+    attempt: Attempt
+    brief: RunBrief
+    cells: list[Cell]
+    plan: dict[str, list[int]]
+
+
+class OutOfTime(Exception):
+    """An attempt was not over when the time of its search was up."""
+
+
+def run_attempts(
+    decide: Callable[[], Attempt | None],
+    jobs: int,
+    is_checked: Callable[[int], bool],
+    *,
+    until: Callable[[Attempt], float] = lambda _attempt: inf,
+    steered: bool = False,
+    workers: Workers | None = None,
+) -> Iterator[AttemptResult]:
+    """Yield the results of attempts in order; `decide` returns the next attempt, None if there are
+    no more.
+
+    They run on `jobs` processes of this machine, or on `workers`, which stop with the last. The
+    caller must have recorded a result when it asks for the next one. Attempts of a `steered` search
+    depend on these records, so their number in progress is always the same. `until(attempt)` is the
+    time (`time.time`) at which to end it. Raises OutOfTime then, WorkerDied and NotDeterministic.
+    """
+    if jobs == 1 and workers is None:
+        yield from _in_this_process(decide, is_checked, until)
+        return
+    pool = workers or worker_pool(jobs)
+    started: deque[tuple[Attempt, Future[AttemptResult]]] = deque()
+    try:
+        while True:
+            ahead = LAG if steered else max(LAG, 2 * (workers.jobs if workers else jobs))
+            while len(started) < ahead and (attempt := decide()) is not None:
+                checked = is_checked(attempt.number)
+                future = pool.submit(_carry_out, attempt, checked=checked, until=until(attempt))
+                started.append((attempt, future))
+            if not started:
+                return
+            attempt, future = started.popleft()
+            try:
+                reached = future.result()
+            except BrokenProcessPool as error:
+                raise WorkerDied(
+                    f"a worker process died while it ran seed {attempt.scenario.seed} or one of the next"
+                ) from error
+            yield reached
+    finally:
+        pool.shutdown(wait=True, cancel_futures=True)
+
+
+def _in_this_process(
+    decide: Callable[[], Attempt | None],
+    is_checked: Callable[[int], bool],
+    until: Callable[[Attempt], float],
+) -> Iterator[AttemptResult]:
+    """Carry out the attempts in this process.
+
+    It decides as far ahead as several processes would, so that the attempts are the same.
+    """
+    started: deque[Attempt] = deque()
+    while True:
+        while len(started) < LAG and (attempt := decide()) is not None:
+            started.append(attempt)
+        if not started:
+            return
+        attempt = started.popleft()
+        yield _carry_out(attempt, checked=is_checked(attempt.number), until=until(attempt))
+
+
+def _carry_out(attempt: Attempt, *, checked: bool, until: float) -> AttemptResult:
+    def interrupt() -> None:
+        if time.time() >= until:
+            raise OutOfTime
+
+    began_s = time.process_time()
+    finished = finish(attempt, interrupt)
+    results = finished.results
+    if checked:
+        check_determinism(attempt, finished)
+    plan = {name: drawn for name, drawn in finished.draws.items() if name in PLAN_STREAMS}
+    cells = cells_of(finished.trace)
+    brief = RunBrief(
+        seed=attempt.scenario.seed,
+        valid=results["valid"],
+        fingerprint=results["fingerprint"],
+        facts=results["facts"],
+        cpu_s=time.process_time() - began_s,
+        how=attempt.how,
+        cause=cause_of(results),
+        checked=checked,
+    )
+    return AttemptResult(attempt, brief, cells, plan)

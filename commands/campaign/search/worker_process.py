@@ -1,0 +1,68 @@
+"""Pools of worker processes that leave Ctrl-C to their parent and end with it."""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import signal
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import Future, ProcessPoolExecutor
+from types import MappingProxyType
+from typing import Protocol, TypeVar
+
+from commands.campaign.extensions import registered_files, reload
+
+__all__ = ["Workers", "initialise_worker", "worker_pool"]
+
+Returned = TypeVar("Returned")
+
+
+class Workers(Protocol):
+    """What a search needs of its workers, on this machine or on others
+    (`commands.campaign.search.dask_pool`).
+    """
+
+    @property
+    def jobs(self) -> int:
+        """How many calls can be carried out at the same time; this may change."""
+
+    def submit(
+        self, function: Callable[..., Returned], /, *arguments: object, **named: object
+    ) -> Future[Returned]:
+        """Have a worker call `function`."""
+
+    def shutdown(self, *, wait: bool = True, cancel_futures: bool = False) -> None:
+        """Stop working."""
+
+
+def worker_pool(jobs: int) -> ProcessPoolExecutor:
+    """Return a pool of `jobs` processes, each initialised with `initialise_worker`."""
+    context = multiprocessing.get_context("forkserver")
+    return ProcessPoolExecutor(
+        jobs, mp_context=context, initializer=initialise_worker, initargs=registered_files()
+    )
+
+
+def initialise_worker(
+    workloads: Sequence[str] = (),
+    nemeses: Sequence[str] = (),
+    files: Mapping[str, str] = MappingProxyType({}),
+) -> None:
+    """Ignore interrupts, exit when the parent does, and load the workloads and nemeses in these
+    files.
+
+    Ctrl-C reaches the whole foreground group, but the parent ends the workers. A parent that was
+    killed cannot, and the workers would wait for ever: they share the pipe of their tasks, so none
+    sees it closed.
+    """
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    threading.Thread(target=_end_with_parent, daemon=True).start()
+    reload(workloads, nemeses, files)
+
+
+def _end_with_parent() -> None:
+    parent = multiprocessing.parent_process()
+    if parent is not None:
+        parent.join()
+        os._exit(1)

@@ -1,0 +1,173 @@
+"""Shrink a failing run to the smallest scenario that still fails for the same cause, and prove it
+by replays.
+
+The run is written down exactly (`recorded_schedule`), reduced as long as it fails alike
+(`minimiser`, `trials`), given an end (`closing`), repeated up to `REPLAYS` times, and compared with the closest passing run.
+An interrupted job continues at the next call.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from typing import Any, Literal
+
+from cluster.worlds.tape import Tape
+from commands.campaign.run.outcome import Finished
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.simulation import simulate
+from commands.campaign.shrink.closest_passing_run import find_closest_passing_run
+from commands.campaign.shrink.closing import closed
+from commands.campaign.shrink.known_answers import KnownResults, code_version
+from commands.campaign.shrink.minimiser import minimise
+from commands.campaign.shrink.passes import with_seeds
+from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of, schedule_of
+from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
+from commands.campaign.shrink.trials import OutOfTime, Trials, needs_bug
+from harness.errors import UserMistake
+from harness.records.failure_cause import Cause, main_cause
+from harness.records.shrunk import Shrunk
+from harness.scenario import Known, load_scenario
+from harness.store import RunFolder
+
+__all__ = ["REPLAYS", "CannotShrink", "shrink"]
+
+REPLAYS = 100
+"""How often the result is run again, if the budget allows."""
+
+FIRST_SEEDS = 32
+"""How many seeds are tried for the exact schedule before giving up. A run on real nodes has no seed
+of its own in simulation.
+"""
+
+PROOF_SHARE = 0.2
+"""Fraction of the budget that is kept for replays and the closest passing run."""
+
+
+Ended = Literal["complete", "late", "interrupted"]
+"""How the reduction ended: nothing more can be left out, the budget is used up, or the user
+interrupted it.
+"""
+
+
+class CannotShrink(UserMistake):
+    """The run has no failure, or does not fail again when its schedule is written down exactly."""
+
+
+def shrink(
+    run: RunFolder,
+    known: Known,
+    *,
+    budget_s: float,
+    jobs: int,
+    progress: Callable[[int, str], None],
+) -> dict[str, Any]:
+    """Shrink `run` for at most `budget_s` seconds, write the result to its folder ``shrunk`` and
+    return the summary.
+
+    `progress(tried, words)` is called after every run. Raises CannotShrink, NotARunFolder,
+    ScenarioError, HistoryDamaged.
+    """
+    began_s = time.monotonic()
+    cause, course = _written_down(run, known)
+    folder = ShrunkFolder(run)
+    answers = KnownResults(folder.answers, f"{cause} {scenario_of(course)} {code_version()}")
+    size, seeded = course.size, needs_bug(scenario_of(course))
+
+    def over(share: float) -> bool:
+        return time.monotonic() - began_s >= share * budget_s
+
+    trials = Trials(
+        cause,
+        answers,
+        jobs=jobs,
+        bugs_own=seeded,
+        over=lambda: over(1 - PROOF_SHARE),
+        progress=lambda tried: progress(tried, _words(best[-1].size)),
+    )
+    best = [course]
+    try:
+        ended = _reduce(course, trials, best.append)
+    finally:
+        trials.close()
+        answers.close()
+    course = closed(best, cause, seeded=seeded)
+    finished = simulate(scenario_of(course))
+    interrupted = ended == "interrupted"
+    replays, identical = _replays(finished, lambda: interrupted or over(1.0))
+    sibling = find_closest_passing_run(course, finished, lambda: interrupted or over(1.0))
+    shrunk = Shrunk(
+        run=str(run.path),
+        cause=cause,
+        before=size,
+        after=course.size,
+        complete=ended == "complete",
+        tried=len(answers.known),
+        wall_s=round(time.monotonic() - began_s, 1),
+        replays=replays,
+        identical=identical,
+        sibling=sibling[0] if sibling else None,
+    )
+    folder.write(finished, shrunk, sibling[1] if sibling else None)
+    return {**summary_of(shrunk, folder), "interrupted": interrupted}
+
+
+def _written_down(run: RunFolder, known: Known) -> tuple[Cause, RecordedSchedule]:
+    """Return the cause of `run`'s failure and its schedule. Raises CannotShrink."""
+    results = run.read_results()
+    cause = main_cause(results)
+    if cause is None:
+        verdict = {True: "valid", False: "invalid without a finding"}.get(
+            results["valid"], "unknown"
+        )
+        raise CannotShrink(f"{run.path}: the run is {verdict}; there is no failure to shrink")
+    scenario = load_scenario(run.read_scenario(), known)
+    recorded = run.read_tape() if scenario.world == "sim" else None
+    plan = make_plan(scenario, Tape(scenario.seed, recorded))
+    return cause, schedule_of(plan, run.read_history().operations)
+
+
+def _reduce(
+    course: RecordedSchedule, trials: Trials, found: Callable[[RecordedSchedule], None]
+) -> Ended:
+    """Reduce `course`; call `found` with every schedule that fails alike. Raises CannotShrink if
+    there is none.
+    """
+    failing: RecordedSchedule | None = None
+    try:
+        failing = trials.first([course]) or trials.first(with_seeds(course, FIRST_SEEDS))
+        if failing is None:
+            raise CannotShrink(
+                f"with its schedule written down, the run does not fail alike under any of {FIRST_SEEDS} seeds: "
+                "its failure depends on the timing of single messages; reprise replay shows it again"
+            )
+        found(failing)
+        minimise(failing, trials.first, found)
+    except OutOfTime:
+        if failing is None:
+            raise CannotShrink(
+                "the budget ended before the run had failed once more; use a longer --budget"
+            ) from None
+        return "late"
+    except KeyboardInterrupt:
+        if failing is None:
+            raise
+        return "interrupted"
+    return "complete"
+
+
+def _replays(finished: Finished, over: Callable[[], bool]) -> tuple[int, int]:
+    """Repeat the run `finished` up to `REPLAYS` times, at least once; return the number of runs and
+    of identical ones.
+    """
+    fingerprint = finished.results["fingerprint"]
+    done = identical = 0
+    while done < REPLAYS and not (done and over()):
+        identical += simulate(finished.scenario).results["fingerprint"] == fingerprint
+        done += 1
+    return done, identical
+
+
+def _words(size: tuple[int, int, int]) -> str:
+    faults, operations, nodes = size
+    return f"{operations} operations, {faults} faults, {nodes} nodes"

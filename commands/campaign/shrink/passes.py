@@ -1,0 +1,324 @@
+"""Ways to reduce a recorded schedule: each pass takes a schedule and yields smaller ones, the
+largest reduction first.
+
+`minimiser` takes the first that still fails alike and applies the pass again. Every candidate is
+smaller by the measure of its pass (fewer parts or nodes, simpler options, less time, shorter
+numbers), so this ends. Sources: delta debugging (Zeller & Hildebrandt 2002) for leaving out ranges;
+Hypothesis for lowering what cannot be left out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import pairwise
+from typing import Any, TypeVar
+
+import msgspec
+
+from commands.campaign.shrink.recorded_schedule import RecordedSchedule
+from harness.scenario import At, FaultEntry
+from workloads.exact import ExactStep
+
+__all__ = ["LAST", "PASSES", "Pass", "Sweep", "singles_left_out", "with_seeds"]
+
+Pass = Callable[[RecordedSchedule], Iterator[RecordedSchedule]]
+One = TypeVar("One")
+
+CALM: dict[str, Any] = {
+    "loss_percent": 0,
+    "duplication_percent": 0,
+    "delay_min_ms": 1,
+    "delay_max_ms": 1,
+    "poison": "none",
+    "halt_strike": "none",
+    "insists": False,
+    "log_entries_kept": 0,
+    "snapshot_threshold": 64,
+    "durability": "data",
+}
+"""Option -> its simplest value; an option that the scenario does not have stays absent."""
+
+GAPS_S = (0.05, 0.2, 0.5, 1.0)
+"""Lengths to which a pause is shortened."""
+
+DIGITS = (1, 2, 3, 4)
+"""Decimal places of seconds, for times that are easy to read."""
+
+LOWER: dict[str, tuple[Any, ...]] = {
+    "again": (False,),
+    "nth": (1,),
+    "around_leader": (False,),
+    "grudge": ("isolate-one", "halves"),
+    "stall_ns": (0,),
+    "duration_ns": (100_000_000, 500_000_000, 1_000_000_000),
+}
+"""Argument of a fault -> simpler values, the simplest first."""
+
+
+def _with_calm(course: RecordedSchedule, names: Sequence[str]) -> RecordedSchedule:
+    calm = {name: CALM[name] for name in names}
+    options = {**course.scenario.options, **calm}
+    return msgspec.structs.replace(
+        course, scenario=msgspec.structs.replace(course.scenario, options=options)
+    )
+
+
+def calmer(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+    """Give options their simplest values: all at once, then those of the links, then one by one."""
+    options = course.scenario.options
+    changeable = [
+        name for name, value in CALM.items() if name in options and options[name] != value
+    ]
+    links = [name for name in changeable if name.startswith(("loss", "duplication", "delay"))]
+    groups = [changeable, links, *[[name] for name in changeable if name != "delay_min_ms"]]
+    for group in groups:
+        if group:
+            yield _with_calm(course, group)
+
+
+class Sweep(msgspec.Struct, frozen=True):
+    """Parts that can be left out: how many a schedule has, and the schedule without a range of them."""
+
+    count: Callable[[RecordedSchedule], int]
+    without: Callable[[RecordedSchedule, slice], RecordedSchedule]
+
+
+def _without_window(course: RecordedSchedule, gone: slice) -> RecordedSchedule:
+    """Leave out all operations and faults in a range of time."""
+    moments = sorted([*map(_order, course.steps), *map(_order, course.faults)])[gone]
+    low, high = moments[0], moments[-1]
+    steps = tuple([step for step in course.steps if not low <= _order(step) <= high])
+    faults = tuple([fault for fault in course.faults if not low <= _order(fault) <= high])
+    return msgspec.structs.replace(course, steps=steps, faults=faults)
+
+
+def _without_faults(course: RecordedSchedule, gone: slice) -> RecordedSchedule:
+    return msgspec.structs.replace(course, faults=_without(course.faults, gone))
+
+
+def _without_steps(course: RecordedSchedule, gone: slice) -> RecordedSchedule:
+    return msgspec.structs.replace(course, steps=_without(course.steps, gone))
+
+
+WINDOWS = Sweep(lambda course: len(course.steps) + len(course.faults), _without_window)
+FAULTS = Sweep(lambda course: len(course.faults), _without_faults)
+STEPS = Sweep(lambda course: len(course.steps), _without_steps)
+
+
+def fewer_nodes(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+    """Use fewer nodes; faults that affected only removed nodes are removed as well."""
+    scenario = course.scenario
+    if scenario.options.get("spares"):
+        yield _of_nodes(course, scenario.nodes, spares=0)
+        return
+    for nodes in (1, 2, 3, 4):
+        if nodes < scenario.nodes:
+            yield _of_nodes(course, nodes, spares=0)
+
+
+def fewer_clients(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+    """Use fewer clients: one for all operations, then consecutive numbers, then each client
+    replaced by the first.
+    """
+    used = sorted({step.client for step in course.steps})
+    consecutive = {client: place for place, client in enumerate(used)}
+    if len(used) > 1:
+        yield _with_clients(course, dict.fromkeys(used, 0))
+    if course.scenario.concurrency > max(1, len(used)):
+        yield _with_clients(course, consecutive)
+    for client in used[1:]:
+        merged = {number: 0 if number == client else number for number in used}
+        yield _with_clients(course, merged)
+
+
+def shorter_values(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+    """Shorten transactions: a value that is a list of lists loses one of them, but never the last."""
+    for position, step in enumerate(course.steps):
+        parts = step.value
+        if (
+            isinstance(parts, list)
+            and len(parts) > 1
+            and all(isinstance(part, list) for part in parts)
+        ):
+            for left_out in range(len(parts) - 1, -1, -1):
+                shorter = msgspec.structs.replace(
+                    step, value=parts[:left_out] + parts[left_out + 1 :]
+                )
+                yield msgspec.structs.replace(course, steps=_put(course.steps, position, shorter))
+
+
+def plainer_faults(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+    """Give arguments of faults simpler values: the first occurrence, no repetition, a short time,
+    the simplest partition.
+    """
+    for position, fault in enumerate(course.faults):
+        for name, values in LOWER.items():
+            now = fault.value.get(name)
+            for value in values:
+                if now is None or now == value:
+                    break
+                if isinstance(value, int) and not isinstance(value, bool) and now < value:
+                    break
+                plainer = msgspec.structs.replace(fault, value={**fault.value, name: value})
+                yield msgspec.structs.replace(course, faults=_put(course.faults, position, plainer))
+
+
+def less_time(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+    """Shorten pauses: all of them, then one by one."""
+    moments = sorted(
+        {0.0, *[step.at_s for step in course.steps if not step.last], *map(_at_s, course.faults)}
+    )
+    gaps = list(pairwise(moments))
+    for gap_s in GAPS_S:
+        if any(after - before > gap_s + 1e-6 for before, after in gaps):
+            yield _moved(course, _squeezed(moments, gap_s))
+    for number, (before, after) in enumerate(gaps):
+        for gap_s in GAPS_S:
+            if after - before > 1.5 * gap_s:
+                less_s = after - before - gap_s
+                later = moments[number + 1 :]
+                yield _moved(course, {moment: moment - less_s for moment in later})
+                break
+
+
+def rounder(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+    """Round times: all of them, then one by one."""
+    moments = sorted({*[step.at_s for step in course.steps], *map(_at_s, course.faults)})
+    for digits in DIGITS:
+        yield _if_changed(
+            course, _moved(course, {moment: round(moment, digits) for moment in moments}, last=True)
+        )
+    for moment in moments:
+        for digits in DIGITS:
+            if round(moment, digits) == moment:
+                break
+            yield _moved(course, {moment: round(moment, digits)}, last=True)
+
+
+def same_seed_zero(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+    """Use the seed 0."""
+    if course.scenario.seed:
+        yield _with_seed(course, 0)
+
+
+PASSES: tuple[Pass | Sweep, ...] = (
+    calmer,
+    WINDOWS,
+    FAULTS,
+    STEPS,
+    fewer_nodes,
+    fewer_clients,
+    shorter_values,
+    plainer_faults,
+    less_time,
+)
+"""The passes in order: those that make later runs cheaper come first."""
+
+LAST: tuple[Pass, ...] = (less_time, rounder, same_seed_zero)
+"""Passes that only make the result easier to read."""
+
+
+def singles_left_out(course: RecordedSchedule) -> Iterator[tuple[str, RecordedSchedule]]:
+    """Yield the schedule without each single fault and operation, with a description of what was
+    left out.
+    """
+    for position, fault in enumerate(course.faults):
+        without = _without_faults(course, slice(position, position + 1))
+        yield f"the fault {fault.f} at {_at_s(fault):g} s", without
+    for position, step in enumerate(course.steps):
+        when = "after the healing" if step.last else f"at {step.at_s:g} s"
+        without = _without_steps(course, slice(position, position + 1))
+        yield f"the operation {step.f} {when}", without
+
+
+def with_seeds(course: RecordedSchedule, seeds: int) -> Iterator[RecordedSchedule]:
+    """Yield the schedule with its own seed, then with others, `seeds` in all."""
+    yield course
+    for seed in range(1, seeds):
+        yield _with_seed(course, seed)
+
+
+def _without(items: tuple[One, ...], left_out: slice) -> tuple[One, ...]:
+    return items[: left_out.start] + items[left_out.stop :]
+
+
+def _put(items: tuple[One, ...], position: int, item: One) -> tuple[One, ...]:
+    return (*items[:position], item, *items[position + 1 :])
+
+
+def _at_s(fault: FaultEntry) -> float:
+    assert isinstance(fault.when, At), "a course has moments only"
+    return fault.when.time_s
+
+
+def _order(part: ExactStep | FaultEntry) -> tuple[bool, float]:
+    """Return the position of a step or fault in the schedule; last steps come after everything else."""
+    return (part.last, part.at_s) if isinstance(part, ExactStep) else (False, _at_s(part))
+
+
+def _squeezed(moments: Sequence[float], gap_s: float) -> dict[float, float]:
+    """Return the new time of each moment when no pause is longer than `gap_s`."""
+    moved, now = {0.0: 0.0}, 0.0
+    for before, after in pairwise(moments):
+        now += min(after - before, gap_s)
+        moved[after] = now
+    return moved
+
+
+def _moved(
+    course: RecordedSchedule, moved: Mapping[float, float], *, last: bool = False
+) -> RecordedSchedule:
+    """Return the schedule with new times, sorted again. Times of last steps change only with `last`."""
+    steps = [
+        msgspec.structs.replace(step, at_s=moved.get(step.at_s, step.at_s))
+        if last or not step.last
+        else step
+        for step in course.steps
+    ]
+    faults = [
+        msgspec.structs.replace(fault, when=At(time_s=moved.get(_at_s(fault), _at_s(fault))))
+        for fault in course.faults
+    ]
+    return msgspec.structs.replace(
+        course, steps=tuple(sorted(steps, key=_order)), faults=tuple(sorted(faults, key=_order))
+    )
+
+
+def _if_changed(course: RecordedSchedule, changed: RecordedSchedule) -> RecordedSchedule:
+    """Return `changed`, or `course` itself if they are equal; the minimiser does not try that."""
+    return course if changed == course else changed
+
+
+def _with_clients(course: RecordedSchedule, clients: Mapping[int, int]) -> RecordedSchedule:
+    steps = tuple(
+        [msgspec.structs.replace(step, client=clients[step.client]) for step in course.steps]
+    )
+    concurrency = max(clients.values(), default=0) + 1
+    scenario = msgspec.structs.replace(course.scenario, concurrency=concurrency)
+    return msgspec.structs.replace(course, scenario=scenario, steps=steps)
+
+
+def _with_seed(course: RecordedSchedule, seed: int) -> RecordedSchedule:
+    return msgspec.structs.replace(
+        course, scenario=msgspec.structs.replace(course.scenario, seed=seed)
+    )
+
+
+def _of_nodes(course: RecordedSchedule, nodes: int, *, spares: int) -> RecordedSchedule:
+    remaining = {f"n{number}" for number in range(1, nodes + spares + 1)}
+    options = {name: value for name, value in course.scenario.options.items() if name != "spares"}
+    faults = []
+    for fault in course.faults:
+        targets = [target for target in fault.targets if not _is_removed(target, remaining)]
+        value = dict(fault.value)
+        if "order" in value:
+            value["order"] = [node for node in value["order"] if node in remaining]
+        if targets or not fault.targets:
+            faults.append(msgspec.structs.replace(fault, targets=targets, value=value))
+    scenario = msgspec.structs.replace(course.scenario, nodes=nodes, options=options)
+    return msgspec.structs.replace(course, scenario=scenario, faults=tuple(faults))
+
+
+def _is_removed(target: str, remaining: set[str]) -> bool:
+    """Return whether a target names a removed node; words such as ``leader`` do not."""
+    return target[:1] == "n" and target[1:].isdigit() and target not in remaining

@@ -1,0 +1,171 @@
+"""A `RecordedSchedule`: the exact schedule of a recorded run, in a form that can be reduced.
+
+It lists the operations of the clients and the faults, each with its time, and a scenario with every
+value that was drawn for the cluster. Only the delays and timeouts of single messages still depend
+on the seed. Nothing is run here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from commands.campaign.run.plan import CLOSING, EXACT, Plan
+from harness.generator import SECOND_NS
+from harness.history.operation import NEMESIS, Operation
+from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
+from nemesis.catalogue import OPERATIONS
+from workloads.exact import ExactStep, toml_value
+
+__all__ = [
+    "RecordedSchedule",
+    "healing_position",
+    "nemesis_invocations",
+    "scenario_of",
+    "schedule_of",
+]
+
+_MS = 1_000_000
+_AFTER_LAST_S = 1.0
+"""Seconds between the last step and the end of the load, so that the last operations and faults
+complete.
+"""
+
+_LAST_READ = {"registry": "read-rows"}
+"""Workload with further operations after the final reads -> the last of these reads."""
+
+_OF_RANDOM_FAULTS = ("nemesis", "nemesis_interval_s", EXACT, CLOSING)
+"""Drawn values that are not options of a schedule: it has exact faults and lists its operations
+itself.
+"""
+
+_HEALING = "resume"
+"""The operation with which the healing of every run begins (`commands.campaign.run.plan`)."""
+
+
+class RecordedSchedule(msgspec.Struct, frozen=True, kw_only=True):
+    """The schedule of a run. `scenario` has neither operations nor faults; `steps` and `faults` are
+    in order of time.
+    """
+
+    scenario: Scenario
+    steps: tuple[ExactStep, ...]
+    faults: tuple[FaultEntry, ...]
+
+    @property
+    def size(self) -> tuple[int, int, int]:
+        """The numbers of faults, operations and nodes."""
+        return len(self.faults), len(self.steps), self.scenario.nodes
+
+
+def schedule_of(plan: Plan, history: Sequence[Operation]) -> RecordedSchedule:
+    """Return the schedule of a run of `plan` with this `history`.
+
+    Operations after the final reads (a poison entry) are not listed: they belong to the workload
+    and follow from its options.
+    """
+    scenario = plan.scenario
+    healed = healing_position(history)
+    load, last = _invoked(history[:healed]), _invoked(history[healed:])
+    if scenario.workload in _LAST_READ:
+        last = _until(last, _LAST_READ[scenario.workload])
+    origin_ns = last[0].time_ns if last else 0
+    steps = [_step(operation, scenario.concurrency, 0, last=False) for operation in load]
+    steps += [_step(operation, scenario.concurrency, origin_ns, last=True) for operation in last]
+    return RecordedSchedule(
+        scenario=_fixed_scenario(plan),
+        steps=tuple(steps),
+        faults=tuple(
+            [
+                _fault(history[position])
+                for position in nemesis_invocations(history[:healed])
+                if history[position].f in OPERATIONS
+            ]
+        ),
+    )
+
+
+def scenario_of(course: RecordedSchedule) -> Scenario:
+    """Return the scenario that carries out a schedule."""
+    load_s = [step.at_s for step in course.steps if not step.last]
+    faults_s = [_moment_s(fault) for fault in course.faults]
+    return msgspec.structs.replace(
+        course.scenario,
+        time_limit_s=float(int(max([0.0, *load_s, *faults_s]) + _AFTER_LAST_S) + 1),
+        options={
+            **course.scenario.options,
+            EXACT: [msgspec.to_builtins(step) for step in course.steps],
+        },
+        faults=list(course.faults),
+    )
+
+
+def _fixed_scenario(plan: Plan) -> Scenario:
+    """Return the plan's scenario for simulation, with all values that the plan drew."""
+    scenario, link = plan.scenario, plan.surroundings.link
+    spares = len(plan.test.nodes) - scenario.nodes
+    drawn = {name: value for name, value in plan.drawn.items() if name not in _OF_RANDOM_FAULTS}
+    return msgspec.structs.replace(
+        scenario,
+        world="sim",
+        nemesis=[NO_NEMESIS],
+        faults=[],
+        options={
+            **drawn,
+            "delay_min_ms": link.delay_min_ns // _MS,
+            "delay_max_ms": link.delay_max_ns // _MS,
+            **({"spares": spares} if spares else {}),
+        },
+    )
+
+
+def healing_position(history: Sequence[Operation]) -> int:
+    """Return the position in the history where the healing begins, its length if there is none.
+
+    An exact fault with the same name has a value, because it lists its targets.
+    """
+    healing = [
+        position
+        for position in nemesis_invocations(history)
+        if history[position].f == _HEALING and not history[position].value
+    ]
+    return healing[-1] if healing else len(history)
+
+
+def nemesis_invocations(history: Sequence[Operation]) -> list[int]:
+    """Return the positions of the nemesis's invocations; each of its other events is a completion."""
+    return [position for position, event in enumerate(history) if event.process == NEMESIS][::2]
+
+
+def _invoked(history: Sequence[Operation]) -> list[Operation]:
+    return [event for event in history if event.type == "invoke" and event.process != NEMESIS]
+
+
+def _until(operations: Sequence[Operation], f: str) -> list[Operation]:
+    """Return the operations up to the first with this `f`."""
+    names = [operation.f for operation in operations]
+    return list(operations[: names.index(f) + 1] if f in names else operations)
+
+
+def _step(operation: Operation, concurrency: int, origin_ns: int, *, last: bool) -> ExactStep:
+    return ExactStep(
+        f=operation.f,
+        at_s=(operation.time_ns - origin_ns) / SECOND_NS,
+        client=operation.process % concurrency,
+        value=None if operation.value is None else toml_value(operation.value),
+        last=last,
+    )
+
+
+def _fault(operation: Operation) -> FaultEntry:
+    value: dict[str, Any] = dict(operation.value or {})
+    targets = value.pop("targets", [])
+    moment = At(time_s=operation.time_ns / SECOND_NS)
+    return FaultEntry(f=operation.f, when=moment, targets=list(targets), value=value)
+
+
+def _moment_s(fault: FaultEntry) -> float:
+    assert isinstance(fault.when, At), "faults of a schedule have times"
+    return fault.when.time_s

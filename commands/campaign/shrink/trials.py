@@ -1,0 +1,180 @@
+"""Run candidates and return the first that fails alike, on several cores and within a budget. No
+scenario is run twice.
+
+The first in order wins, whichever process finishes first, so the result does not depend on timing.
+Other processes are started only when runs take long enough to benefit.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future, ProcessPoolExecutor
+from concurrent.futures.process import BrokenProcessPool
+from itertools import islice
+
+import msgspec
+
+from commands.campaign.run.simulation import simulate
+from commands.campaign.search.worker_process import worker_pool
+from commands.campaign.shrink.known_answers import KnownResults
+from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
+from harness.checkers.checker import Valid
+from harness.errors import RunFailed, RunStuck, UserMistake
+from harness.records.failure_cause import Cause, fails_for
+from harness.scenario import Scenario
+
+__all__ = ["OutOfTime", "Trials", "fails_alike", "needs_bug", "verdict_when_mended"]
+
+POOL_PAYS_S = 0.02
+"""A shorter run costs less than handing it to another process."""
+
+POOL_AFTER_S = 10.0
+"""Seconds spent on runs before other processes are started: starting them takes seconds, and most
+jobs finish earlier.
+"""
+
+
+class OutOfTime(Exception):
+    """The budget is used up; the best result so far counts."""
+
+
+def fails_alike(scenario: Scenario, cause: Cause) -> bool:
+    """Run `scenario` and return whether it is invalid for `cause`; False if it cannot be run to its
+    end.
+    """
+    try:
+        finished = simulate(scenario)
+    except (UserMistake, RunStuck):
+        return False
+    return fails_for(cause, finished.results, finished.history)
+
+
+def verdict_when_mended(scenario: Scenario) -> Valid:
+    """Return the verdict of `scenario` without its seeded bug and with the repaired rules; False if it
+    cannot be run to its end.
+    """
+    try:
+        finished = simulate(msgspec.structs.replace(scenario, bug="", compat=""))
+    except (UserMistake, RunStuck):
+        return False
+    valid: Valid = finished.results["valid"]
+    return valid
+
+
+def needs_bug(scenario: Scenario, cause: Cause | None = None) -> bool:  # noqa: ARG001 - the first release took it
+    """Return whether `scenario` has a seeded bug, or the original rules, and is not invalid without."""
+    return bool(scenario.bug or scenario.compat) and verdict_when_mended(scenario) is not False
+
+
+def _alike(scenario: Scenario, cause: Cause, *, bugs_own: bool) -> bool:
+    return fails_alike(scenario, cause) and (not bugs_own or needs_bug(scenario))
+
+
+class Trials:
+    """Runs candidates and remembers their results.
+
+    `over` says whether the budget is used up; `progress(tried)` is called after each run. With
+    `bugs_own` a candidate counts only if it passes without the seeded bug; otherwise it fails for
+    another reason.
+    """
+
+    def __init__(
+        self,
+        cause: Cause,
+        answers: KnownResults,
+        *,
+        jobs: int,
+        bugs_own: bool,
+        over: Callable[[], bool],
+        progress: Callable[[int], None],
+    ) -> None:
+        self._cause = cause
+        self._answers = answers
+        self._jobs = jobs
+        self._bugs_own = bugs_own
+        self._over = over
+        self._progress = progress
+        self._pool: ProcessPoolExecutor | None = None
+        self._run_s = self._spent_s = 0.0
+        self.tried = 0
+        """Number of runs made by this job; results known from an earlier one do not count."""
+
+    def first(self, candidates: Iterable[RecordedSchedule]) -> RecordedSchedule | None:
+        """Return the first candidate that fails alike, or None. Raises OutOfTime, and RunFailed if
+        a worker died.
+        """
+        source = iter(candidates)
+        return (
+            self._first_in_pool(source)
+            if self._pool_pays()
+            else self._first_in_this_process(source)
+        )
+
+    def close(self) -> None:
+        """Stop the workers."""
+        if self._pool is not None:
+            self._pool.shutdown(wait=True, cancel_futures=True)
+            self._pool = None
+
+    def _first_in_this_process(self, source: Iterator[RecordedSchedule]) -> RecordedSchedule | None:
+        for course in source:
+            scenario = scenario_of(course)
+            alike = self._answers.of(scenario)
+            if alike is None:
+                began_s = time.monotonic()
+                alike = _alike(scenario, self._cause, bugs_own=self._bugs_own)
+                self._note(scenario, alike=alike, took_s=time.monotonic() - began_s)
+            if alike:
+                return course
+            if self._pool_pays():
+                return self._first_in_pool(source)
+        return None
+
+    def _pool_pays(self) -> bool:
+        return self._jobs > 1 and self._run_s >= POOL_PAYS_S and self._spent_s >= POOL_AFTER_S
+
+    def _first_in_pool(self, source: Iterator[RecordedSchedule]) -> RecordedSchedule | None:
+        pool = self._pool = self._pool or worker_pool(self._jobs)
+        started: list[tuple[RecordedSchedule, Scenario, Future[tuple[bool, float]] | bool]] = []
+        try:
+            while True:
+                for course in islice(source, 2 * self._jobs - len(started)):
+                    scenario = scenario_of(course)
+                    known = self._answers.of(scenario)
+                    answer = (
+                        pool.submit(_timed, scenario, self._cause, bugs_own=self._bugs_own)
+                        if known is None
+                        else known
+                    )
+                    started.append((course, scenario, answer))
+                if not started:
+                    return None
+                course, scenario, result = started.pop(0)
+                if isinstance(result, bool):
+                    alike = result
+                else:
+                    alike, took_s = result.result()
+                    self._note(scenario, alike=alike, took_s=took_s)
+                if alike:
+                    return course
+        except BrokenProcessPool as error:
+            raise RunFailed("a worker process died while it ran a candidate") from error
+        finally:
+            for _, _, result in started:
+                if not isinstance(result, bool):
+                    result.cancel()
+
+    def _note(self, scenario: Scenario, *, alike: bool, took_s: float) -> None:
+        self._answers.note(scenario, alike=alike)
+        self._run_s = took_s
+        self._spent_s += took_s
+        self.tried += 1
+        self._progress(self.tried)
+        if self._over():
+            raise OutOfTime
+
+
+def _timed(scenario: Scenario, cause: Cause, *, bugs_own: bool) -> tuple[bool, float]:
+    began_s = time.monotonic()
+    return _alike(scenario, cause, bugs_own=bugs_own), time.monotonic() - began_s

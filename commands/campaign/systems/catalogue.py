@@ -1,0 +1,223 @@
+"""Find a system by name or file, and check its options.
+
+The names are in `cluster.systems.catalogue`. A file is Python with a subclass of `System`, or TOML (`cluster.systems.described`).
+"""
+
+from __future__ import annotations
+
+import inspect
+import os
+import re
+from abc import ABCMeta
+from collections.abc import Mapping
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+import msgspec
+
+from cluster.systems.attributes import check_attributes
+from cluster.systems.catalogue import GROUP, registered_systems
+from cluster.systems.described import Description, described
+from cluster.systems.missing_library import with_remedy
+from cluster.systems.system import System
+from harness.errors import UserMistake, allowed_names
+from harness.formats.decoded import read_bytes
+from harness.scenario import OWN_SYSTEM
+from harness.toml_reader import BYTES_MAX, read_toml, read_toml_text
+from harness.user_files import load_module, missing_file, words_of
+
+__all__ = [
+    "absolute_paths",
+    "changed_options",
+    "full_name",
+    "is_file",
+    "load_system",
+    "system_names",
+]
+
+_KEY_MAX = 60
+_MESSAGE_MAX = 300
+_SUFFIXES = (".py", ".toml", ".yml", ".yaml")
+_PYTHON = re.compile(
+    rb"^(?:\xef\xbb\xbf)?(?:class \w+\(|import \w|from [\w.]+ import )", re.MULTILINE
+)
+_COMPOSE = re.compile(rb"^(?:\xef\xbb\xbf)?services:|^\s*\"services\"\s*:", re.MULTILINE)
+_INSTEAD_OF_COMPOSE = (
+    "Reprise starts the nodes itself, so write mydb.toml with [system] and the service's image, command "
+    "and port, the number of nodes, and a protocol or client; then run it with --system ./mydb.toml "
+    "--world docker (see docs/systems.md)"
+)
+
+
+def system_names() -> list[str]:
+    """Return the names for ``--system``, our own cluster first."""
+    return [OWN_SYSTEM, *sorted(registered_systems())]
+
+
+def full_name(name: str) -> str:
+    """Return `name`, a file with its whole path: scenarios are run again from other folders."""
+    return str(Path(name).absolute()) if is_file(name) else name
+
+
+def absolute_paths(options: Any, folder: Path) -> Any:
+    """Return the options of a system with whole paths for those that begin with ``./`` or ``../``.
+
+    They are relative to `folder`: programs start in other folders, and scenarios are run again from
+    others.
+    """
+    if isinstance(options, dict):
+        return {name: absolute_paths(value, folder) for name, value in options.items()}
+    if isinstance(options, list):
+        return [absolute_paths(value, folder) for value in options]
+    if not isinstance(options, str):
+        return options
+    return re.sub(r"(?<![^\s=,])(?=\.\.?/)", lambda _: f"{folder.absolute()}/", options)
+
+
+def is_file(name: str, folder: Path = Path()) -> bool:
+    """Return whether `name` is the path of a file, perhaps in `folder`, rather than a registered name."""
+    if name.lower().endswith(_SUFFIXES) or "/" in name:
+        return True
+    return os.path.isfile(folder / name) and name not in system_names()  # noqa: PTH113 - never raises
+
+
+def load_system(name: str) -> type[System]:
+    """Return the class of the system with this name or in this file. Raises UserMistake."""
+    if is_file(name):
+        path = Path(name)
+        if not os.path.isfile(path):  # noqa: PTH113 - also for a name that is too long
+            raise missing_file(name, Path())
+        return _in_file(path)
+    registered = registered_systems()
+    if name not in registered:
+        hint = allowed_names(name, system_names())
+        raise UserMistake(f"--system: {name!r} is unknown; {hint}, or a file: ./{name}.py")
+    try:
+        with with_remedy():
+            found = registered[name].load()
+    except Exception as error:
+        raise UserMistake(f"the system {name} cannot be imported: {words_of(error)}") from error
+    return _checked(found, name)
+
+
+def with_options(kind: type[System], given: Mapping[str, Any]) -> System:
+    """Return the system with these options. Raises UserMistake for an unknown one or a wrong value."""
+    checked = dict(given)
+    for name, value in given.items():
+        declared = kind.options
+        if name not in declared:
+            raise UserMistake(
+                f"{name_of(kind)} has no option {name!r}; {allowed_names(name, declared)}"
+            )
+        allowed = declared[name]
+        if isinstance(allowed, tuple):
+            by_text = {str(one): one for one in allowed}  # `-o` makes a number of "1"
+            if str(value) not in by_text:
+                words = ", ".join(by_text)
+                raise UserMistake(f"option {name}: {value!r} is not allowed; allowed: {words}")
+            checked[name] = by_text[str(value)]
+            continue
+        form = allowed if isinstance(allowed, type) else type(allowed)
+        try:
+            msgspec.convert(value, form)
+        except msgspec.ValidationError:
+            like = form.__name__ if form is allowed else f"a value like {allowed!r}"
+            raise UserMistake(f"option {name}: {value!r} is not allowed; allowed: {like}") from None
+    for name, declared in kind.options.items():
+        if isinstance(declared, type) and not given.get(name):
+            raise UserMistake(f"{name_of(kind)} needs the option {name}: -o {name}=...")
+    return kind(**checked)
+
+
+def changed_options(kind: type[System], given: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options of the system among `given` whose values are not the defaults."""
+    usual = {
+        name: declared[0] if isinstance(declared, tuple) else declared
+        for name, declared in kind.options.items()
+    }
+    return {
+        name: value
+        for name, value in given.items()
+        if name in usual and value != usual[name] and str(value) != str(usual[name])
+    }
+
+
+def name_of(kind: type[System]) -> str:
+    """Return the name of a system in results."""
+    return kind.name or kind.__name__.lower()
+
+
+def _in_file(path: Path) -> type[System]:
+    """Return the system in a file; if its name does not tell the language, its content does."""
+    suffix = path.suffix.lower()
+    try:
+        content = b"" if suffix == ".py" else read_bytes(path, BYTES_MAX)
+    except OSError as error:
+        raise UserMistake(f"cannot read {path}: {error.strerror or error}") from None
+    if suffix == ".py" or (
+        suffix != ".toml" and _PYTHON.search(content) and b"[system]" not in content
+    ):
+        return _checked(_in_module(load_module(path), str(path)), str(path))
+    if b"[system]" not in content and _COMPOSE.search(content):
+        raise UserMistake(f"{path} is a Compose file; {_INSTEAD_OF_COMPOSE}")
+    if b"[system]" not in content and suffix in (".yml", ".yaml"):
+        raise UserMistake(f"{path} is YAML, not Python or TOML; {_INSTEAD_OF_COMPOSE}")
+    return _in_toml(path)
+
+
+def _in_module(module: ModuleType, name: str) -> type[System]:
+    found = [
+        value
+        for value in vars(module).values()
+        if inspect.isclass(value)
+        and issubclass(value, System)
+        and value.__module__ == module.__name__
+        and not inspect.isabstract(value)
+    ]
+    if len(found) == 1:
+        return found[0]
+    if found:
+        names = ", ".join(one.__name__ for one in found)
+        raise UserMistake(f"{name} has several systems ({names}); keep one in each file")
+    unfinished = [
+        f"{value.__name__} has no {' and no '.join(sorted(value.__abstractmethods__))}"
+        for value in vars(module).values()
+        if isinstance(value, ABCMeta)
+        and value.__module__ == module.__name__
+        and inspect.isabstract(value)
+    ]
+    reason = "; ".join(unfinished) or "it needs a class derived from reprise.System"
+    raise UserMistake(f"{name} has no complete system: {reason}")
+
+
+def _in_toml(path: Path) -> type[System]:
+    tables = read_toml(path)
+    keys = tables.get("system")
+    if not isinstance(keys, dict):
+        other = (
+            "; give a scenario with --scenario"
+            if "workload" in tables
+            else " (see docs/systems.md)"
+        )
+        raise UserMistake(f"{path} has no table [system]{other}")
+    for key in keys:
+        if key not in Description.__struct_fields__:
+            hint = allowed_names(key[:_KEY_MAX], Description.__struct_fields__)
+            raise UserMistake(f"{path}: [system] has no key {key[:_KEY_MAX]!r}; {hint}")
+    try:
+        return described(read_toml_text(path), path)
+    except ValueError as error:
+        raise UserMistake(f"{path}: {' '.join(str(error).split())[:_MESSAGE_MAX]}") from None
+
+
+def _checked(found: object, name: str) -> type[System]:
+    if not inspect.isclass(found) or not issubclass(found, System):
+        raise UserMistake(
+            f"the entry point {name!r} of {GROUP} is not a class derived from reprise.System"
+        )
+    try:
+        check_attributes(found)
+    except ValueError as error:
+        raise UserMistake(f"{name}: {error}") from None
+    return found

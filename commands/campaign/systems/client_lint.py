@@ -1,0 +1,392 @@
+"""Check how a system's client reports a lost reply: the outcome is unknown then, and nothing else.
+
+Each method is called again and again; the first time its first reply is lost, then its second, until
+it has no more. Each time the connection breaks; at the reply that confirms the effect, the client is
+also left waiting. Another client looks what took effect.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import time
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from cluster.reference.node.requests import Request
+from cluster.systems.system import Node, System
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.isolated.hosts import IsolatedHosts
+from cluster.worlds.isolated.namespaces import NETWORK
+from cluster.worlds.system.calls import CallThread, call
+from cluster.worlds.system.connection import SystemConnection
+from cluster.worlds.system.reply_cutter import ReplyCutter
+from cluster.worlds.system.world import SystemWorld
+from harness.user_files import mistake_in_file, words_of
+
+__all__ = [
+    "METHODS",
+    "ClientFails",
+    "Lost",
+    "MethodLint",
+    "lint_client",
+    "lint_system",
+    "problem_of",
+]
+
+REPLIES_MAX = 30
+"""More replies of one operation are not lost."""
+_SETTLE_S = 0.05
+"""How long a request that is sent again in the background may take."""
+_TIMEOUT_NS = 10_000_000_000
+_ATTEMPTS = 20
+_ATTEMPTS_S = 10.0
+"""No further attempt begins after this time."""
+_QUEUE_MAX = 1000
+"""A queue with more elements is not emptied."""
+_KEY = itertools.count(1_000_000)
+"""New keys and elements, which no other trial uses."""
+
+
+class ClientFails(Exception):
+    """The client does not work without any fault either, so nothing can be checked."""
+
+
+class Lost(msgspec.Struct, frozen=True):
+    """What followed a lost reply."""
+
+    outcome: str
+    """What the client said: ok, refused or unknown."""
+    effects: int
+    """How often the operation had taken effect in the end."""
+    asked_again: bool = True
+    """Whether the client sent something afterwards, and may know the outcome from that."""
+
+
+class MethodLint(msgspec.Struct, frozen=True):
+    """The verdict about one method."""
+
+    method: str
+    lost: int
+    """How many replies were lost."""
+    confirmed: int
+    """How many of them left an operation that had taken effect."""
+    problem: str
+    """What is wrong, and what to do; ``""``: nothing."""
+    failure: str = ""
+    """Why it could not be checked: what fails without any fault."""
+
+
+class _Probe(msgspec.Struct, frozen=True):
+    """How to call a method, and how to see its effect."""
+
+    needs: tuple[str, ...]
+    """Other methods of the client that the probe uses."""
+    prepare: Callable[[Any, int], Awaitable[list[Any]]]
+    """With another client and a new number: return the arguments of the call."""
+    count: Callable[[Any, int], Awaitable[int]]
+    """Return a number that every effect of the operation increases by one."""
+    undo: Callable[[Any, int], Awaitable[None]] | None = None
+    """Change the value, so that a second effect can be seen."""
+
+
+class _Caller:
+    """Calls the methods of another client, without faults; those may block."""
+
+    def __init__(self, connection: SystemConnection) -> None:
+        self._connection = connection
+
+    async def ask(self, method: str, *arguments: Any) -> Any:
+        """Call a method, again if it fails: other nodes may need a moment. Raises ClientFails."""
+        end_s = time.monotonic() + _ATTEMPTS_S
+        for _ in range(_ATTEMPTS):
+            reply = await self._connection.call(_request(method, *arguments), _TIMEOUT_NS)
+            if reply.status == "ok":
+                return reply.value
+            if time.monotonic() > end_s:
+                break
+            await asyncio.sleep(0.05)
+        raise ClientFails(f"the client's {method} fails without any fault: {reply.message}")
+
+
+_OLD, _NEW, _OTHER = 1, 2, 3
+
+
+async def _write_old(caller: _Caller, number: int) -> None:
+    await caller.ask("write", f"k{number}", _OLD)
+
+
+async def _written(caller: _Caller, number: int) -> int:
+    return int(await caller.ask("read", f"k{number}") == _NEW)
+
+
+async def _prepare_write(caller: _Caller, number: int) -> list[Any]:
+    await _write_old(caller, number)
+    return [f"k{number}", _NEW]
+
+
+async def _prepare_cas(caller: _Caller, number: int) -> list[Any]:
+    await _write_old(caller, number)
+    return [f"k{number}", _OLD, _NEW]
+
+
+async def _prepare_add(_caller: _Caller, number: int) -> list[Any]:
+    return [number]
+
+
+async def _added(caller: _Caller, number: int) -> int:
+    return [*(await caller.ask("elements") or ())].count(number)
+
+
+async def _prepare_increment(_caller: _Caller, _number: int) -> list[Any]:
+    return [1]
+
+
+async def _incremented(caller: _Caller, _number: int) -> int:
+    return int(await caller.ask("count") or 0)
+
+
+async def _prepare_append(_caller: _Caller, number: int) -> list[Any]:
+    return [[["append", number, number]]]
+
+
+async def _appended(caller: _Caller, number: int) -> int:
+    [[_, _, found]] = await caller.ask("txn", [["r", number, None]])
+    return [*(found or [])].count(number)
+
+
+async def _emptied(caller: _Caller) -> list[Any]:
+    """Take everything out of the queue."""
+    found: list[Any] = []
+    while (element := await caller.ask("dequeue")) is not None:
+        found.append(element)
+        if len(found) > _QUEUE_MAX:
+            raise ClientFails("the client's dequeue must return None when the queue is empty")
+    return found
+
+
+async def _queued(caller: _Caller, number: int) -> int:
+    """Count `number` in the queue. That takes everything out, and puts it back."""
+    found = await _emptied(caller)
+    for element in found:
+        await caller.ask("enqueue", element)
+    return found.count(number)
+
+
+async def _prepare_dequeue(caller: _Caller, number: int) -> list[Any]:
+    await _emptied(caller)
+    for _ in range(2):  # a second effect would take the second one
+        await caller.ask("enqueue", number)
+    return []
+
+
+async def _dequeued(caller: _Caller, number: int) -> int:
+    return -await _queued(caller, number)
+
+
+METHODS: Mapping[str, _Probe] = {
+    "write": _Probe(("read",), _prepare_write, _written, _write_old),
+    "cas": _Probe(("read", "write"), _prepare_cas, _written, _write_old),
+    "add": _Probe(("elements",), _prepare_add, _added),
+    "increment": _Probe(("count",), _prepare_increment, _incremented),
+    "txn": _Probe((), _prepare_append, _appended),
+    "enqueue": _Probe(("dequeue",), _prepare_add, _queued),
+    "dequeue": _Probe(("enqueue",), _prepare_dequeue, _dequeued),
+}
+"""The methods that change something; see docs/systems.md."""
+
+
+def problem_of(lost: Sequence[Lost]) -> str:
+    """Return what is wrong with a client that ended so after lost replies, and what to do."""
+    if any(one.effects > 1 for one in lost):
+        return "took effect twice: turn off the retries of the client library"
+    failed = [one for one in lost if one.outcome == "refused" and one.effects]
+    if failed:
+        advice = (
+            "failed, but took effect: raise Fail only if the database refused the operation, "
+            "not for a broken connection or a timeout"
+        )
+        if all(one.asked_again for one in failed):
+            advice += (
+                "; if it did refuse, the client may have sent the request twice: turn off the "
+                "retries of the client library"
+            )
+        return advice
+    if any(one.outcome == "ok" and not one.effects for one in lost):
+        return "returned, but took no effect: return only when the database has confirmed it"
+    if any(one.outcome == "ok" and not one.asked_again for one in lost):
+        return (
+            "returned without an answer: let errors and timeouts out of the method, so that the "
+            "outcome counts as unknown"
+        )
+    return ""
+
+
+async def lint_client(
+    system: System, nodes: Sequence[Node], methods: Sequence[str], network: str = ""
+) -> list[MethodLint]:
+    """Check `methods` of the client of `system`, whose running nodes are `nodes`.
+
+    `network` has the addresses of the nodes if they are isolated; `ReplyCutter.take_all` uses it.
+    """
+    cutter = ReplyCutter()
+    await (cutter.take_all(nodes, network) if network else cutter.open(nodes))
+    leader = await _leader(system, nodes)
+    direct = SystemConnection(system, nodes[leader], lambda _began_ns: None)
+    try:
+        return [
+            await _Method(system, cutter, leader, _Caller(direct), method).lint()
+            for method in methods
+        ]
+    finally:
+        direct.close()
+        await cutter.close()
+
+
+def lint_system(system: System, folder: Path) -> tuple[list[MethodLint], list[str]]:
+    """Start `system` with its files in `folder`, and check its client.
+
+    Return a verdict for each method, and the methods whose effect cannot be read back. Raises
+    ClientFails if there is no client, WorldMissing and WorldFailed.
+    """
+    names = [f"n{number}" for number in range(1, type(system).nodes + 1)]
+    world = SystemWorld(system, names, hosts=IsolatedHosts(names, folder), folder=folder)
+    found: list[MethodLint] = []
+    unchecked: list[str] = []
+
+    async def main() -> None:
+        try:
+            await world.up()
+            try:
+                has = await world.client_methods()
+            except WorldFailed as error:
+                raise ClientFails(str(error)) from error
+            known = [name for name, probe in METHODS.items() if has >= {name, *probe.needs}]
+            unchecked.extend(sorted({*METHODS} & has - {*known}))
+            found.extend(await lint_client(system, world.places(), known, NETWORK))
+        finally:
+            await world.down()
+
+    world.run(main())
+    return found, unchecked
+
+
+class _Method:
+    """The check of one method."""
+
+    def __init__(
+        self, system: System, cutter: ReplyCutter, node: int, caller: _Caller, method: str
+    ) -> None:
+        self._system = system
+        self._cutter = cutter
+        self._node = cutter.nodes[node]
+        self._caller = caller
+        self._method = method
+        self._probe = METHODS[method]
+        self._reads = (*self._probe.needs, method)[0]
+
+    async def lint(self) -> MethodLint:
+        """Return the verdict about the method."""
+        try:
+            return await self._lose_all()
+        except ClientFails as failure:
+            return MethodLint(self._method, 0, 0, "", str(failure))
+
+    async def _lose_all(self) -> MethodLint:
+        """Lose one reply after the other. Raises ClientFails."""
+        lost: list[Lost] = []
+        for number in range(1, REPLIES_MAX + 1):
+            found = await self._lose(number, closes=True)
+            if found is None:
+                break
+            confirms = bool(found.effects) and not any(one.effects for one in lost)
+            # A client need not wait for later replies, such as the one to a goodbye.
+            lost.append(found if confirms else msgspec.structs.replace(found, asked_again=True))
+            if confirms:
+                waited = await self._lose(number, closes=False)
+                lost += [waited] if waited else []
+        confirmed = sum(bool(one.effects) for one in lost)
+        if not confirmed:
+            await self._require_effect()
+        return MethodLint(self._method, len(lost), confirmed, problem_of(lost))
+
+    async def _require_effect(self) -> None:
+        """Call the method without any fault. Raises ClientFails if it fails or has no effect."""
+        key = next(_KEY)
+        arguments = await self._probe.prepare(self._caller, key)
+        before = await self._count(key)
+        await self._caller.ask(self._method, *arguments)
+        if await self._count(key) == before:
+            raise ClientFails(
+                f"the client's {self._reads} does not show what {self._method} did, without any "
+                "fault; it must return values as they were written, with their type"
+            )
+
+    async def _count(self, key: int) -> int:
+        """Return how often the operation took effect. Raises ClientFails for a wrong answer."""
+        try:
+            return await self._probe.count(self._caller, key)
+        except (TypeError, ValueError) as error:
+            if mistake_in_file(error):
+                raise
+            raise ClientFails(
+                f"the client's {self._reads} returns something else than it must: {words_of(error)}"
+            ) from error
+
+    async def _lose(self, number: int, *, closes: bool) -> Lost | None:
+        """Call the method and lose its reply `number`; None: it has not so many."""
+        probe, caller, key = self._probe, self._caller, next(_KEY)
+        arguments = await probe.prepare(caller, key)
+        undone, before = 0, await self._count(key)
+
+        async def meanwhile() -> None:
+            nonlocal undone
+            if probe.undo is not None and (undone := await self._count(key)):
+                await probe.undo(caller, key)
+
+        connection = SystemConnection(self._system, self._node, lambda _began_ns: None)
+        try:
+            await self._connect(connection)
+            self._cutter.arm(number, closes=closes, meanwhile=meanwhile)
+            timeout_ns = round(self._system.timeout_s * 1e9)
+            reply = await connection.call(_request(self._method, *arguments), timeout_ns)
+            was_cut, asked_again = await self._cutter.disarm(), self._cutter.asked_again
+        finally:
+            connection.close()
+        if not was_cut:
+            return None
+        await asyncio.sleep(_SETTLE_S)
+        effects = undone + await self._count(key) - before
+        return Lost(reply.status, effects, asked_again)
+
+    async def _connect(self, connection: SystemConnection) -> None:
+        """Call something else first, so that the replies to come are those of the operation."""
+        reads = {
+            "txn": ("txn", [["r", 0, None]]),
+            "add": ("elements",),
+            "increment": ("count",),
+            "enqueue": ("dequeue",),
+            "dequeue": ("enqueue", 0),
+        }
+        method, *arguments = reads.get(self._method, ("read", "k0"))
+        await _Caller(connection).ask(str(method), *arguments)
+
+
+async def _leader(system: System, nodes: Sequence[Node]) -> int:
+    """Return the position of the leader; the first node if the system names none."""
+    thread = CallThread()
+    name = ""
+    try:
+        with suppress(Exception):  # as in a run, where nobody may know the leader
+            name = await call(thread, system.leader, nodes)
+    finally:
+        thread.close()
+    return next((place for place, node in enumerate(nodes) if node.name == name), 0)
+
+
+def _request(method: str, *arguments: Any) -> Request:
+    return Request(method, {"arguments": arguments})

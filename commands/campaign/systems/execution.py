@@ -1,0 +1,322 @@
+"""Run a system under test and judge the run; its files are in the run's folder."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import os
+import re
+import shutil
+import time
+import typing
+from collections.abc import Callable, Coroutine
+from difflib import get_close_matches
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from cluster.systems.placeholders import NAMES
+from cluster.systems.system import System
+from cluster.worlds.errors import SystemMistake, WorldFailed, WorldMissing
+from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.system.world import SystemWorld
+from cluster.worlds.tape import Tape
+from commands.campaign.extensions import keep_files
+from commands.campaign.run.outcome import Finished, judge_run
+from commands.campaign.run.ssh_hosts import reach_from_environment
+from commands.campaign.systems.catalogue import (
+    absolute_paths,
+    changed_options,
+    is_file,
+    load_system,
+    name_of,
+)
+from commands.campaign.systems.places import PLACES, Run, Say
+from commands.campaign.systems.plan import (
+    NAME_RULE,
+    SystemPlan,
+    check_faults,
+    needs_of,
+    plan_system,
+    system_with_options,
+)
+from commands.campaign.systems.versions import first_versions, running_versions
+from harness.checkers.run.unused_disks import FILES
+from harness.errors import RunFailed, UserMistake
+from harness.history.journal import Journal
+from harness.runner.interpreter import run as interpret
+from harness.runner.test import triggers_of
+from harness.runner.triggers import chain_of
+from harness.scenario import OWN_SYSTEM, Scenario, dump_scenario
+from harness.store import RunFolder
+from harness.toml_reader import read_toml
+from harness.user_files import missing_file
+from workloads.catalogue import WORKLOADS
+from workloads.on_systems import ON_SYSTEMS, way_for
+
+__all__ = [
+    "check_system",
+    "client_class",
+    "execute_system",
+    "found_system",
+    "prepare_system",
+    "scenario_from_file",
+    "usual_size",
+]
+
+RATE_HZ = 200.0
+TIME_LIMIT_S = 10.0
+CLIENTS_MIN = 5
+
+_WARNINGS_MAX = 10
+_FILES_OF_A_RUN = ("scenario.toml", "results.json", "nodes", "hosts")
+
+Beside = Callable[[SystemWorld], Coroutine[Any, Any, None]]
+
+
+def usual_size(name: str) -> dict[str, Any]:
+    """Return the default size of a run of a system. Raises UserMistake for an unknown one."""
+    nodes = load_system(name).nodes
+    clients = max(CLIENTS_MIN, 2 * nodes)
+    return {"nodes": nodes, "concurrency": clients, "rate": RATE_HZ, "time_limit_s": TIME_LIMIT_S}
+
+
+def scenario_from_file(scenario: Scenario, path: Path) -> Scenario:
+    """Return the scenario in the file `path`, with the usual size of its system where it has none.
+
+    A system's file is found beside the scenario, and paths in its options are relative to it. Raises
+    UserMistake.
+    """
+    if scenario.system == OWN_SYSTEM:
+        return scenario
+    system = found_system(scenario.system, path.parent)
+    given = read_toml(path)
+    usual = {"world": "local", **usual_size(system)}
+    missing = {field: value for field, value in usual.items() if field not in given}
+    options = absolute_paths(scenario.options, path.parent)
+    return msgspec.structs.replace(scenario, **missing, system=system, options=options)
+
+
+def found_system(system: str, folder: Path) -> str:
+    """Return the name of a system. A file is looked for in `folder`, which may hold the copy that a run
+    made, then in the current folder. Raises UserMistake if it is in neither.
+    """
+    if not is_file(system, folder) and not is_file(system):
+        return system
+    for place in (folder / system, folder / _name_of_copy(system), Path(system)):
+        if place.is_file():
+            return str(place.absolute())
+    raise missing_file(system, folder)
+
+
+def _name_of_copy(system: str) -> str:
+    """Return the name of a system's file in the folder of a run, which has files of its own."""
+    name = Path(system).name
+    return f"system-{name}" if name in _FILES_OF_A_RUN else name
+
+
+def check_system(scenario: Scenario) -> None:
+    """Raise UserMistake if the scenario cannot run as written, as far as that shows before a start."""
+    kind = load_system(scenario.system)
+    if scenario.world not in PLACES:
+        raise UserMistake(
+            f"--system {scenario.system} runs in the worlds {', '.join(PLACES)}, not in {scenario.world}"
+        )
+    if scenario.bug or scenario.compat:
+        raise UserMistake("--bug and --compat are for our own cluster, not for other systems")
+    if scenario.groups > 1:
+        raise UserMistake("groups: only our own cluster has several Raft groups")
+    if kind.nodes == 1 < scenario.nodes:
+        raise UserMistake(f"{name_of(kind)} is no cluster: it has one node, not {scenario.nodes}")
+    if not kind.port and kind.ready is System.ready:
+        raise UserMistake(
+            f"{name_of(kind)} has no port: set the attribute port, where clients connect"
+        )
+    if scenario.nodes > 1 and kind.leader is System.leader and _needs_leader(scenario):
+        raise UserMistake(
+            f"the faults wait for a leader or aim at one, but {name_of(kind)} does not tell who leads: "
+            "give it the method leader(nodes) in Python, or name a node"
+        )
+    system = system_with_options(kind, scenario)
+    for name in _unknown_placeholders(system, scenario):
+        if re.fullmatch(r"n\d+", name):
+            raise UserMistake(f"{scenario.system}: {{{name}}} is none of n1 to n{scenario.nodes}")
+    _refuse_misspelt_promise(system, scenario)
+    check_faults(scenario, system.versions, system.faults)
+    client = client_class(kind)
+    if client is not None:
+        way_for(scenario.workload, dir(client))
+
+
+def _refuse_misspelt_promise(system: System, scenario: Scenario) -> None:
+    """Raise UserMistake for a promise that seems meant for the workload, but would not count."""
+    workload = scenario.workload
+    unknown = [name for name in system.promises if name not in WORKLOADS]
+    near = get_close_matches(workload, unknown, 1, cutoff=0.8)
+    if near and workload in ON_SYSTEMS and workload not in system.promises:
+        raise UserMistake(
+            f"{scenario.system}: promises: there is no workload {near[0]!r}; write {workload!r}"
+        )
+
+
+def _unknown_placeholders(system: System, scenario: Scenario) -> list[str]:
+    """Return the words in braces that a system in TOML leaves as they stand."""
+    nodes = [f"n{number}" for number in range(1, scenario.nodes + 1)]
+    return [name for name in getattr(system, "unknown_placeholders", ()) if name not in nodes]
+
+
+def _needs_leader(scenario: Scenario) -> bool:
+    """Return whether an exact fault depends on who leads."""
+    triggers = [one for first in triggers_of(scenario.faults) for one in chain_of(first)]
+    words = [word for fault in scenario.faults for word in fault.targets]
+    words += [word for one in triggers for word in (one.event, one.on)]
+    return not {"leader", "follower", "leader-changed"}.isdisjoint(words)
+
+
+def client_class(kind: type[System]) -> type | None:
+    """Return the class of a system's clients if its method `client` is annotated with it.
+
+    That is no promise: a run looks at the client itself.
+    """
+    try:
+        client = typing.get_type_hints(kind.client).get("return")
+    except (NameError, TypeError):
+        return None
+    return client if inspect.isclass(client) and client not in (Any, object) else None
+
+
+def prepare_system(scenario: Scenario, say: Say, reach: SshAccess) -> None:
+    """Make the world of `scenario` ready for its system. Raises WorldMissing and WorldFailed."""
+    system = system_with_options(load_system(scenario.system), scenario)
+    for name in _unknown_placeholders(system, scenario)[:_WARNINGS_MAX]:
+        say(
+            f"{scenario.system}: {{{name}}} is no placeholder, so the program gets it as it stands; "
+            f"placeholders: {', '.join(NAMES)}, n1, n2 ... and options"
+        )
+    needs = needs_of(scenario, system.versions)
+    PLACES[scenario.world].prepare(Run(scenario, system, reach, needs), say)
+
+
+def execute_system(
+    scenario: Scenario,
+    folder: RunFolder,
+    reach: SshAccess | None = None,
+    *,
+    beside: Beside | None = None,
+) -> Finished:
+    """Run `scenario` on its system. Raises RunFailed with the end of a node's log, and UserMistake.
+
+    `beside` begins with the load, and the nodes run until it has ended.
+    """
+    kind = load_system(scenario.system)
+    system = system_with_options(kind, scenario)
+    if dockerfile := scenario.options.get("dockerfile"):  # the scenario runs again from elsewhere
+        options = {**scenario.options, "dockerfile": str(Path(dockerfile).absolute())}
+        scenario = msgspec.structs.replace(scenario, options=options)
+    folder.write_scenario(dump_scenario(scenario))
+    if is_file(scenario.system):
+        shutil.copy(scenario.system, folder.path / _name_of_copy(scenario.system))
+    keep_files(folder)
+    tape = Tape(scenario.seed)
+    plans: list[SystemPlan] = []
+    with folder.open_history() as file:
+        journal = Journal(file, time.monotonic_ns)
+        try:
+            world = _world(scenario, system, folder, reach)
+            world.run(
+                _main(
+                    scenario=scenario,
+                    world=world,
+                    journal=journal,
+                    tape=tape,
+                    system=system,
+                    plans=plans,
+                    beside=beside,
+                    folder=folder,
+                )
+            )
+        except WorldMissing as missing:
+            remedy = f"; try: {missing.remedy}" if missing.remedy else ""
+            raise UserMistake(f"{scenario.system} cannot run here: {missing}{remedy}") from None
+        except SystemMistake as mistake:
+            folder.began = False  # a system that is refused has no run
+            raise UserMistake(f"{scenario.system}: {mistake}") from None
+        except WorldFailed as failure:
+            raise RunFailed(str(failure)) from failure
+    [plan] = plans
+    return judge_run(
+        plan=plan,
+        journal=journal,
+        trace=world.trace(),
+        state={
+            name: {"0": {FILES: _has_files(folder.path / "nodes" / name / "data")}}
+            for name in world.nodes
+        },
+        raft=None,
+        draws=tape.draws(),
+        fingerprint="",
+        duration_ns=world.now_ns(),
+        system=name_of(kind),
+        system_options=changed_options(kind, scenario.options),
+        program=world.program,
+        versions=running_versions(world.trace()),
+        promise=plan.promise,
+        promise_source=system.source,
+        disk_rule=_name_rule(scenario),
+        stepped_aside=list(plan.aside),
+    )
+
+
+def _world(
+    scenario: Scenario, system: System, folder: RunFolder, reach: SshAccess | None
+) -> SystemWorld:
+    names = [f"n{number}" for number in range(1, scenario.nodes + 1)]
+    hosts = PLACES[scenario.world].make(
+        Run(scenario, system, reach or reach_from_environment(os.environ)),
+        names,
+        folder.path,
+        {"name_rule": _name_rule(scenario), "seed": scenario.seed},
+    )
+    return SystemWorld(
+        system,
+        names,
+        hosts=hosts,
+        folder=folder.path,
+        name=scenario.world,
+        first_versions=first_versions(system, scenario),
+    )
+
+
+def _name_rule(scenario: Scenario) -> str:
+    """Return how disks keep file names, see `PowerDisk`."""
+    return str(scenario.options.get(NAME_RULE, "ext4"))
+
+
+async def _main(
+    *,
+    scenario: Scenario,
+    world: SystemWorld,
+    journal: Journal,
+    tape: Tape,
+    system: System,
+    plans: list[SystemPlan],
+    beside: Beside | None,
+    folder: RunFolder,
+) -> None:
+    try:
+        await world.up()
+        methods = await world.client_methods()
+        plans.append(plan_system(scenario, tape, system, methods, world.first_start_ns))
+        folder.begin()
+        world.begin()
+        watching = asyncio.create_task(beside(world)) if beside is not None else None
+        await interpret(plans[0].test, world, journal, tape.stream("generator"))
+        if watching is not None:
+            await watching
+    finally:
+        await world.down()
+
+
+def _has_files(disk: Path) -> bool:
+    return any(path.is_file() and path.lstat().st_size for path in disk.rglob("*"))

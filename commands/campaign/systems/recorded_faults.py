@@ -1,0 +1,102 @@
+"""Write down a recorded run of a system as a scenario with exact faults. Nothing is run here.
+
+Each fault strikes at its time since the start of the load, in the recorded order. The load is that of
+the scenario: as many clients, as many operations a second and the same mix, but not the same
+operations one by one, because no two runs of another program take the same time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import msgspec
+
+from cluster.command_name import CALLED
+from cluster.trace import Event, RoleChanged
+from commands.campaign.shrink.recorded_schedule import healing_position, nemesis_invocations
+from harness.errors import UserMistake
+from harness.generator import SECOND_NS
+from harness.history.operation import Operation
+from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
+from nemesis.catalogue import OPERATIONS
+from nemesis.fault_arguments import ARGUMENTS
+from nemesis.ready import AWAIT_SERVICE
+
+__all__ = ["written_down"]
+
+_ROLES = ("leader", "follower")
+"""Targets that are found again in each run if its leader is known; all others are the nodes that were hit."""
+
+
+def written_down(
+    scenario: Scenario,
+    drawn: Mapping[str, Any],
+    history: Sequence[Operation],
+    trace: Sequence[Event],
+) -> Scenario:
+    """Return the scenario that repeats a run of `scenario` with this `history` and `trace`.
+
+    `drawn` is what the run drew (``plan`` in its results). Raises UserMistake for faults of a user's
+    own nemesis, which no scenario can name.
+    """
+    options = {**{name: value for name, value in drawn.items() if name != "nemesis"}}
+    scenario = msgspec.structs.replace(scenario, options={**scenario.options, **options})
+    if scenario.faults:
+        return scenario
+    leaders = [one for one in trace if isinstance(one, RoleChanged) and one.role == "leader"]
+    faults = [
+        _fault(scenario, history, position, leaders)
+        for position in nemesis_invocations(history[: healing_position(history)])
+        if history[position].f != AWAIT_SERVICE
+    ]
+    return msgspec.structs.replace(scenario, nemesis=[] if faults else [NO_NEMESIS], faults=faults)
+
+
+def _fault(
+    scenario: Scenario,
+    history: Sequence[Operation],
+    position: int,
+    leaders: Sequence[RoleChanged],
+) -> FaultEntry:
+    """Return the fault that was invoked at `position`, with the nodes that it hit."""
+    invoked = history[position]
+    if invoked.f not in OPERATIONS:
+        raise UserMistake(
+            f"the fault {invoked.f!r} is of a nemesis of your own, which cannot be repeated exactly; "
+            f"run the scenario again: {CALLED} run --scenario"
+        )
+    value = dict(invoked.value or {})
+    targets: list[str] = []
+    _, with_targets = ARGUMENTS[invoked.f]
+    if "target" in value and with_targets is not None:
+        target, order = value.pop("target"), value.pop("order")
+        role = target in _ROLES and scenario.nodes > 1 and bool(leaders)
+        targets = [target] if role else _nodes_hit(history, position) or order[:1]
+    if "around_leader" in value:
+        value["around_leader"] |= _first_led(history, position, leaders)
+    # The load may have ended while the fault waited for its turn.
+    time_s = min(invoked.time_ns / SECOND_NS, scenario.time_limit_s - 0.001)
+    return FaultEntry(f=invoked.f, when=At(time_s=round(time_s, 3)), targets=targets, value=value)
+
+
+def _first_led(history: Sequence[Operation], position: int, leaders: Sequence[RoleChanged]) -> bool:
+    """Return whether the first node of a partition happened to be the leader."""
+    completed = _completion(history, position)
+    led = [one.node for one in leaders if completed and one.at_ns <= completed.time_ns]
+    return bool(led) and _list(completed, "order")[:1] == led[-1:]
+
+
+def _nodes_hit(history: Sequence[Operation], position: int) -> list[str]:
+    """Return the nodes in the completion of the fault that was invoked at `position`."""
+    return _list(_completion(history, position), "nodes")
+
+
+def _list(completed: Operation | None, name: str) -> list[str]:
+    value = completed.value if completed is not None else None
+    return list(value.get(name, [])) if isinstance(value, dict) else []
+
+
+def _completion(history: Sequence[Operation], position: int) -> Operation | None:
+    process = history[position].process
+    return next((one for one in history[position + 1 :] if one.process == process), None)

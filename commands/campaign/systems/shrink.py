@@ -1,0 +1,258 @@
+"""Shrink a failing run of a system by repeats, within a budget of time.
+
+Other programs are not deterministic, so one failure proves little: a smaller scenario is taken only if it
+fails several times in a row (`fails_reliably`), and the result must fail in nine of ten runs, or in every one
+of at least five if the budget is short. If it does not, the scenario before it is tried, and so on. The
+result is a run in the folder ``shrunk``.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+import msgspec
+
+from commands.campaign.systems.repeats import Failure, Trial, repeater
+from commands.campaign.systems.smaller_scenarios import smaller_scenarios
+from harness.errors import UserMistake
+from harness.scenario import Known, Scenario, load_scenario
+from harness.store import RunFolder
+
+__all__ = ["PROOF", "fails_reliably", "is_proved", "shrink_system"]
+
+IN_A_ROW = 3
+"""Failures without a miss that a smaller scenario needs; two more for a miss. A scenario that fails in half
+of its runs passes this once in six times, one that fails in 95 % nine times in ten.
+"""
+
+PROOF, PROOF_MIN = 10, 5
+"""Runs of the result, and how many are enough if the budget is short."""
+
+START_S = 3.0
+"""How much longer than its load a run takes, until one was measured."""
+
+Progress = Callable[[int, str], None]
+
+
+class _BudgetUsed(Exception):
+    """What is left of the budget is for the proof of the result."""
+
+
+def is_proved(failed: int, runs: int) -> bool:
+    """Return whether `failed` of `runs` are enough: one of ten may pass, and none of fewer."""
+    return runs >= PROOF_MIN and runs - failed <= runs // PROOF
+
+
+def fails_reliably(fails: Callable[[], bool]) -> bool:
+    """Return whether runs fail reliably; `fails` makes one and returns whether it failed alike."""
+    failed = missed = 0
+    while failed < IN_A_ROW + 2 * missed:
+        if fails():
+            failed += 1
+        elif missed or not failed:
+            return False
+        else:
+            missed += 1
+    return True
+
+
+class _Shrinking:
+    """The state of one job. `found` are the scenarios that fail reliably, the smallest last; the first is that
+    of the failed run.
+    """
+
+    def __init__(
+        self,
+        run: Callable[[Scenario], Trial],
+        found: list[Scenario],
+        budget_s: float,
+        progress: Progress,
+        clock: Callable[[], float],
+    ) -> None:
+        self._run = run
+        self.found = found
+        self._clock = clock
+        self._began_s = clock()
+        self._budget_s = budget_s
+        self._progress = progress
+        self._more_s: list[float] = []
+        """How much longer than its load each run took."""
+        self.tried = self.failed = 0
+        self._refused: list[Scenario] = []
+        self.left_out: list[Scenario] = []
+        """Smaller versions of the newest scenario for which there was no time."""
+
+    @property
+    def used_s(self) -> float:
+        """Return how long the job has taken."""
+        return self._clock() - self._began_s
+
+    def run_s(self, scenario: Scenario) -> float:
+        """Return how long a run of `scenario` is expected to take."""
+        more_s = sum(self._more_s) / len(self._more_s) if self._more_s else START_S
+        return scenario.time_limit_s + max(0.0, more_s)
+
+    def budget_needed_s(self) -> float:
+        """Return a budget that is enough to try what was left out, and to prove a result."""
+        runs_s = [self.run_s(scenario) for scenario in self.left_out]
+        return self.used_s + sum(runs_s) + (IN_A_ROW + PROOF) * max(runs_s)
+
+    def shrink(self, folder: RunFolder) -> tuple[Scenario, int, int] | None:
+        """Return the smallest scenario that `is_proved`, its failures and runs; one of the failed runs is kept
+        in `folder`. If there is none, and no earlier result in `folder`, return the last one that failed at all.
+        """
+        earlier = folder.results.exists()
+        result = None
+        runs_min = PROOF_MIN  # there is time for one proof
+        while True:
+            while smaller := self._smaller():
+                self.found.append(smaller)
+            scenario = self.found[-1]
+            runs = min(PROOF, int((self._budget_s - self.used_s) / self.run_s(scenario)))
+            runs = max(runs, runs_min)
+            if not self._is_result(scenario) or runs < PROOF_MIN:
+                return result
+            failed, runs = self._prove(scenario, runs, folder, certain=earlier)
+            proved = is_proved(failed, runs)
+            if proved or (failed and not earlier):
+                result = scenario, failed, runs
+            if proved:
+                return result
+            self._refused.append(self.found.pop())
+            runs_min = 0
+
+    def _smaller(self) -> Scenario | None:
+        """Return a smaller version of the newest scenario that fails reliably, if there is time to find one."""
+        self.left_out = []
+        for candidate in smaller_scenarios(self.found[-1]):
+            if candidate in self._refused:
+                continue
+            try:
+                self._reserve(IN_A_ROW, candidate)
+                if fails_reliably(partial(self._fails, candidate)):
+                    return candidate
+            except _BudgetUsed:
+                self.left_out.append(candidate)
+            else:
+                self._refused.append(candidate)
+        return None
+
+    def _reserve(self, runs: int, candidate: Scenario) -> None:
+        """Raise _BudgetUsed unless there is time for `runs` of `candidate`, and for the proof of the result."""
+        result = self.found[-1] if self._is_result(self.found[-1]) else candidate
+        needed_s = runs * self.run_s(candidate) + PROOF_MIN * self.run_s(result)
+        if self.used_s + needed_s > self._budget_s:
+            raise _BudgetUsed
+
+    def _fails(self, scenario: Scenario) -> bool:
+        self._reserve(1, scenario)
+        alike = self._timed(scenario).alike
+        self.tried += 1
+        self.failed += alike
+        self._progress(self.tried, words_of(self.found[-1]))
+        return alike
+
+    def _timed(self, scenario: Scenario) -> Trial:
+        began_s = self._clock()
+        trial = self._run(scenario)
+        self._more_s.append(self._clock() - began_s - scenario.time_limit_s)
+        return trial
+
+    def _is_result(self, scenario: Scenario) -> bool:
+        """Return whether `scenario` is smaller than that of the failed run."""
+        return _size(scenario) != _size(self.found[0])
+
+    def _prove(
+        self, scenario: Scenario, runs_max: int, folder: RunFolder, *, certain: bool
+    ) -> tuple[int, int]:
+        """Return the failures and runs of `scenario`; it stops when two have passed. Keep a failed run in
+        `folder`: the first, or if `certain`, the one that proves the scenario.
+        """
+        kept = runs_max - runs_max // PROOF if certain else 1
+        runs = failed = 0
+        while runs < runs_max and runs - failed < 2:
+            trial = self._timed(scenario)
+            runs += 1
+            failed += trial.alike
+            if trial.alike and failed == kept:
+                trial.keep(folder.path)
+            self._progress(self.tried, f"proving: {failed} of {runs} failed")
+        return failed, runs
+
+
+def shrink_system(
+    failure: Failure,
+    known: Known,
+    *,
+    budget_s: float,
+    progress: Progress,
+    clock: Callable[[], float] = time.monotonic,
+) -> dict[str, Any]:
+    """Shrink `failure` for about `budget_s` seconds, write the result to ``shrunk`` and return the summary.
+
+    An earlier result is shrunk further. `progress(tried, words)` is called after every run. Raises
+    UserMistake if nothing smaller was found.
+    """
+    folder = RunFolder(failure.run.path / "shrunk")
+    found = [failure.scenario]
+    if folder.results.exists():
+        found.append(load_scenario(folder.read_scenario(), known))
+    with repeater(failure) as repeats:
+        shrinking = _Shrinking(repeats.run, found, budget_s, progress, clock)
+        result = shrinking.shrink(folder)
+    if result is None:
+        raise UserMistake(
+            _why_nothing(shrinking, folder if folder.results.exists() else failure.run)
+        )
+    scenario, failed, runs = result
+    proved = is_proved(failed, runs)
+    return {
+        "run": str(failure.run.path),
+        "cause": msgspec.to_builtins(failure.cause),
+        "what": failure.words,
+        "before": _size(failure.scenario),
+        "after": _size(scenario),
+        "faults": len(scenario.faults),
+        "complete": not shrinking.left_out and proved,
+        "tried": shrinking.tried,
+        "wall_s": round(shrinking.used_s, 1),
+        "failed": failed,
+        "runs": runs,
+        "proved": proved,
+        "scenario": str(folder.scenario),
+        "report": str(folder.report),
+    }
+
+
+def _why_nothing(shrinking: _Shrinking, run: RunFolder) -> str:
+    """Return why there is nothing smaller than `run`, and what to do."""
+    tried = (
+        f"{run.path}: nothing smaller fails reliably: {shrinking.failed} of {shrinking.tried} runs of smaller "
+        f"scenarios failed, in {shrinking.used_s:.0f} s"
+    )
+    if not shrinking.left_out:
+        return f"{tried}; reprise replay shows how often the run itself fails"
+    minutes = math.ceil(shrinking.budget_needed_s() / 60)
+    run_s = shrinking.run_s(shrinking.found[0])
+    return (
+        f"{tried}; one run takes {run_s:.0f} s, so the rest of the budget is too short for "
+        f"{len(shrinking.left_out)} more scenarios; use --budget {minutes}m"
+    )
+
+
+def _size(scenario: Scenario) -> dict[str, float]:
+    return {
+        "faults": len(scenario.faults),
+        "seconds": scenario.time_limit_s,
+        "clients": scenario.concurrency,
+        "operations": round(scenario.rate * scenario.time_limit_s),
+    }
+
+
+def words_of(scenario: Scenario) -> str:
+    """Return the size of a scenario as text."""
+    return ", ".join(f"{value:g} {name}" for name, value in _size(scenario).items())

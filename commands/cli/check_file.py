@@ -1,0 +1,353 @@
+"""Check one file for ``reprise check``: choose the model and format, check, print the result, write
+the report.
+
+`commands.cli.check` defines the options. `check` takes them as a `CheckOptions` and returns the object that
+``--json`` prints.
+"""
+
+from __future__ import annotations
+
+import gc
+import time
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import click
+import msgspec
+
+from commands.cli.output import VERDICT_WORDS
+from commands.cli.parameter_types import unknown_name
+from harness.errors import RunFailed, UserMistake
+from harness.history.shown import printable, short_lines, shortened
+from harness.history.values import Keyword, plain
+
+if TYPE_CHECKING:
+    from harness.check.models import Judge
+    from harness.check.request import Question
+    from harness.history.columns import Columns
+    from reports.check_page import FindingOperations
+    from reports.svg import Bar
+
+__all__ = [
+    "SETTINGS",
+    "CheckOptions",
+    "CheckedFile",
+    "check",
+    "model_for",
+    "print_check",
+    "result_line",
+    "write_check_report",
+]
+
+FINDINGS_SHOWN: Final = 5
+NAMES_SHOWN: Final = 4
+NEAR_MAX: Final = 16
+"""Further operations that the picture of a finding shows."""
+
+_SETTINGS: Final = {
+    "group_size": "--group-size",
+    "total": "--total-amount",
+    "negative_balances": "--allow-negative-balances",
+    "linearizable": "--linearizable",
+    "holds_max": "--max-holds",
+}
+
+
+SETTINGS = {
+    "allow_negative_balances": "negative_balances",
+    "group_size": "group_size",
+    "linearizable": "linearizable",
+    "max_holds": "holds_max",
+    "total_amount": "total",
+}
+"""Option of the command -> its name in `CheckOptions.settings`."""
+
+
+class CheckOptions(msgspec.Struct, frozen=True, kw_only=True):
+    """The options of one ``reprise check``.
+
+    `settings` holds arguments of the model's checker, by name, as far as they were given. The
+    `initial` value ``"any"`` means that it is unknown.
+    """
+
+    model: str
+    format_name: str = "auto"
+    independent: bool = False
+    budget_s: float = 60.0
+    consistency_models: tuple[str, ...] = ()
+    anomalies: tuple[str, ...] = ()
+    initial: Any = None
+    silent_nil: bool | None = None
+    settings: Mapping[str, Any] = {}
+
+
+class CheckedFile(msgspec.Struct, frozen=True):
+    """The results of one file, and its history."""
+
+    results: dict[str, Any]
+    columns: Any
+
+
+def check(path: Path, wish: CheckOptions) -> CheckedFile:
+    """Check one file.
+
+    Raise UserMistake if it cannot be checked with these options, HistoryDamaged if it cannot be
+    read.
+    """
+    from harness.history.columns import without_collector
+
+    with without_collector():
+        checked = _check(path, wish)
+        gc.freeze()  # these objects live until the end; rescanning them took a third of the time
+        return checked
+
+
+def _check(path: Path, wish: CheckOptions) -> CheckedFile:
+    from harness.formats.source import TOO_DEEP
+
+    began_s = time.perf_counter()
+    try:
+        judge = model_for(wish)
+        question = _check_request(path, wish, judge)
+        verdict = judge.ask(question)
+    except OSError as error:
+        raise UserMistake(f"cannot read {path}: {error.strerror or error}") from None
+    except RecursionError:
+        raise UserMistake(f"{path}: {TOO_DEEP}") from None
+    except MemoryError:
+        raise RunFailed(f"not enough memory to judge {path}") from None
+    results = {
+        "valid": verdict.valid,
+        "file": str(path),
+        "format": question.format_name,
+        "model": wish.model,
+        "words": judge.words,
+        "operations": len(question.columns),
+        "torn": short_lines(question.torn),
+        "notes": [short_lines(note) for note in question.notes],
+        "facts": verdict.facts,
+        "evidence": [_shortened(found) for found in verdict.evidence],
+        "wall_s": round(time.perf_counter() - began_s, 3),
+    }
+    return CheckedFile(results, question.columns)
+
+
+def _shortened(found: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a finding with short values; it keeps all its operations and steps."""
+    short: dict[str, Any] = shortened(dict(found))
+    whole = {name: found[name] for name in ("operations", "steps") if name in found}
+    short |= {name: [shortened(one) for one in items] for name, items in whole.items()}
+    return short | {"what": short_lines(found["what"])}
+
+
+def model_for(wish: CheckOptions) -> Judge:
+    """Return the model that `wish` names. Raise UserMistake if the options do not fit it."""
+    from harness.check.models import JUDGES
+    from harness.checkers.transactions.lattice import anomalies_by_name, forbidden_by
+    from harness.formats.catalogue import FORMATS
+
+    if wish.model not in JUDGES:
+        raise _unknown_model(wish.model, JUDGES)
+    judge = JUDGES[wish.model]
+    if (wish.consistency_models or wish.anomalies) and not judge.transactions:
+        raise UserMistake(
+            f"the model {wish.model} has no consistency models; only models of transactions do"
+        )
+    forbidden_by(wish.consistency_models)
+    anomalies_by_name(wish.anomalies)
+    for name in wish.settings:
+        if name not in judge.settings:
+            raise UserMistake(f"{_SETTINGS[name]} does not apply to the model {wish.model}")
+    if _is_any(wish.initial):
+        if not judge.any_initial:
+            able = ", ".join(name for name, one in JUDGES.items() if one.any_initial)
+            raise UserMistake(
+                f"--initial any does not apply to the model {wish.model}, only to {able}"
+            )
+    elif wish.initial is not None and not judge.initial:
+        other = "; it takes --initial any" if judge.any_initial else ""
+        raise UserMistake(
+            f"--initial does not apply to the model {wish.model}, only to registers{other}"
+        )
+    if wish.silent_nil is not None and not judge.nil:
+        raise UserMistake(f"--nil does not apply to the model {wish.model}, only to registers")
+    if wish.format_name not in {"auto", "json", *FORMATS}:
+        raise unknown_name("format", wish.format_name, ["auto", "json", *FORMATS])
+    return judge
+
+
+def _is_any(initial: Any) -> bool:
+    """Return whether `initial` is the word ``any``; the keyword of these letters is a value."""
+    return isinstance(initial, str) and not isinstance(initial, Keyword) and initial == "any"
+
+
+def _unknown_model(name: str, known: Iterable[str]) -> UserMistake:
+    """Return the error for a model that does not exist, which may be a consistency model."""
+    from harness.checkers.transactions.lattice import MODELS
+    from harness.checkers.transactions.models import ALIASES, INSTEAD
+
+    if name in INSTEAD:
+        return UserMistake(f"no model {name!r}; {INSTEAD[name]}")
+    if name in MODELS or name in ALIASES:
+        return UserMistake(
+            f"{name} is a consistency model of transactions: say --model list-append (or "
+            f"rw-register) --consistency-models {name}"
+        )
+    return unknown_name("model", name, known)
+
+
+def _check_request(path: Path, wish: CheckOptions, judge: Judge) -> Question:
+    """Return the request for one file. Raise UserMistake if its format is unknown, and OSError."""
+    from harness.check.operations import ANY_INITIAL
+    from harness.check.request import Question
+    from harness.formats.catalogue import detect, find_history
+
+    path = find_history(path)
+    name = wish.format_name
+    if name in {"auto", "json"}:
+        name = detect(path)
+        if wish.format_name == "json" and "json" not in name:
+            raise UserMistake(f"{path} is not JSON; it looks like {name}")
+    return Question(
+        path,
+        format_name=name,
+        convention=judge.convention,
+        keyed=wish.independent,
+        budget_s=wish.budget_s,
+        consistency_models=wish.consistency_models,
+        anomalies=wish.anomalies,
+        initial=ANY_INITIAL if _is_any(wish.initial) else wish.initial,
+        silent_nil=wish.silent_nil,
+        settings=wish.settings,
+    )
+
+
+def result_line(results: Mapping[str, Any]) -> str:
+    """Return ``file<TAB>true``, as elle-cli and Knossos print it, or ``unreadable`` if the file has
+    an error.
+    """
+    valid = "unreadable" if "error" in results else results["valid"]
+    return f"{results['file']}\t{valid if isinstance(valid, str) else str(valid).lower()}"
+
+
+def print_check(results: Mapping[str, Any]) -> None:
+    """Print the verdict, time, facts and first findings of one file."""
+    size = (
+        f"{results['operations']:,} operations ({results['format']}) in {results['wall_s']:.2f} s"
+    )
+    lines = [f"{VERDICT_WORDS[results['valid']]}  {results['file']}: {results['words']}, {size}"]
+    lines += [f"  {_describe_fact(fact, value)}" for fact, value in results["facts"].items()]
+    lines += [f"  note: {note}" for note in results["notes"]]
+    if results["torn"]:
+        lines.append(f"  ignored an incomplete last line: {results['torn'][:40]!r}")
+    evidence = results["evidence"]
+    for finding in evidence[:FINDINGS_SHOWN]:
+        first, *more = finding["what"].split("\n")
+        lines += [f"  ! {first}", *(f"    {line}" for line in more)]
+    if len(evidence) > FINDINGS_SHOWN:
+        lines.append(f"  ! showing {FINDINGS_SHOWN} of {len(evidence)} findings; --json has all")
+    click.echo("\n".join(lines))
+
+
+def _describe_fact(fact: str, value: Any) -> str:
+    label = fact.replace("_", " ")
+    if isinstance(value, Mapping):
+        return f"{label}: {', '.join(f'{count} {name}' for name, count in value.items()) or 'none'}"
+    if isinstance(value, list):
+        shown = [str(name) for name in value[:NAMES_SHOWN]]
+        if len(value) > NAMES_SHOWN:
+            shown.append(f"and {len(value) - NAMES_SHOWN} more")
+        return f"{label}: {', '.join(shown) or 'none'}"
+    return f"{value:>8,}  {label}" if type(value) is int else f"{label}: {value}"
+
+
+def write_check_report(checked: CheckedFile, folder: Path, command: str) -> Path:
+    """Write ``report.html``, ``results.json`` and a picture of each cycle into `folder`; return the
+    HTML file.
+    """
+    from reports.check_page import FINDINGS_MAX, render_check
+    from reports.svg import cycle
+
+    results = checked.results
+    folder.mkdir(parents=True, exist_ok=True)
+    for old in folder.glob("*/[0-9]*.svg"):
+        old.unlink()
+    evidence = results["evidence"][:FINDINGS_MAX]
+    shown = [_operations_of(finding, checked.columns) for finding in evidence]
+    page = folder / "report.html"
+    page.write_text(render_check(results, shown, command), encoding="utf-8")
+    encoded = msgspec.json.encode(results, enc_hook=plain)
+    (folder / "results.json").write_bytes(msgspec.json.format(encoded, indent=2) + b"\n")
+    counts: dict[str, int] = {}
+    for finding in evidence:
+        operations = [
+            operation
+            for operation in finding.get("operations", ())
+            if isinstance(operation, Mapping)
+        ]
+        picture = cycle(finding["steps"], operations) if finding.get("steps") else ""
+        if picture:
+            name = str(finding.get("invariant", "cycle"))
+            number = counts[name] = counts.get(name, -1) + 1
+            (folder / name).mkdir(exist_ok=True)
+            standalone = picture.replace(
+                "<svg ", '<svg xmlns="http://www.w3.org/2000/svg" fill="#fff" ', 1
+            )
+            (folder / name / f"{number}.svg").write_text(printable(standalone), encoding="utf-8")
+    return page
+
+
+def _operations_of(finding: Mapping[str, Any], columns: Columns) -> FindingOperations:
+    """Return the operations that a finding names, and those that overlap them."""
+    import numpy as np
+
+    from harness.history.columns import NEVER
+    from reports.check_page import FindingOperations
+
+    labels: dict[int, str] = {}
+    failed = [{**finding["failed_write"], "name": "failed:"}] if "failed_write" in finding else []
+    for operation in (*finding.get("operations", ()), *failed):
+        if isinstance(operation, Mapping):
+            invoked = operation.get("called", operation.get("invoked_index", -1))
+            rows = np.flatnonzero(columns.called == invoked)
+            label = f"{operation.get('name', '')} {_value_text(operation)}".strip()
+        else:
+            rows = np.flatnonzero(
+                (columns.returned_index == operation) | (columns.returned == operation)
+            )
+            label = ""
+        if len(rows):
+            labels[int(rows[0])] = label
+    if not labels:
+        return FindingOperations()
+    rows = np.array(sorted(labels))
+    completed = (columns.returned < NEVER) & np.isin(columns.key, columns.key[rows])
+    overlaps = np.zeros(len(columns), bool)
+    for row in rows[:NEAR_MAX]:
+        end = columns.returned[row] if columns.returned[row] < NEVER else columns.called[row]
+        overlaps |= (columns.called <= end) & (columns.returned >= columns.called[row])
+    near = np.flatnonzero(completed & overlaps)
+    chosen = dict.fromkeys([*labels, *near[: NEAR_MAX + len(rows)].tolist()])
+    return FindingOperations([_bar(columns, row, labels.get(row)) for row in chosen])
+
+
+def _value_text(operation: Mapping[str, Any]) -> str:
+    from reports.svg import in_words
+
+    return str(operation.get("words") or in_words(operation.get("value")))
+
+
+def _bar(columns: Columns, row: int, label: str | None) -> Bar:
+    from harness.history.columns import NEVER
+    from harness.history.text import in_words
+    from reports.svg import Bar
+
+    returned = int(columns.returned[row])
+    return Bar(
+        label=label or in_words(columns, row),
+        process=int(columns.process[row]),
+        begin=int(columns.called[row]),
+        end=returned if returned < NEVER else -1,
+        told=label is not None,
+    )

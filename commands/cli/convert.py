@@ -1,0 +1,137 @@
+"""``reprise convert``: write a history in the format of another tool."""
+
+from __future__ import annotations
+
+import io
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, BinaryIO, Final, cast
+
+import click
+
+from commands.cli.parameter_types import unknown_name
+from harness.errors import UserMistake
+from harness.history.shown import printable
+
+__all__ = ["command"]
+
+VIEWER: Final = "porcupine"
+"""The format that is not a history: the data of Porcupine's viewer."""
+
+
+@click.command(name="convert")
+@click.argument("file", type=click.Path(path_type=Path))
+@click.option(
+    "--to",
+    required=True,
+    metavar="F",
+    help=f"Format to write: edn, jsonl, plume, awdit, or {VIEWER} (data for its viewer).",
+)
+@click.option(
+    "-f",
+    "--format",
+    "format_name",
+    default="auto",
+    show_default=True,
+    metavar="F",
+    help="Format of FILE, as for check.",
+)
+@click.option(
+    "-m", "--model", metavar="M", help=f"{VIEWER}: the model of the history, as for check."
+)
+@click.option("--independent", is_flag=True, help=f"{VIEWER}: values are [key, value] pairs.")
+@click.option(
+    "--out",
+    type=click.Path(path_type=Path, dir_okay=False),
+    metavar="FILE",
+    help="File to write (default: standard output).",
+)
+def command(file: Path, **values: Any) -> int:
+    """Write the history in FILE in another format.
+
+    edn is read by Jepsen, Knossos and elle-cli, plume by Plume, awdit by AWDIT.
+    """
+    out: Path | None = values["out"]
+    try:
+        if out is None:
+            _convert(file, values, cast(BinaryIO, _StandardOutput()))
+            return 0
+        with _replacing(out) as opened:
+            _convert(file, values, opened)
+    except OSError as error:
+        where = f"{error.filename}: " if error.filename else ""
+        raise UserMistake(f"cannot convert {file}: {where}{error.strerror}") from None
+    except RecursionError:
+        from harness.formats.source import TOO_DEEP
+
+        raise UserMistake(f"{file}: {TOO_DEEP}") from None
+    return 0
+
+
+class _StandardOutput(io.RawIOBase):
+    """Takes whole lines of UTF-8, and escapes their control characters as JSON and EDN do."""
+
+    def write(self, lines: Any) -> int:
+        """Write `lines`."""
+        return sys.stdout.buffer.write(printable(lines.decode()).encode())
+
+
+@contextmanager
+def _replacing(out: Path) -> Iterator[BinaryIO]:
+    """Open a temporary file that replaces `out` when it is complete, so that no half history is
+    left.
+
+    Devices are opened directly.
+    """
+    if out.exists() and not out.is_file():
+        with out.open("wb") as opened:
+            yield opened
+        return
+    temporary = out.with_name(f".{out.name}.part")
+    try:
+        with temporary.open("wb") as opened:
+            yield opened
+        temporary.replace(out)
+    finally:
+        temporary.unlink(missing_ok=True)
+
+
+def _convert(file: Path, values: dict[str, Any], out: BinaryIO) -> None:
+    """Write `file` to `out`. Raise UserMistake for wrong options and HistoryDamaged for an
+    unreadable history.
+    """
+    from harness.formats.catalogue import FORMATS, detect, find_history, load_operations
+    from harness.formats.writers import WRITERS
+
+    path = find_history(file)
+    name = detect(path) if values["format_name"] == "auto" else values["format_name"]
+    if name not in FORMATS:
+        raise unknown_name("format", name, FORMATS)
+    if values["to"] == VIEWER:
+        _to_viewer(path, name, values, out)
+        return
+    if values["to"] not in WRITERS:
+        raise unknown_name("format to write", values["to"], [*WRITERS, VIEWER])
+    operations, _ = load_operations(path, name)
+    try:
+        WRITERS[values["to"]](operations, out)
+    except TypeError as error:
+        raise UserMistake(f"{path} cannot be written as {values['to']}: {error}") from None
+
+
+def _to_viewer(path: Path, name: str, values: dict[str, Any], out: BinaryIO) -> None:
+    from harness.check.models import JUDGES
+    from harness.formats.catalogue import FORMATS, load_columns
+    from harness.formats.porcupine_viewer import write
+    from harness.history.conventions import CONVENTIONS, independent
+
+    if values["model"] is None:
+        raise UserMistake(f"--to {VIEWER} needs --model, which defines how operations are read")
+    if values["model"] not in JUDGES:
+        raise unknown_name("model (--model)", values["model"], JUDGES)
+    convention = CONVENTIONS[JUDGES[values["model"]].convention]
+    keyed = values["independent"] or FORMATS[name].keyed
+    columns, _ = load_columns(path, name, independent(convention) if keyed else convention)
+    write(columns, out)

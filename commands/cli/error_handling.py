@@ -1,0 +1,156 @@
+"""The table of commands, and how an exception becomes one line on standard error and an exit code.
+
+`UserMistake` and click's usage errors exit with 254. Everything else is a defect: it exits with
+255, and the line names the file that holds the traceback. A command module is imported when its
+command runs.
+"""
+
+from __future__ import annotations
+
+import errno
+import importlib
+import os
+import sys
+import tempfile
+import traceback
+from typing import Final
+
+import click
+
+from commands.cli.exit_codes import Exit
+from commands.cli.parameter_types import unknown_name
+from commands.cli.terminal import guarded_streams
+from harness.errors import RunFailed, UserMistake
+from harness.history.shown import short_lines
+from harness.version import VERSION
+
+__all__ = ["COMMANDS", "run_command", "save_traceback"]
+
+COMMANDS: Final[dict[str, str]] = {
+    "run": "Run a workload while faults are injected, and check the history.",
+    "search": "Run many seeds in simulation to find one that fails.",
+    "explore": "Crash a node at every write of a program, or test every disk that a crash can leave.",
+    "replay": "Repeat a recorded run and compare it byte for byte.",
+    "shrink": "Reduce a failing run to the smallest one that still fails.",
+    "check": "Check a history recorded by this or another tool.",
+    "bugs": "List the seeded bugs, or measure how many of them are found.",
+    "convert": "Convert a history to the format of another tool.",
+    "nightly": "Run a plan of searches and runs, each with a time budget.",
+    "lint": "Check that the client of a system treats unknown outcomes as unknown.",
+    "new": "Write a file to start from: a system or a workload of your own.",
+    "report": "Render the HTML report of a run, or the index of a store.",
+    "serve": "Browse the runs of a store in a web browser on this machine.",
+    "export": "Write operations, faults and events of a run as Parquet or CSV.",
+    "inspect": "Show what a stopped node has on its disk, without changing it.",
+    "keys": "Administer the data keys of a running cluster of our own nodes.",
+    "repair": "Make a stopped node of our own cluster start again.",
+    "image": "Build the Docker image for nodes.",
+    "doctor": "Show which worlds work on this machine, and what to install for the others.",
+    "test": "Run the project's own tests.",
+}
+"""Command -> summary. The module `commands.cli.<name>` defines it as `command`."""
+
+
+_DISK_FULL: Final = frozenset({errno.EDQUOT, errno.ENOSPC})
+_NOT_PERMITTED: Final = frozenset({errno.EACCES, errno.EROFS})
+
+
+class _Commands(click.Group):
+    """The group of all commands; a command's module is imported on demand."""
+
+    def list_commands(self, ctx: click.Context) -> list[str]:
+        return list(COMMANDS)
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command:
+        if cmd_name not in COMMANDS:
+            raise unknown_name("command", cmd_name, COMMANDS)
+        command: click.Command = importlib.import_module(f"commands.cli.{cmd_name}").command
+        return command
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        with formatter.section("Commands"):
+            formatter.write_dl(list(COMMANDS.items()))
+
+
+@click.group(
+    cls=_Commands,
+    context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 100},
+    epilog="Exit codes: 0 valid, 1 invalid, 2 unknown, 254 wrong arguments, 255 internal error, "
+    "130 interrupted.",
+)
+@click.version_option(VERSION, prog_name="reprise", message="%(prog)s %(version)s")
+def _reprise() -> None:
+    """Inject faults into a distributed database, and check from the history whether it keeps its guarantees."""
+
+
+def run_command(arguments: list[str]) -> int:
+    """Run one command and return its exit code; never raises."""
+    with guarded_streams():
+        return _run_command(arguments)
+
+
+def _run_command(arguments: list[str]) -> int:
+    try:
+        status = _reprise.main(arguments, prog_name="reprise", standalone_mode=False)
+        if sys.stdout is not None:
+            sys.stdout.flush()
+    except UserMistake as mistake:
+        return _fail(str(mistake), Exit.MISTAKE)
+    except click.exceptions.NoArgsIsHelpError as bare:
+        click.echo(bare.format_message(), err=True)
+        return Exit.MISTAKE
+    except click.ClickException as mistake:
+        return _fail(_usage(mistake), Exit.MISTAKE)
+    except RunFailed as failure:
+        return _fail(str(failure), Exit.INTERNAL)
+    except (KeyboardInterrupt, click.Abort):
+        return _fail("interrupted", Exit.INTERRUPTED)
+    except (BrokenPipeError, SystemExit):
+        # The reader of standard output has closed it (`| head`). Redirecting it keeps the
+        # interpreter's flush at exit from failing too. Click would exit with 1, which means invalid
+        # here.
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        return Exit.INTERNAL
+    except OSError as failure:
+        if failure.errno in _NOT_PERMITTED:
+            return _fail(f"cannot access {failure.filename}: {failure.strerror}", Exit.MISTAKE)
+        if failure.errno not in _DISK_FULL:
+            return _fail(save_traceback(failure), Exit.INTERNAL)
+        return _fail(f"the disk is full: {failure}", Exit.INTERNAL)
+    except MemoryError:
+        return _fail("not enough memory", Exit.INTERNAL)
+    except Exception as error:  # noqa: BLE001 - every other exception is a defect, of a user's file or of ours
+        from harness.user_files import mistake_in_file
+
+        if line := mistake_in_file(error):
+            return _fail(f"{line} (traceback in {_keep_traceback(error)})", Exit.MISTAKE)
+        return _fail(save_traceback(error), Exit.INTERNAL)
+    return int(status or 0)
+
+
+def _fail(line: str, status: Exit) -> int:
+    """Print `line` to standard error and return `status`."""
+    click.echo(f"reprise: {short_lines(line)}", err=True)
+    return status
+
+
+def _usage(mistake: click.ClickException) -> str:
+    """Return click's message as one line that names the help of the command."""
+    line = " ".join(mistake.format_message().split())
+    context = mistake.ctx if isinstance(mistake, click.UsageError) else None
+    return f"{line} (see {context.command_path} --help)" if context else line
+
+
+def save_traceback(error: Exception) -> str:
+    """Write the traceback to a new file and return a line that names the error and the file."""
+    text = " ".join(str(error).split())
+    return f"internal error, {type(error).__name__}: {text} (traceback in {_keep_traceback(error)})"
+
+
+def _keep_traceback(error: Exception) -> str:
+    """Write the traceback to a new file and return its path."""
+    with tempfile.NamedTemporaryFile(
+        "w", prefix="reprise-traceback-", suffix=".txt", delete=False, encoding="utf-8"
+    ) as file:
+        traceback.print_exception(error, file=file)
+    return file.name

@@ -1,0 +1,316 @@
+"""``reprise explore``: test every case up to a bound, where ``search`` draws at random.
+
+``images`` starts a node from every disk that a power loss could leave; ``crashes`` runs every
+schedule in which two nodes crash; ``--system`` kills another program at every operation on its
+disk. All end with a summary of what was covered.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import click
+import msgspec
+
+from commands.cli.exit_codes import Exit, exit_for
+from commands.cli.options import (
+    Request,
+    check_store,
+    output_options,
+    request_from,
+    scenario_options,
+    store_option,
+)
+from commands.cli.output import VERDICT_WORDS, print_json
+from commands.cli.parameter_types import DURATION, KEY_VALUE
+from commands.cli.timestamps import start_time_now
+from commands.cli.workload_list import WorkloadCommand
+from harness.errors import UserMistake
+
+if TYPE_CHECKING:
+    from commands.campaign.explore.crash_pairs import Schedules
+    from commands.campaign.explore.disk_images import ImageCoverage
+    from harness.scenario import Scenario
+
+__all__ = ["command"]
+
+PHASES: Final = ("start", "load", "cluster", "rejoin")
+USUAL_WORKLOAD: Final = "registry"
+USUAL_IMAGES: Final = 4096
+USUAL_PASSES: Final = 4
+USUAL_STEPS: Final = 10
+PASSES_MAX: Final = 20
+IMAGES_MAX: Final = 65_536
+_SHOWN: Final = 3
+
+
+@click.group(name="explore", invoke_without_command=True, no_args_is_help=True)
+@click.option(
+    "--system",
+    metavar="NAME|FILE",
+    help="Kill a node of this program at every write, fsync and rename, and start it again.",
+)
+@click.option(
+    "--phase",
+    type=click.Choice([*PHASES]),
+    default="start",
+    show_default=True,
+    help="With --system: when the node crashes. Its first start; writes to a single node (load); a "
+    "node of a running cluster that clients write to (cluster), or one that starts again there "
+    "(rejoin).",
+)
+@click.option(
+    "--power", is_flag=True, help="With --system: cut the power instead of killing the node."
+)
+@click.option(
+    "--at",
+    metavar="OPERATION:NUMBER",
+    help="With --system: repeat one crash, such as fsync:3, instead of all.",
+)
+@click.option(
+    "--crashes",
+    "crashes_max",
+    type=click.IntRange(1),
+    metavar="N",
+    help="With --system: crash at most this often.",
+)
+@click.option(
+    "--budget",
+    "budget_s",
+    type=DURATION,
+    metavar="TIME",
+    help="With --system: begin no further crash after this time, such as 10m. In a cluster 5m by default.",
+)
+@click.option(
+    "-o",
+    "option",
+    type=KEY_VALUE,
+    multiple=True,
+    metavar="KEY=VALUE",
+    help="With --system: set an option of the system; repeatable.",
+)
+@store_option
+@output_options
+@click.pass_context
+def command(
+    context: click.Context,
+    /,
+    *,
+    system: str | None,
+    option: tuple[tuple[str, Any], ...],
+    **how: Any,
+) -> int:
+    """Test every case up to a bound: disk images after a crash, schedules of two crashes, or
+    crashes of another program.
+    """
+    if context.invoked_subcommand is not None:
+        if system is not None:
+            raise UserMistake("explore: --system and a command exclude each other")
+        return Exit.VALID
+    if system is None:
+        raise UserMistake("explore: name a command (images, crashes) or a program with --system")
+    from commands.cli.explore_system import explore_one_system, explore_running_cluster
+
+    phase = how.pop("phase")
+    if phase in ("start", "load"):
+        return explore_one_system(system, dict(option), load=phase == "load", **how)
+    return explore_running_cluster(system, dict(option), restart=phase == "rejoin", **how)
+
+
+@command.command(name="images", cls=WorkloadCommand)
+@click.argument("workload", required=False)
+@click.option(
+    "--images",
+    "bound",
+    type=click.IntRange(1, IMAGES_MAX),
+    default=USUAL_IMAGES,
+    show_default=True,
+    metavar="N",
+    help="Maximum number of disk states to test per pass of a crash point. Each has another "
+    "combination of the unsynced sectors and directory entries.",
+)
+@click.option(
+    "--passes",
+    type=click.IntRange(1, PASSES_MAX),
+    default=USUAL_PASSES,
+    show_default=True,
+    metavar="N",
+    help="Passes of each crash point to test on each node: the 1st, 2nd, 4th, 8th ...",
+)
+@scenario_options
+@output_options
+def images(*, bound: int, passes: int, **values: Any) -> int:
+    """Test every disk state that a power loss can leave.
+
+    Run one seed of WORKLOAD (default: registry), and start a node from every disk state that a
+    power loss at a crash point could leave.
+    """
+    from commands.campaign.explore.disk_images import explore_images
+    from commands.cli.progress import progress
+
+    request, scenario = _scenario_from(values)
+    with progress("starting nodes", 0, quiet=request.quiet) as bar:
+        covered = explore_images(
+            scenario,
+            bound=bound,
+            passes=passes,
+            progress=lambda done, of, wrong: bar.at(
+                done, f"of {of} crash point passes" + (f", {wrong} findings" if wrong else "")
+            ),
+        )
+    if not (request.json and request.quiet):
+        click.echo(_describe_images(covered, scenario, bound))
+    if request.json:
+        about = {"workload": scenario.workload, "seed": scenario.seed, "bug": scenario.bug}
+        print_json(
+            {
+                "valid": covered.valid,
+                **about,
+                "bound": bound,
+                **msgspec.to_builtins(covered),
+                "missed": covered.missed,
+            }
+        )
+    return exit_for(covered.valid)
+
+
+@command.command(name="crashes", cls=WorkloadCommand)
+@click.argument("workload", required=False)
+@click.option(
+    "--steps",
+    type=click.IntRange(1),
+    default=USUAL_STEPS,
+    show_default=True,
+    metavar="N",
+    help="Number of crash points per node, in the order in which a run without crashes passes "
+    "them.",
+)
+@click.option(
+    "--occurrences",
+    type=click.IntRange(1),
+    default=1,
+    show_default=True,
+    metavar="N",
+    help="How many passes of the same crash point to include.",
+)
+@click.option(
+    "--seed",
+    type=click.IntRange(0, 2**63 - 1),
+    default=0,
+    show_default=True,
+    metavar="N",
+    help="Seed of the run.",
+)
+@click.option(
+    "--bug", metavar="ID", help="Run the cluster with this seeded bug (see reprise bugs list)."
+)
+@store_option
+@output_options
+def crashes(
+    *,
+    workload: str | None,
+    steps: int,
+    occurrences: int,
+    seed: int,
+    bug: str | None,
+    store: Path,
+    json: bool,
+    quiet: bool,
+) -> int:
+    """Test every schedule of two crashes.
+
+    Two of three nodes crash, by kill or power loss, at every pair of the first crash points in a
+    short run of WORKLOAD (default: registry). Stop at the first schedule that is not valid, and
+    keep its run.
+    """
+    from commands.campaign.explore.crash_pairs import explore_crashes
+    from commands.campaign.run.jobs import run_seed
+    from commands.cli.options import known
+    from commands.cli.progress import progress
+    from harness.scenario import Scenario, check_names
+    from harness.store import Store, open_run
+    from reports.loading import write_report
+
+    check_store(store)
+    scenario = Scenario(workload=workload or USUAL_WORKLOAD, seed=seed, bug=bug or "")
+    check_names(scenario, known())
+    with progress("crashing", 0, quiet=quiet) as bar:
+        found = explore_crashes(
+            scenario,
+            steps=steps,
+            occurrences=occurrences,
+            progress=lambda done, of, both: bar.at(done, f"of {of}, {both} crashed both nodes"),
+        )
+    run = ""
+    if found.failed is not None:
+        start_time = start_time_now()
+        run = str(run_seed(found.failed, Store(store), start_time)["run"])
+        write_report(open_run(Path(run)))
+    if not (json and quiet):
+        click.echo(_describe_crashes(found, scenario, run))
+    if json:
+        print_json({"workload": scenario.workload, **msgspec.to_builtins(found), "run": run})
+    return exit_for(found.valid)
+
+
+def _describe_crashes(found: Schedules, scenario: Scenario, run: str) -> str:
+    steps = ", ".join(f"{count} on {node}" for node, count in found.steps.items())
+    result = "all valid" if found.valid is True else "none of them crashed both nodes"
+    if run:
+        result = f"schedule {found.failed_number} is not valid: {run}"
+    tried = f"{found.tried:,} of {found.schedules:,} schedules"
+    scope = (
+        f"two of {found.nodes} nodes, kill and power loss, {len(found.points)} crash points, "
+        f"up to {found.occurrences} passes of each: {steps}"
+    )
+    both, one, none = (found.struck[crashed] for crashed in (2, 1, 0))
+    run_name = f"{scenario.workload}, seed {scenario.seed}"
+    lines = [
+        f"{VERDICT_WORDS[found.valid]}  {run_name}: {tried}, {result}",
+        f"  {scope}",
+        f"  both nodes crashed in {both:,} schedules, one in {one:,}, none in {none:,}",
+    ]
+    lines += [f"  ! {finding['checker']}: {finding['what']}" for finding in found.evidence[:_SHOWN]]
+    return "\n".join(lines)
+
+
+def _scenario_from(values: dict[str, Any]) -> tuple[Request, Scenario]:
+    """Return the scenario to explore: in simulation, with seed 0 by default."""
+    from commands.cli.scenarios import scenarios_from
+
+    request = request_from({"worlds": (), **values})
+    if request.worlds not in ((), ("sim",)):
+        raise UserMistake("explore works in simulation only, where disks can be copied")
+    [scenario] = scenarios_from(request, workload=USUAL_WORKLOAD, worlds=("sim",))
+    return request, scenario
+
+
+def _describe_images(covered: ImageCoverage, scenario: Scenario, bound: int) -> str:
+    rest = covered.photographs - covered.complete
+    bounded = (
+        f"; {bound} combinations of each of the other {rest}: all or nothing written, all that "
+        "differ "
+        "from these in up to two choices, and random ones"
+        if rest
+        else ""
+    )
+    what = (
+        f"{covered.images:,} different disks from {covered.combinations:,} combinations, "
+        f"{covered.boots:,} starts"
+    )
+    where = (
+        f"{len(covered.points)} crash points in {covered.photographs} passes, "
+        f"up to {covered.choices_max} unsynced sectors and directory entries at once"
+    )
+    lines = [
+        f"{VERDICT_WORDS[covered.valid]}  {scenario.workload}, seed {scenario.seed}: {what}",
+        f"  {where}",
+        f"  every combination of {covered.complete} passes{bounded}",
+    ]
+    if covered.missed:
+        lines.append(f"  not passed in this run: {', '.join(covered.missed)}")
+    lines += [f"  ! {found['invariant']}: {found['what']}" for found in covered.findings[:_SHOWN]]
+    if covered.findings_found > _SHOWN:
+        lines.append(f"  ! and {covered.findings_found - _SHOWN} more")
+    return "\n".join(lines)

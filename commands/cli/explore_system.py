@@ -1,0 +1,260 @@
+"""``reprise explore --system``: kill a node of a database at every write, fsync and rename, alone or in a
+running cluster.
+"""
+
+from __future__ import annotations
+
+import math
+import shutil
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, get_args
+
+import click
+import msgspec
+
+from cluster.command_name import CALLED
+from commands.cli.exit_codes import exit_for
+from commands.cli.isolation import ensure_isolation
+from commands.cli.options import check_store
+from commands.cli.output import VERDICT_WORDS, print_json
+from commands.cli.timestamps import start_time_now
+from harness.errors import RunFailed, UserMistake
+
+if TYPE_CHECKING:
+    from cluster.systems.system import System
+    from cluster.worlds.world import DiskCrash
+    from commands.campaign.explore.operation_crashes import OperationCrashes
+
+__all__ = ["explore_one_system", "explore_running_cluster"]
+
+CLUSTER_BUDGET_S = 300.0
+_SHOWN = 12
+
+
+def explore_one_system(
+    name: str,
+    options: Mapping[str, Any],
+    *,
+    load: bool,
+    power: bool,
+    at: str | None,
+    crashes_max: int | None,
+    budget_s: float | None,
+    store: Path,
+    json: bool,
+    quiet: bool,
+) -> int:
+    """Explore one node of the system `name` and print what was found; return the exit code."""
+    from cluster.worlds.host.power_disk.power_disk import NameRule
+    from commands.campaign.systems.catalogue import load_system, name_of, with_options
+    from commands.campaign.systems.plan import NAME_RULE
+    from harness.store import RunFolder, Store, folder_name
+
+    _refuse_own(name)
+    kind = load_system(name)
+    own = dict(options)
+    rule = "ext4" if NAME_RULE in kind.options else own.pop(NAME_RULE, "ext4")
+    if rule not in get_args(NameRule):
+        raise UserMistake(f"option {NAME_RULE}: allowed: {', '.join(get_args(NameRule))}")
+    system = with_options(kind, own)
+    only = None if at is None else _crash(at, power=power)
+    check_store(store)
+    ensure_isolation()
+    folder = store.absolute() / folder_name(f"explore-{name_of(kind)}") / start_time_now()
+    limits = {"crashes_max": crashes_max, "budget_s": budget_s or math.inf}
+    try:
+        found = _explore(
+            system, folder, load=load, power=power, only=only, rule=rule, quiet=quiet, **limits
+        )
+    except BaseException:
+        if not any(folder.glob("*/data")):  # no finding was kept
+            Store(store).remove(RunFolder(folder))
+        raise
+    lines = _describe(found, name_of(kind), "10 writes" if load else "its first start", power=power)
+    lines[1] += "; operations that leave the same disk count once"
+    if found.findings:
+        first = found.findings[0]
+        lines += [
+            f"  logs and disks: {Path(first.folder).parent}",
+            f"  one of them again: --at {first.crash.operation}:{first.crash.number}",
+        ]
+    result = _print(found, name_of(kind), lines, json=json, quiet=quiet)
+    for part in ("nodes", "prepared"):
+        shutil.rmtree(folder / part)
+    (folder / "hosts").unlink()
+    (folder / "results.json").write_bytes(msgspec.json.format(msgspec.json.encode(result)) + b"\n")
+    return exit_for(found.valid)
+
+
+def explore_running_cluster(
+    name: str,
+    options: Mapping[str, Any],
+    *,
+    restart: bool,
+    power: bool,
+    at: str | None,
+    crashes_max: int | None,
+    budget_s: float | None,
+    store: Path,
+    json: bool,
+    quiet: bool,
+) -> int:
+    """Explore a running cluster of the system `name`, see `commands.campaign.explore.cluster_crashes`."""
+    from commands.campaign.explore.cluster_crashes import explore_cluster
+    from commands.campaign.systems.catalogue import load_system, name_of
+    from commands.campaign.systems.execution import check_system, usual_size
+    from commands.cli.progress import progress
+    from harness.scenario import Scenario
+    from harness.store import Store, folder_name, open_run
+    from reports.loading import write_report
+
+    _refuse_own(name)
+    if at is not None:
+        raise UserMistake(
+            "--at is for a single node; a run of a cluster is repeated by reprise replay RUN"
+        )
+    kind = load_system(name)
+    system = name_of(kind)
+    if kind.nodes == 1:
+        raise UserMistake(f"{system} is no cluster: use --phase load")
+    scenario = Scenario(
+        workload=_workload_for(kind),
+        name=folder_name(f"explore-{system}"),
+        system=name,
+        world="local",
+        options=dict(options),
+        **usual_size(name),
+    )
+    check_system(scenario)
+    check_store(store)
+    ensure_isolation()
+    with progress("crashing", 0, quiet=quiet) as bar:
+        found = explore_cluster(
+            scenario,
+            Store(store),
+            start_time_now(),
+            restart=restart,
+            power=power,
+            crashes_max=crashes_max,
+            budget_s=budget_s or CLUSTER_BUDGET_S,
+            progress=lambda done, of, wrong: bar.at(
+                done, f"of {of} crashes" + (f", {wrong} findings" if wrong else "")
+            ),
+        )
+    for one in found.findings:
+        write_report(open_run(Path(one.folder)))
+    phase = f"a node that {'starts again' if restart else 'serves'} in a running cluster"
+    lines = _describe(found, system, phase, power=power)
+    lines += [f"  unknown: {reason}" for reason in found.unknown[:_SHOWN]]
+    if found.findings:
+        folder = found.findings[0].folder
+        lines += [f"  report:    {folder}/report.html", f"  reproduce: {CALLED} replay {folder}"]
+    _print(found, system, lines, json=json, quiet=quiet)
+    return exit_for(found.valid)
+
+
+def _workload_for(kind: type[System]) -> str:
+    """Return the workload that finds lost data with the clients of `kind`."""
+    from commands.campaign.systems.execution import client_class
+
+    methods = dir(client_class(kind))
+    return "queue" if "enqueue" in methods and "add" not in methods else "set"
+
+
+def _refuse_own(name: str) -> None:
+    from harness.scenario import OWN_SYSTEM
+
+    if name == OWN_SYSTEM:
+        raise UserMistake("our own cluster has explore images and explore crashes")
+
+
+def _print(
+    found: OperationCrashes, system: str, lines: list[str], *, json: bool, quiet: bool
+) -> dict[str, Any]:
+    """Print `lines`, the result as JSON, or both; return the result."""
+    if not (json and quiet):
+        click.echo("\n".join(lines))
+    result = {"valid": found.valid, "system": system, **msgspec.to_builtins(found)}
+    if json:
+        print_json(result)
+    return result
+
+
+def _crash(at: str, *, power: bool) -> DiskCrash:
+    """Return the crash before the operation `at`, such as ``fsync:3``. Raises UserMistake."""
+    from cluster.worlds.world import DiskCrash
+    from commands.campaign.explore.operation_crashes import KINDS
+
+    kind, _, number = at.partition(":")
+    if kind not in KINDS or not number.isdecimal() or int(number) == 0:
+        raise UserMistake(f"--at {at}: write one of {', '.join(KINDS)} and its number: fsync:3")
+    return msgspec.convert({"operation": kind, "number": int(number), "power": power}, DiskCrash)
+
+
+def _explore(
+    system: Any,
+    folder: Path,
+    *,
+    load: bool,
+    power: bool,
+    only: DiskCrash | None,
+    rule: Any,
+    quiet: bool,
+    **limits: Any,
+) -> OperationCrashes:
+    import asyncio
+
+    from cluster.worlds.errors import WorldFailed, WorldMissing
+    from commands.campaign.explore.operation_crashes import explore_system
+    from commands.cli.progress import progress
+
+    try:
+        with progress("killing", 0, quiet=quiet) as bar:
+            return asyncio.run(
+                explore_system(
+                    system,
+                    folder,
+                    load=load,
+                    power=power,
+                    name_rule=rule,
+                    only=only,
+                    **limits,
+                    progress=lambda done, of, wrong: bar.at(
+                        done, f"of {of} crashes" + (f", {wrong} findings" if wrong else "")
+                    ),
+                )
+            )
+    except WorldMissing as missing:
+        remedy = f"; try: {missing.remedy}" if missing.remedy else ""
+        raise UserMistake(f"{missing}{remedy}") from None
+    except WorldFailed as failure:
+        raise RunFailed(str(failure)) from failure
+
+
+def _describe(found: OperationCrashes, name: str, phase: str, *, power: bool) -> list[str]:
+    """Return the summary: the verdict, what was covered, and the findings."""
+    operations = ", ".join(f"{count} {kind}s" for kind, count in found.operations.items())
+    wrong = "all well" if found.struck else "so nothing was tested"
+    if found.findings:
+        wrong = f"{len(found.findings)} of them with findings"
+    how = "power lost" if power else "killed"
+    lines = [
+        f"{VERDICT_WORDS[found.valid]}  {name}: {how} at {found.struck} points of {phase}, {wrong}",
+        f"  without crashes: {operations}",
+    ]
+    if found.struck < found.crashes:
+        lines.append(f"  {found.crashes - found.struck} operations did not come again")
+    if found.left_out:
+        lines.append(f"  left out: {found.left_out} more; --crashes and --budget set the limits")
+    lines += [
+        f"  ! before {finding.crash.operation} {finding.crash.number} ({finding.path}): {finding.what}"
+        for finding in found.findings[:_SHOWN]
+    ]
+    if len(found.findings) > _SHOWN:
+        lines.append(f"  ! and {len(found.findings) - _SHOWN} more")
+    if power and found.findings:
+        from harness.checkers.run.unused_disks import SYNCFS
+
+        lines.append(f"  limit: {SYNCFS}")
+    return lines

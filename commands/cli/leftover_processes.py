@@ -1,0 +1,95 @@
+"""Run a program to its end, and end every process that it leaves behind.
+
+This process becomes the parent of orphans (Linux, see prctl(2), ``PR_SET_CHILD_SUBREAPER``), so
+that it finds them whatever session or group they made for themselves.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from types import FrameType
+
+import click
+
+from commands.cli.exit_codes import Exit
+
+__all__ = ["run_to_end"]
+
+_PR_SET_CHILD_SUBREAPER = 36
+_GRACE_S = 10.0
+"""Time for processes that clean up after their parent."""
+_POLL_S = 0.05
+
+
+def run_to_end(command: Sequence[str], folder: Path) -> int:
+    """Run `command` in `folder` and return its exit code, or 130 after a signal.
+
+    Without a terminal the program gets a session of its own, in which no signal is ignored: in the
+    background of a shell, or under nohup, its children could not be interrupted otherwise. Signals
+    that this process ignored stay without effect on the program itself.
+    """
+    if sys.platform == "linux":
+        ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    apart = not sys.stdin.isatty()
+    interrupted = False
+    process: subprocess.Popen[bytes] | None = None
+
+    def interrupt(number: int, _frame: FrameType | None) -> None:
+        nonlocal interrupted
+        interrupted = True
+        # Ctrl-C reaches the program too if it has our terminal.
+        if process is not None and (apart or number != signal.SIGINT):
+            process.send_signal(signal.SIGINT)
+
+    for number in (signal.SIGINT, signal.SIGHUP, signal.SIGTERM):
+        # A handler that does nothing: unlike SIG_IGN, children do not inherit it.
+        ignored = signal.getsignal(number) is signal.SIG_IGN
+        signal.signal(number, (lambda *_: None) if ignored else interrupt)
+    process = subprocess.Popen(command, cwd=folder, start_new_session=apart)
+    status = _wait_for(process.pid)
+    process.returncode = os.waitstatus_to_exitcode(status)
+    _end_leftovers()
+    return Exit.INTERRUPTED if interrupted else process.returncode
+
+
+def _wait_for(pid: int) -> int:
+    """Wait for the child `pid` and return its status; reap orphans on the way."""
+    while True:
+        ended, status = os.waitpid(-1, 0)
+        if ended == pid:
+            return status
+
+
+def _end_leftovers() -> None:
+    """Wait a moment for orphans to end, then kill the others and name them."""
+    end_s = time.monotonic() + _GRACE_S
+    with suppress(ChildProcessError):
+        while time.monotonic() < end_s:
+            if os.waitpid(-1, os.WNOHANG) == (0, 0):
+                time.sleep(_POLL_S)
+        # The children of a killed process become ours: repeat until there are none.
+        while True:
+            for pid, command in _children():
+                click.echo(f"reprise: killed what the tests left: {pid} {command}", err=True)
+                os.kill(pid, signal.SIGKILL)
+            os.waitpid(-1, 0)
+
+
+def _children() -> list[tuple[int, str]]:
+    """Return the running children of this process, each with its command."""
+    found = []
+    for folder in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            state, parent = (folder / "stat").read_text().rpartition(")")[2].split()[:2]
+            if int(parent) == os.getpid() and state != "Z":
+                words = (folder / "cmdline").read_bytes().replace(b"\0", b" ")
+                found.append((int(folder.name), words.decode(errors="replace").strip()[:200]))
+    return found

@@ -1,0 +1,136 @@
+"""``reprise lint``: check how the client of a system reports lost replies."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from commands.cli.exit_codes import exit_for
+from commands.cli.isolation import ensure_isolation
+from commands.cli.options import output_options
+from commands.cli.parameter_types import KEY_VALUE
+from harness.errors import RunFailed, UserMistake
+
+if TYPE_CHECKING:
+    from commands.campaign.systems.client_lint import MethodLint
+
+__all__ = ["command"]
+
+
+@click.command(name="lint")
+@click.option(
+    "--system",
+    required=True,
+    metavar="NAME|FILE",
+    help="The system with the client, such as redis or ./mydb.py.",
+)
+@click.option(
+    "-o",
+    "option",
+    type=KEY_VALUE,
+    multiple=True,
+    metavar="KEY=VALUE",
+    help="Set an option of the system; repeatable.",
+)
+@output_options
+def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet: bool) -> int:
+    """Check the client of a system: does it treat an unknown outcome as unknown?
+
+    Replies of the database are lost on purpose. A client that then reports a failure, or sends the
+    request again, makes a healthy database look broken, or hides that it is.
+    """
+    import tempfile
+
+    from commands.campaign.systems.catalogue import load_system, name_of, with_options
+    from commands.cli.output import VERDICT_WORDS, print_json
+    from commands.cli.progress import progress
+    from harness.scenario import OWN_SYSTEM
+
+    if system == OWN_SYSTEM:
+        raise UserMistake("the client of our own cluster has tests of its own; name another system")
+    kind = load_system(system)
+    under_test = with_options(kind, dict(option))
+    ensure_isolation()
+    name, started_s = name_of(kind), time.monotonic()
+    with (
+        tempfile.TemporaryDirectory(prefix="reprise-lint-") as folder,
+        progress(f"losing replies of {name}", 0, quiet=quiet),
+    ):
+        found, unchecked, failure = _lint(under_test, Path(folder))
+    valid = _verdict(found)
+    if not (json and quiet):
+        lost = sum(one.lost for one in found)
+        took_s = time.monotonic() - started_s
+        click.echo(f"{VERDICT_WORDS[valid]}  client of {name}: {lost} lost replies, {took_s:.0f} s")
+        for line in [f"    {failure}"] if failure else _lines(found, unchecked):
+            click.echo(line)
+    if json:
+        print_json(
+            {
+                "valid": valid,
+                "system": name,
+                "methods": {
+                    one.method: {
+                        "valid": _verdict([one]),
+                        "lost_replies": one.lost,
+                        "problem": one.problem,
+                        "failure": one.failure,
+                    }
+                    for one in found
+                },
+                "unchecked": unchecked,
+                "failure": failure,
+            }
+        )
+    return exit_for(valid)
+
+
+def _verdict(found: list[MethodLint]) -> Any:
+    """Return False for a problem, and ``unknown`` if a method fails without any fault or no effect was
+    ever left without a reply.
+    """
+    if any(one.problem for one in found):
+        return False
+    worked = not any(one.failure for one in found)
+    return True if worked and any(one.confirmed for one in found) else "unknown"
+
+
+def _lines(found: list[MethodLint], unchecked: list[str]) -> list[str]:
+    """Return one line for each method."""
+    width = max([len(one.method) for one in found], default=0)
+    lines = []
+    for one in found:
+        said = one.problem or "a lost reply leaves its outcome unknown"
+        if not one.problem and not one.confirmed:
+            reason = one.failure or "it had no effect whose reply could be lost"
+            said = f"not checked: {reason}"
+        lines.append(f"  {'!' if one.problem else ' '} {one.method:{width}}  {said}")
+    if unchecked:
+        lines.append(
+            f"    not checked: {', '.join(unchecked)} (the client cannot read back what they do)"
+        )
+    if not found:
+        lines.append("    the client has no method that changes something and can be read back")
+    return lines
+
+
+def _lint(system: Any, folder: Path) -> tuple[list[MethodLint], list[str], str]:
+    """Start the system and check its client.
+
+    Return the verdicts, the names of other methods, and why there is no client, if so.
+    """
+    from cluster.worlds.errors import WorldFailed, WorldMissing
+    from commands.campaign.systems.client_lint import ClientFails, lint_system
+
+    try:
+        return *lint_system(system, folder), ""
+    except ClientFails as failure:
+        return [], [], str(failure)
+    except WorldMissing as missing:
+        remedy = f"; try: {missing.remedy}" if missing.remedy else ""
+        raise UserMistake(f"{missing}{remedy}") from None
+    except WorldFailed as failure:
+        raise RunFailed(str(failure)) from failure

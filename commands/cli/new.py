@@ -1,0 +1,58 @@
+"""``reprise new``: write files to start from. They work as they are (`commands.templates`)."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import click
+
+from cluster.command_name import CALLED
+from harness.errors import UserMistake
+
+__all__ = ["command"]
+
+TEMPLATES = Path(__file__).parents[1] / "templates"
+
+
+@click.group(name="new")
+def command() -> None:
+    """Write a working file to start from."""
+
+
+@command.command()
+@click.argument("name")
+def system(name: str) -> None:
+    """Write a system of your own.
+
+    NAME.py starts and calls your database. NAME_server.py is a small database to try it with.
+    """
+    _write(name, {"system.py": "{}.py", "server.py": "{}_server.py"})
+    click.echo(f"try: {CALLED} run register --system ./{name}.py")
+
+
+@command.command()
+@click.argument("name")
+def workload(name: str) -> None:
+    """Write a workload of your own.
+
+    NAME.py has its operations and their checker.
+    """
+    _write(name, {"workload.py": "{}.py"})
+    click.echo(f"try: {CALLED} run ./{name}.py --system ./mydb.py")
+
+
+def _write(name: str, files: dict[str, str]) -> None:
+    """Write each template to its file, unless one of the files exists."""
+    if re.fullmatch(r"[A-Za-z][A-Za-z0-9_]*", name) is None:
+        raise UserMistake(f"the name {name!r} cannot name a class; use letters, digits and _")
+    targets = {TEMPLATES / template: Path(path.format(name)) for template, path in files.items()}
+    for path in targets.values():
+        if path.exists():
+            raise UserMistake(f"{path} exists already")
+    type_name = "".join(word[:1].upper() + word[1:] for word in name.split("_"))
+    for template, path in targets.items():
+        text = template.read_text(encoding="utf-8")
+        text = text.replace("NewName", type_name).replace("new_name", name)
+        path.write_text(text.replace("new-name", name), encoding="utf-8")
+        click.echo(f"wrote {path}")

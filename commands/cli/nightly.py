@@ -1,0 +1,246 @@
+"""``reprise nightly``: run the entries of a plan one after the other, and write a summary page.
+
+Each entry runs in a process of its own with a time budget (`nightly_entry`). Its outcome goes to a
+journal, so that the same command continues an interrupted nightly run. The pages are written after
+every entry, so that an interrupted run has them too.
+"""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import signal
+import time
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import click
+
+from commands.cli.exit_codes import Exit
+from commands.cli.options import output_options, scheduler_option, store_option
+from harness.errors import UserMistake
+
+if TYPE_CHECKING:
+    from commands.cli.progress import Progress
+    from harness.records.night_folder import NightFolder
+    from harness.records.night_plan import NightPlan, Step
+    from harness.records.night_progress import Outcome
+
+__all__ = ["command"]
+
+SEARCH_GRACE_S: Final = 120.0
+"""Time that a search gets after its budget to store the runs it found."""
+ENDING_GRACE_S: Final = 30.0
+"""Time that an entry gets to clean up after it was asked to stop."""
+
+_EXITS: Final[dict[str, Exit]] = {
+    "error": Exit.INTERNAL,
+    "failed": Exit.INVALID,
+    "unknown": Exit.UNKNOWN,
+    "passed": Exit.VALID,
+}
+
+
+@click.command(name="nightly")
+@click.argument("plan", type=click.Path(exists=True, dir_okay=False, path_type=Path))
+@scheduler_option
+@store_option
+@output_options
+def command(plan: Path, scheduler: str, store: Path, json: bool, quiet: bool) -> int:
+    """Run PLAN, a list of searches and runs with a time budget each. Continue it if it was
+    interrupted.
+
+    Write an index page, JUnit XML and a text summary to STORE/nights. The exit code is that of the
+    worst entry.
+    """
+    from commands.cli.options import check_store, read_text
+    from commands.cli.progress import progress
+    from harness.records.night_folder import open_night
+
+    check_store(store)
+    loaded = _load(plan, read_text(plan))
+    now = datetime.now(UTC)
+    start_time = now.strftime("%Y%m%dT%H%M%SZ")
+    night = open_night(store, loaded.name, loaded.text, int(now.timestamp()), start_time)
+    with night.writing() as journal, progress("nightly", len(loaded.steps), quiet=quiet) as bar:
+        _run_entries(loaded, night, journal, bar, store=store, scheduler=scheduler)
+    return _print_result(loaded, night, json=json, quiet=quiet)
+
+
+def _load(plan: Path, text: str) -> NightPlan:
+    from commands.campaign.nightly.plan import PlanContext, load_plan
+    from commands.cli.options import known, read_text
+    from commands.cli.scenarios import USUAL
+
+    about = PlanContext(
+        known=known(),
+        usual=USUAL,
+        read=lambda name: read_text(plan.parent / name),
+        folder=plan.parent,
+    )
+    try:
+        return load_plan(text, about)
+    except UserMistake as mistake:
+        raise UserMistake(f"{plan}: {mistake}") from None
+
+
+def _run_entries(
+    plan: NightPlan, night: NightFolder, journal: Any, bar: Progress, *, store: Path, scheduler: str
+) -> None:
+    """Run the entries that are not finished. The pages are written after Ctrl-C too."""
+    from harness.records.night_progress import Begun, Done, Ended, Stopped, given_up, grade
+    from reports.night_page import write_pages
+
+    progress = night.progress()
+    if progress.attempts:
+        bar.say(
+            f"continuing {night.path}, {len(progress.outcomes)} of {len(plan.steps)} entries done"
+        )
+    for number, step in enumerate(plan.steps):
+        if number in progress.outcomes:
+            _shrink_failures(plan, step, progress.outcomes[number], night, bar)
+            continue
+        bar.at(number, step.name)
+        outcome = given_up(progress.attempts.get(number, 0))
+        try:
+            if outcome is None:
+                journal.write(Begun(number))
+                outcome = _run_entry(step, progress.began_s, store, night.step(number), scheduler)
+        except KeyboardInterrupt:
+            journal.write(Stopped(number))
+            write_pages(plan, night)
+            raise
+        journal.write(Done(number, outcome))
+        write_pages(plan, night)
+        bar.say(f"{step.name}: {grade(step, outcome)} in {outcome.wall_s:.1f} s")
+        _shrink_failures(plan, step, outcome, night, bar)
+    journal.write(Ended())
+    write_pages(plan, night)
+    _finish_night(plan, night, store, bar)
+    bar.at(len(plan.steps), "done")
+
+
+def _shrink_failures(
+    plan: NightPlan, step: Step, outcome: Outcome, night: NightFolder, bar: Progress
+) -> None:
+    """Shrink the runs that failed unexpectedly, if they can be replayed, unless that is done. Each has
+    the plan's time for it.
+    """
+    from commands.cli.nightly_entry import shrink_run
+    from reports.night_page import can_shrink, shrunk_page, write_pages
+
+    for run in outcome.runs:
+        folder = Path(run.report).parent
+        if not can_shrink(run) or step.expect == "invalid":
+            continue
+        if not plan.shrink_s or shrunk_page(run).exists() or not folder.exists():
+            continue
+        bar.say(f"{step.name}: shrinking {folder.parent.name}/{folder.name}")
+        context = multiprocessing.get_context("spawn")
+        log = night.path / "shrink.txt"
+        process = context.Process(target=shrink_run, args=(folder, plan.shrink_s, log))
+        process.start()
+        try:
+            process.join(plan.shrink_s + SEARCH_GRACE_S)
+        finally:
+            _stop(process)
+        if process.exitcode:
+            bar.say(f"{step.name}: not shrunk; see {log}")
+        write_pages(plan, night)
+
+
+def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progress) -> None:
+    """Draw the trends, delete old runs that passed, and send the summary, as the plan says."""
+    from importlib.util import find_spec
+
+    from commands.campaign.nightly.pruning import prune
+    from commands.campaign.nightly.webhook import post_summary
+    from reports.night_page import write_pages
+
+    if find_spec("pandas") and find_spec("matplotlib"):
+        from reports.results.nights import write_trends
+
+        if write_trends(store, plan.name, night.path / "trends.png"):
+            write_pages(plan, night)
+    if plan.keep_s:
+        pruned = prune(store, plan.name, plan.keep_s, time.time())
+        bar.say(
+            f"deleted {pruned.deleted} old runs that passed; kept {pruned.kept} that did not pass"
+        )
+    if plan.webhook:
+        failure = post_summary(plan.webhook, night.summary.read_text(encoding="utf-8"))
+        bar.say(f"the summary was not sent: {failure}" if failure else "the summary was sent")
+
+
+def _run_entry(step: Step, seed: int, store: Path, folder: Path, scheduler: str) -> Outcome:
+    """Run `step` in a process within its budget and return the outcome. The process never outlives
+    this call.
+    """
+    from commands.campaign.extensions import registered_files
+    from commands.cli.nightly_entry import ERROR_FILE, run_entry
+    from harness.records.night_folder import read_runs
+    from harness.records.night_progress import Outcome, took_s
+
+    began_s = time.monotonic()
+    limit_s = step.budget_s + (SEARCH_GRACE_S if step.kind == "search" else 0.0)
+    context = multiprocessing.get_context("spawn")
+    arguments = (step, seed, store.absolute(), folder, scheduler)
+    process = context.Process(
+        target=run_entry, args=arguments, kwargs={"files": registered_files()}
+    )
+    process.start()
+    try:
+        process.join(limit_s)
+        late = process.exitcode is None
+    finally:
+        _stop(process)
+    found = read_runs(folder)
+    finished = sum(not run.interrupted for run in found.values())
+    runs = tuple(found[number] for number in sorted(found))
+    wall_s = round(took_s(step, time.monotonic() - began_s, runs), 3)
+    error = folder / ERROR_FILE
+    if finished == len(step.scenarios):
+        return Outcome(state="done", wall_s=wall_s, runs=runs)
+    if late:
+        words = (
+            f"timed out after {step.budget_s:g} s; "
+            f"{finished} of {len(step.scenarios)} runs were finished"
+        )
+        return Outcome(state="late", wall_s=wall_s, runs=runs, words=words)
+    exited = f"the process exited with {process.exitcode}; see steps/{folder.name}/log.txt"
+    words = error.read_text(encoding="utf-8") if error.exists() else exited
+    return Outcome(state="failed", wall_s=wall_s, runs=runs, words=words)
+
+
+def _stop(process: Any) -> None:
+    """Interrupt the process if it still runs, then kill it. Ctrl-C does not reach it: it leads its
+    own session.
+    """
+    if process.exitcode is None:
+        os.kill(process.pid, signal.SIGINT)
+        process.join(ENDING_GRACE_S)
+    if process.exitcode is None:
+        process.kill()
+        process.join()
+
+
+def _print_result(plan: NightPlan, night: NightFolder, *, json: bool, quiet: bool) -> int:
+    """Print the summary and return the exit code."""
+    from commands.cli.output import print_json
+    from harness.records.night_progress import grade, worst
+
+    outcomes = night.progress().outcomes
+    grades = [grade(step, outcomes[number]) for number, step in enumerate(plan.steps)]
+    if not (json and quiet):
+        click.echo(night.summary.read_text(encoding="utf-8"), nl=False)
+        click.echo(f"  store: {night.path.parents[2]}")
+    if json:
+        print_json(_json_of(night))
+    return _EXITS[worst(grades)]
+
+
+def _json_of(night: NightFolder) -> Any:
+    import msgspec
+
+    return msgspec.json.decode(night.results.read_bytes())

@@ -1,0 +1,173 @@
+"""One entry of a nightly run, in a process of its own, so that its failure does not affect other
+entries.
+
+The process leads a session, so that Ctrl-C reaches only the parent, which then stops the entry. It
+exits when the parent does, even if that was killed. Its output goes to the entry's log, each
+finished run leaves a line in the entry's folder, and ``error.txt`` says why it failed.
+"""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import signal
+import sys
+import threading
+import traceback
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Any
+
+import click
+import msgspec
+
+from commands.campaign.extensions import reload
+from commands.campaign.nightly.search_progress import search_progress
+from commands.campaign.run.jobs import run_real, run_seed, run_seeds
+from commands.campaign.run.world_factory import PLACES, prepare
+from commands.campaign.search.dask_pool import dask_pool
+from commands.campaign.search.many_seeds import PLAIN, SearchMode, SearchState
+from commands.campaign.shrink.job import shrink
+from commands.campaign.shrink.result_folder import ShrunkFolder
+from commands.campaign.systems.repeats import recorded_failure, tested_system
+from commands.campaign.systems.search import search_system
+from commands.campaign.systems.shrink import shrink_system
+from commands.cli.options import known, known_in
+from commands.cli.timestamps import start_time_now
+from harness.errors import HarnessError
+from harness.records.night_folder import read_runs, write_run
+from harness.records.night_plan import Step
+from harness.records.night_progress import run_line
+from harness.scenario import Scenario
+from harness.store import RunFolder, Store, open_run
+from reports.loading import write_report
+from reports.shrink_page import write_shrink_page
+
+__all__ = ["ERROR_FILE", "LOG_FILE", "run_entry"]
+
+ERROR_FILE = "error.txt"
+LOG_FILE = "log.txt"
+
+
+def run_entry(
+    step: Step,
+    seed: int,
+    store: Path,
+    folder: Path,
+    scheduler: str = "",
+    *,
+    files: tuple[list[str], list[str], dict[str, str]] = ([], [], {}),
+) -> None:
+    """Run the scenarios of `step` that are not finished in `folder`. Exit with 0, or with 1 and an
+    ``error.txt``.
+
+    `seed` is the first seed if the step names none. A search uses the workers of `scheduler`, if
+    there is one. `files` are the workloads and nemeses of `registered_files`.
+    """
+    _lead_session(folder / LOG_FILE)
+    try:
+        reload(*files)
+        done = read_runs(folder)
+        for number, scenario in enumerate(step.scenarios):
+            if number not in done or done[number].interrupted:
+                seeded = msgspec.structs.replace(scenario, seed=seed) if step.fresh else scenario
+                summary = _run_scenario(step, seeded, store, folder, scheduler)
+                stored = open_run(Path(summary["run"]))
+                write_report(stored)
+                write_run(folder, number, run_line(summary, _latencies_ns(stored)))
+    except KeyboardInterrupt:
+        sys.exit(1)
+    except Exception as error:  # noqa: BLE001 - reported to the parent in a file
+        traceback.print_exc()
+        expected = isinstance(error, HarnessError)
+        message = str(error) if expected else f"{type(error).__name__}: {error}"
+        (folder / ERROR_FILE).write_text(message, encoding="utf-8")
+        sys.exit(1)
+
+
+def shrink_run(run: Path, budget_s: float, log: Path) -> None:
+    """Draw the failing run in the folder `run`, shrink it, and write the page of the result."""
+    _lead_session(log)
+    if find_spec("pandas") and find_spec("matplotlib"):
+        from reports.results.plots import write_plots
+        from reports.results.run_data import load
+
+        write_plots(load(run))
+    if tested_system(open_run(run)):
+        failure = recorded_failure(open_run(run), known_in(open_run(run)))
+        summary = shrink_system(failure, known(), budget_s=budget_s, progress=_ignore)
+        write_report(open_run(Path(summary["scenario"]).parent))
+        return
+    shrunk = ShrunkFolder(open_run(run))
+    summary = shrink(
+        open_run(run),
+        known_in(open_run(run)),
+        budget_s=budget_s,
+        jobs=os.cpu_count() or 1,
+        progress=_ignore,
+    )
+    if summary["interrupted"]:
+        sys.exit("interrupted")  # without the page, which says that the run is shrunk
+    write_report(shrunk.run)
+    write_shrink_page(shrunk)
+
+
+def _ignore(_done: int, _about: object) -> None:
+    """Show no progress."""
+
+
+def _latencies_ns(run: RunFolder) -> list[int]:
+    """Return the latencies of the successful operations in ascending order."""
+    invoked: dict[int, int] = {}
+    latencies = []
+    for operation in run.read_history().operations:
+        if operation.type == "invoke":
+            invoked[operation.process] = operation.time_ns
+        elif operation.type == "ok" and operation.process in invoked:
+            latencies.append(operation.time_ns - invoked[operation.process])
+    return sorted(latencies)
+
+
+def _lead_session(log: Path) -> None:
+    """Lead a session of its own, exit with the parent, and write output to `log`."""
+    os.setsid()
+    signal.signal(signal.SIGINT, signal.default_int_handler)
+    threading.Thread(target=_exit_with_parent, daemon=True).start()
+    file = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
+    os.dup2(file, sys.stdout.fileno())
+    os.dup2(file, sys.stderr.fileno())
+
+
+def _exit_with_parent() -> None:
+    parent = multiprocessing.parent_process()
+    if parent is not None:
+        parent.join()
+        os._exit(1)
+
+
+def _run_scenario(
+    step: Step, scenario: Scenario, store: Path, folder: Path, scheduler: str
+) -> dict[str, Any]:
+    start_time = start_time_now()
+    runs = Store(store)
+    real = scenario.world in PLACES
+    if real:
+        prepare(scenario, click.echo)
+    if step.kind == "run":
+        return (run_real if real else run_seed)(scenario, runs, start_time)
+    jobs = os.cpu_count() or 1
+    with search_progress(folder) as (briefs, spent_s, remember):
+        how: dict[str, Any] = {
+            "seeds": None,
+            "budget_s": step.budget_s,
+            "stop_at_first": not step.keep_going,
+            "progress": _ignore,
+            "memory": SearchState(briefs, spent_s, remember),
+        }
+        if real:
+            return search_system(scenario, runs, start_time, **how)
+        manner = PLAIN if step.said is None else SearchMode(profiles=True, said=step.said)
+        with dask_pool(scheduler, jobs, click.echo) as workers:
+            return run_seeds(
+                scenario, runs, start_time, jobs=jobs, manner=manner, workers=workers, **how
+            )

@@ -1,0 +1,403 @@
+"""Options that describe a scenario, shared by `run`, `search` and `explore`, and the `Request` made
+from them.
+
+Add an option here when several commands need it. The catalogues of workloads, faults and bugs are
+imported when a request is read, not for ``--help``.
+"""
+
+from __future__ import annotations
+
+import errno
+import tempfile
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+import click
+import msgspec
+
+from commands.cli.find_run import StoredPath
+from commands.cli.parameter_types import DURATION, KEY_VALUE, LIST, unknown_name
+from harness.errors import UserMistake
+
+if TYPE_CHECKING:
+    from harness.scenario import Known, Scenario
+    from harness.store import RunFolder
+
+__all__ = [
+    "WORLDS",
+    "Request",
+    "check_store",
+    "host_options",
+    "known",
+    "known_in",
+    "output_options",
+    "reach_from",
+    "read_text",
+    "request_from",
+    "scenario_options",
+    "scheduler_option",
+    "store_option",
+    "system_option",
+]
+
+WORLDS: Final = ("sim", "local", "docker", "ssh")
+"""The worlds that a scenario can run in."""
+
+COMPATS: Final = ("original",)
+
+_PROBE_BYTES: Final = 1 << 16
+"""Written to a store before a run, and removed: a small part of what a run writes."""
+
+_NOT_PERMITTED: Final = frozenset({errno.EACCES, errno.EPERM, errno.EROFS})
+
+Command = TypeVar("Command", bound=Callable[..., Any])
+
+
+class Request(msgspec.Struct, frozen=True, kw_only=True):
+    """The options of a command, with every name checked.
+
+    `workload` and `seed` are None and `worlds` is empty where neither an option nor a scenario file
+    sets them.
+    """
+
+    workload: str | None
+    seed: int | None
+    worlds: tuple[str, ...]
+    store: Path
+    json: bool
+    quiet: bool
+    file: Any
+    """The `Scenario` from ``--scenario``, or None."""
+    concurrency: str | None
+    """``7`` or ``2n``; the second needs the number of nodes."""
+    reach: Any
+    """The `SshAccess` from ``--hosts`` and the other options for hosts."""
+    changes: dict[str, Any]
+    """Fields of `Scenario` that options set."""
+
+    def scenario(self, workload: str, world: str, seed: int) -> Scenario:
+        """Return the scenario of one run. Options override the file, the file overrides the
+        defaults.
+        """
+        from harness.scenario import Scenario
+
+        base = self.file or Scenario(workload=workload)
+        return msgspec.structs.replace(
+            base, **self.changes, workload=workload, world=world, seed=seed
+        )
+
+
+def known() -> Known:
+    """Return every name that a scenario may contain."""
+    from cluster.reference.bugs.catalogue import CATALOGUE
+    from harness.scenario import ALL_NEMESES, NO_NEMESIS, SURVIVABLE, Known
+    from nemesis.catalogue import NEMESES, OPERATIONS
+    from workloads.catalogue import WORKLOADS
+
+    return Known(
+        workloads=frozenset(WORKLOADS),
+        worlds=frozenset(WORLDS),
+        nemeses=frozenset(NEMESES) | {NO_NEMESIS, ALL_NEMESES, SURVIVABLE},
+        bugs=frozenset(CATALOGUE),
+        compats=frozenset(COMPATS),
+        faults=frozenset(OPERATIONS),
+    )
+
+
+def known_in(run: RunFolder) -> Known:
+    """Return every name that the scenario of a stored run may contain, those of its files included."""
+    from commands.campaign.extensions import register_stored
+
+    register_stored(run)
+    return known()
+
+
+def _named(values: Mapping[str, Any], what: str) -> tuple[str, ...]:
+    """Return the workload or nemeses that options or the scenario file name, unchecked."""
+    from harness.toml_reader import NotToml, parse_toml
+
+    given = values[what]
+    if given is None and values["scenario"]:
+        with suppress(NotToml):  # reported when the scenario is loaded
+            given = parse_toml(read_text(values["scenario"])).get(what)
+    found = given if isinstance(given, list | tuple) else [given]
+    return tuple(name for name in found if isinstance(name, str))
+
+
+def _scenario_in(path: Path, names: Known) -> Scenario:
+    """Read the scenario file `path`. Raise UserMistake with its name."""
+    from commands.campaign.systems.execution import scenario_from_file
+    from harness.scenario import ScenarioError, load_scenario
+
+    try:
+        return scenario_from_file(load_scenario(read_text(path), names), path)
+    except ScenarioError as error:
+        raise UserMistake(f"{path}: {error}") from None
+
+
+def request_from(values: Mapping[str, Any]) -> Request:
+    """Return the parsed options as a checked request. Raise UserMistake for an unknown name."""
+    from commands.campaign.extensions import register
+    from harness.scenario import Scenario, check_names, parse_concurrency
+
+    folder = values["scenario"].parent if values["scenario"] else None
+    register(_named(values, "workload"), _named(values, "nemesis"), folder)
+    names = known()
+    file = _scenario_in(values["scenario"], names) if values["scenario"] else None
+    workload, seed = values["workload"], values["seed"]
+    if workload is not None and file is not None:
+        raise UserMistake(
+            "give a workload or --scenario, not both: the scenario names its workload"
+        )
+    if workload is not None and workload not in names.workloads:
+        raise unknown_name("workload", workload, names.workloads)
+    if values["bug"] == "":
+        raise unknown_name("bug", "", names.bugs)
+    check_store(values["store"])
+    for world in values["worlds"]:
+        if world not in names.worlds:
+            raise unknown_name("world", world, names.worlds)
+    if file is not None:
+        workload = file.workload
+        seed = file.seed if seed is None else seed
+    request = Request(
+        workload=workload,
+        seed=seed,
+        worlds=values["worlds"] or ((file.world,) if file else ()),
+        store=values["store"],
+        json=values["json"],
+        quiet=values["quiet"],
+        file=file,
+        concurrency=values["concurrency"],
+        reach=reach_from(values),
+        changes=_changes(values, file or Scenario(workload="")),
+    )
+    if request.concurrency is not None:
+        parse_concurrency(request.concurrency, 1)
+    some_workload = workload or min(names.workloads)
+    check_names(request.scenario(some_workload, WORLDS[0], 0), names)
+    return request
+
+
+def reach_from(values: Mapping[str, Any]) -> Any:
+    """Return how to reach the hosts of the world ssh; the defaults where the command has no such
+    options.
+    """
+    from cluster.worlds.ssh.addresses import SshAccess
+
+    return SshAccess(
+        hosts=values.get("hosts") or (),
+        key=str(values.get("ssh_key") or ""),
+        known_hosts=str(values.get("known_hosts") or ""),
+        node_port=values.get("node_port") or 0,
+    )
+
+
+def _changes(values: Mapping[str, Any], base: Scenario) -> dict[str, Any]:
+    """Return the fields of a scenario that were set by options."""
+    plain = ("nodes", "groups", "time_limit_s", "rate", "bug", "compat")
+    changes = {name: values[name] for name in plain if values.get(name) is not None}
+    if values.get("keep_disks"):
+        changes["keep_disks"] = True
+    if values.get("system") is not None:
+        from commands.campaign.systems.catalogue import full_name
+
+        changes["system"] = full_name(values["system"])
+    from harness.scenario import OWN_SYSTEM, PROFILE
+
+    if values["nemesis"] is not None:
+        changes["nemesis"] = list(values["nemesis"])
+        if PROFILE in base.options:  # the faults are no longer those that a search drew
+            options = {name: value for name, value in base.options.items() if name != PROFILE}
+            changes["options"] = options
+            base = msgspec.structs.replace(base, options=options)
+    if values["option"]:
+        from commands.campaign.systems.catalogue import absolute_paths
+
+        given = dict(values["option"])
+        if changes.get("system", base.system) != OWN_SYSTEM:
+            given = absolute_paths(given, Path.cwd())
+        changes["options"] = {**base.options, **given}
+    return changes
+
+
+def check_store(store: Path) -> None:
+    """Raise UserMistake if run folders cannot be written below `store`, before any work is done.
+
+    Missing folders are created later.
+    """
+    existing = store.absolute()
+    try:
+        while not existing.exists() and existing != existing.parent:
+            existing = existing.parent
+        if not existing.is_dir():
+            raise UserMistake(f"cannot write runs to {store}: {existing} is not a folder")
+        with tempfile.TemporaryFile(dir=existing) as file:
+            file.write(bytes(_PROBE_BYTES))
+            file.flush()
+    except OSError as error:
+        reason = "is not writable" if error.errno in _NOT_PERMITTED else f"fails: {error.strerror}"
+        raise UserMistake(f"cannot write runs to {store}: {existing} {reason}") from None
+
+
+def read_text(path: Path) -> str:
+    """Return the text of a TOML file that the user named. Raise UserMistake if it cannot be read."""
+    from harness.toml_reader import read_toml_text
+
+    return read_toml_text(path)
+
+
+scheduler_option: Final = click.option(
+    "--scheduler",
+    default="",
+    metavar="ADDRESS",
+    help="Run seeds on the workers of this dask scheduler, such as tcp://10.0.0.1:8786; or 'local' to "
+    "start one with --jobs workers.",
+)
+"""The option ``--scheduler`` (docs/machines.md)."""
+
+store_option: Final = click.option(
+    "--store",
+    type=click.Path(file_okay=False, path_type=Path),
+    default=Path("store"),
+    show_default=True,
+    is_eager=True,  # paths of runs may be relative to it
+    help="Folder for the results of runs.",
+)
+"""The option ``--store``."""
+
+system_option: Final = click.option(
+    "--system",
+    metavar="NAME|FILE",
+    help="Test this program instead of our own cluster, such as redis, ./mydb.py or ./mydb.toml "
+    "(see docs/systems.md).",
+)
+"""The option ``--system``."""
+
+_SCENARIO_OPTIONS: Final = (
+    click.option("--nodes", type=click.IntRange(1, 99), metavar="N", help="Number of nodes."),
+    click.option(
+        "--groups",
+        type=click.IntRange(1, 16),
+        metavar="N",
+        help="Number of Raft groups of every node of our own cluster; each has a part of the keys.",
+    ),
+    click.option(
+        "--time-limit",
+        "time_limit_s",
+        type=DURATION,
+        help="How long clients send operations, such as 90 (seconds) or 10m.",
+    ),
+    click.option(
+        "--rate",
+        type=click.FloatRange(0, min_open=True),
+        metavar="HZ",
+        help="Operations per second of all clients together.",
+    ),
+    click.option(
+        "--concurrency",
+        metavar="N|Nn",
+        help="Number of clients, such as 10, or of clients per node, such as 2n.",
+    ),
+    click.option(
+        "--nemesis",
+        type=LIST,
+        metavar="LIST",
+        help="Faults to inject, such as kill,partition; or none, all, or survivable (all that "
+        "must not lose data).",
+    ),
+    click.option(
+        "--seed",
+        type=click.IntRange(0, 2**63 - 1),
+        metavar="N",
+        help="Run exactly this seed; a search starts with it.",
+    ),
+    click.option(
+        "--bug", metavar="ID", help="Run the cluster with this seeded bug (see reprise bugs list)."
+    ),
+    click.option(
+        "--compat",
+        type=click.Choice(COMPATS),
+        help="Use the rules of the original public system, which has a known bug.",
+    ),
+    click.option(
+        "--scenario",
+        type=click.Path(exists=True, dir_okay=False, path_type=Path),
+        help="Read the scenario from this TOML file; options override it.",
+    ),
+    store_option,
+    click.option(
+        "--keep-disks", is_flag=True, help="Keep the disks of real nodes also if the run passes."
+    ),
+    click.option(
+        "-o",
+        "option",
+        type=KEY_VALUE,
+        multiple=True,
+        metavar="KEY=VALUE",
+        help="Set an option of the workload or the cluster; repeatable.",
+    ),
+)
+
+_FILE: Final = StoredPath(exists=True, dir_okay=False, path_type=Path)
+
+_HOST_OPTIONS: Final = (
+    click.option(
+        "--hosts",
+        type=LIST,
+        metavar="LIST",
+        envvar="REPRISE_HOSTS",
+        help="Hosts for the world ssh, one per node: user@host:port. [env: REPRISE_HOSTS]",
+    ),
+    click.option(
+        "--ssh-key",
+        type=_FILE,
+        envvar="REPRISE_SSH_KEY",
+        help="Private key for login (default: the SSH agent and ~/.ssh). [env: REPRISE_SSH_KEY]",
+    ),
+    click.option(
+        "--known-hosts",
+        type=_FILE,
+        envvar="REPRISE_KNOWN_HOSTS",
+        help="File of trusted host keys (default: ~/.ssh/known_hosts). [env: REPRISE_KNOWN_HOSTS]",
+    ),
+    click.option(
+        "--node-port",
+        type=click.IntRange(1, 65535),
+        envvar="REPRISE_NODE_PORT",
+        metavar="PORT",
+        help="Port of the nodes on their hosts (default: any free port). [env: REPRISE_NODE_PORT]",
+    ),
+)
+
+_OUTPUT_OPTIONS: Final = (
+    click.option(
+        "--json",
+        is_flag=True,
+        help="Print the results as JSON on the last line of standard output.",
+    ),
+    click.option("--quiet", is_flag=True, help="Print no progress."),
+)
+
+
+def scenario_options(command: Command) -> Command:
+    """Add the options that describe a scenario."""
+    return _with_options(command, _SCENARIO_OPTIONS)
+
+
+def host_options(command: Command) -> Command:
+    """Add the options that say how to reach the hosts of the world ssh."""
+    return _with_options(command, _HOST_OPTIONS)
+
+
+def output_options(command: Command) -> Command:
+    """Add ``--json`` and ``--quiet``."""
+    return _with_options(command, _OUTPUT_OPTIONS)
+
+
+def _with_options(command: Command, options: tuple[Callable[[Command], Command], ...]) -> Command:
+    for option in reversed(options):
+        command = option(command)
+    return command

@@ -1,0 +1,107 @@
+"""Progress on standard error: a bar on a terminal, otherwise a line every few seconds.
+
+Standard output holds results only, so that ``--json`` and pipes work.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Final, Protocol, TextIO
+
+from commands.cli.terminal import guarded_streams, unguarded
+from harness.history.shown import printable
+
+__all__ = ["PLAIN_LINE_INTERVAL_NS", "PlainProgress", "Progress", "progress"]
+
+PLAIN_LINE_INTERVAL_NS: Final = 5_000_000_000
+
+
+class Progress(Protocol):
+    """Where a long computation reports its progress."""
+
+    def at(self, done: int, note: str = "") -> None:
+        """Report that `done` steps are complete; `note` is a short remark."""
+
+    def say(self, line: str) -> None:
+        """Print a line that stays, such as a failing seed."""
+
+
+class PlainProgress:
+    """Progress as lines: ``searching 40/100  3 failed``."""
+
+    def __init__(
+        self, what: str, total: int, stream: TextIO, now_ns: Callable[[], int] = time.monotonic_ns
+    ) -> None:
+        self._what = what
+        self._total = total
+        self._stream = stream
+        self._now_ns = now_ns
+        self._next_ns = 0
+
+    def at(self, done: int, note: str = "") -> None:
+        """See `Progress`."""
+        now_ns = self._now_ns()
+        if now_ns < self._next_ns and done != self._total:
+            return
+        self._next_ns = now_ns + PLAIN_LINE_INTERVAL_NS
+        of_total = f"/{self._total}" if self._total else ""
+        self.say(f"{self._what} {done}{of_total}" + (f"  {note}" if note else ""))
+
+    def say(self, line: str) -> None:
+        """See `Progress`."""
+        print(line, file=self._stream, flush=True)
+
+
+class _Silent:
+    """No progress, for ``--quiet``."""
+
+    def at(self, done: int, note: str = "") -> None:
+        """See `Progress`."""
+
+    def say(self, line: str) -> None:
+        """See `Progress`."""
+
+
+@contextmanager
+def progress(what: str, total: int, *, quiet: bool) -> Iterator[Progress]:
+    """Show progress for `total` steps of `what` (``"searching"``) until the block ends.
+
+    A `total` of 0 means unknown.
+    """
+    if quiet or sys.stderr is None:
+        yield _Silent()
+    elif not sys.stderr.isatty():
+        yield PlainProgress(what, total, sys.stderr)
+    else:
+        with _rich(what, total) as bar:
+            yield bar
+
+
+@contextmanager
+def _rich(what: str, total: int) -> Iterator[Progress]:
+    from rich.console import Console
+    from rich.progress import BarColumn, MofNCompleteColumn, TextColumn, TimeElapsedColumn
+    from rich.progress import Progress as Bar
+
+    columns = (
+        TextColumn("{task.description}"),
+        BarColumn(),
+        MofNCompleteColumn(),
+        TimeElapsedColumn(),
+        TextColumn("{task.fields[note]}", style="dim", markup=False),
+    )
+    # The bar takes over both streams, to print above itself.
+    with Bar(*columns, console=Console(file=unguarded(sys.stderr))) as bar, guarded_streams():
+        task = bar.add_task(printable(what), total=total or None, note="")
+
+        class _Terminal:
+            def at(self, done: int, note: str = "") -> None:
+                bar.update(task, completed=done, note=printable(note))
+
+            def say(self, line: str) -> None:
+                bar.console.print(printable(line), markup=False, highlight=False)
+
+        yield _Terminal()

@@ -1,0 +1,135 @@
+"""``reprise replay``: repeat a run and compare it byte for byte, or reproduce its failure in
+another world. The failing run of another system is repeated several times.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import click
+
+from commands.cli.find_run import StoredPath
+from commands.cli.options import WORLDS, host_options, output_options, store_option
+from harness.errors import UserMistake
+
+__all__ = ["command"]
+
+
+@click.command(name="replay")
+@click.argument("run", type=StoredPath(path_type=Path))
+@click.option(
+    "--world",
+    type=click.Choice(WORLDS),
+    help="Reproduce the failure in this world, with the same order of operations, faults and "
+    "crash points.",
+)
+@click.option(
+    "--times",
+    type=click.IntRange(1, 10_000),
+    metavar="N",
+    help="How often to repeat the run of another system (default: 10, or 5 if all of them fail).",
+)
+@store_option
+@host_options
+@output_options
+def command(
+    run: Path, world: str | None, times: int | None, json: bool, quiet: bool, **values: Any
+) -> int:
+    """Repeat the run in the folder RUN. Exit with 0 if it is identical byte for byte, else with
+    255.
+
+    If the code has changed since the run, compare only the verdicts: exit with 0 if they are equal,
+    else with 2.
+
+    With --world, reproduce its failure in another world. Exit with 0 if it occurs there, else with
+    2.
+
+    The failing run of another system (run --system) is repeated several times, with its faults at
+    their recorded times. Exit with 0 if it failed again at least once, else with 2.
+    """
+    from commands.campaign.systems.repeats import tested_system
+    from harness.store import open_run
+
+    if system := tested_system(open_run(run)):
+        if world is not None:
+            raise UserMistake(
+                f"--world is for runs of our own cluster: this run of {system} is repeated where it ran"
+            )
+        return _repeat(run, times, json=json, quiet=quiet, values=values)
+    if times is not None:
+        raise UserMistake("--times is for runs of other systems: our own cluster repeats exactly")
+    if world is not None:
+        return _in_world(run, world, json=json, quiet=quiet, values=values)
+    from commands.campaign.run.replay import replay
+    from commands.cli.exit_codes import Exit
+    from commands.cli.options import known_in
+    from commands.cli.output import print_json
+
+    again = replay(open_run(run), known_in(open_run(run)))
+    click.echo(again["words"])
+    if json:
+        print_json(again)
+    if again["identical"]:
+        return Exit.VALID
+    if again["same_code"]:
+        return Exit.INTERNAL
+    return Exit.VALID if again["valid"] == again["valid_before"] else Exit.UNKNOWN
+
+
+def _repeat(
+    run: Path, times: int | None, *, json: bool, quiet: bool, values: Mapping[str, Any]
+) -> int:
+    """Repeat the failing run of another system, and print how often it failed again."""
+    from commands.campaign.systems.repeats import TIMES, repeat_failure
+    from commands.cli.exit_codes import Exit
+    from commands.cli.options import reach_from
+    from commands.cli.output import print_json, print_repeats
+    from commands.cli.progress import progress
+    from commands.cli.repeated_failure import failure_to_repeat
+    from harness.store import open_run
+    from reports.loading import write_report
+
+    failure = failure_to_repeat(open_run(run), reach_from(values))
+    with progress("repeating the run", times or TIMES, quiet=quiet) as bar:
+        summary = repeat_failure(
+            failure,
+            times=times,
+            progress=lambda runs, failed: bar.at(runs, f"{failed} failed again"),
+        )
+    write_report(open_run(Path(summary["run"])))
+    if not (json and quiet):
+        print_repeats(summary)
+    if json:
+        print_json(summary)
+    return Exit.VALID if summary["again"] else Exit.UNKNOWN
+
+
+def _in_world(run: Path, world: str, *, json: bool, quiet: bool, values: Mapping[str, Any]) -> int:
+    from commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
+    from commands.cli.exit_codes import Exit
+    from commands.cli.options import check_store, known_in, reach_from
+    from commands.cli.output import finish, print_json, print_reproduction
+    from commands.cli.progress import progress
+    from commands.cli.timestamps import start_time_now
+    from harness.store import Store, open_run
+
+    check_store(values["store"])
+    failure = failure_for_world(open_run(run), known_in(open_run(run)), world)
+    start_time = start_time_now()
+    with progress(f"reproducing in {world}", 1, quiet=quiet) as bar:
+        summary = reproduce_failure(
+            failure,
+            Store(values["store"]),
+            start_time,
+            lambda line: click.echo(f"reprise: {line}", err=True),
+            reach_from(values),
+        )
+        bar.at(1, "checked")
+    finish(summary, quiet=True)
+    if not (json and quiet):
+        print_reproduction(summary)
+    if json:
+        print_json(summary)
+    return Exit.VALID if summary["again"] else Exit.UNKNOWN

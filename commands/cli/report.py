@@ -1,0 +1,39 @@
+"""``reprise report``: render the HTML report and the pictures of a run, or the index of a store."""
+
+from __future__ import annotations
+
+from importlib.util import find_spec
+from pathlib import Path
+
+import click
+
+__all__ = ["command"]
+
+
+@click.command(name="report")
+@click.argument("path", type=click.Path(path_type=Path), default=Path("store/latest"))
+def command(path: Path) -> int:
+    """Write the HTML report of the run in PATH (default: store/latest) and print its path.
+
+    Draw latency-raw.png, latency-quantiles.png and rate.png beside it. If PATH is a store, write an
+    index of its runs.
+    """
+    from commands.cli.find_run import find_run_path
+    from harness.store import Store, open_run
+    from reports.index_page import write_index
+    from reports.loading import write_report
+
+    path = find_run_path(path)
+    store = Store(path)
+    if not (path / "scenario.toml").exists() and store.runs():
+        click.echo(write_index(store))
+        return 0
+    run = open_run(path)
+    write_report(run)
+    if find_spec("matplotlib") and find_spec("pandas"):
+        from reports.results.plots import write_plots
+        from reports.results.run_data import load
+
+        write_plots(load(run.path))
+    click.echo(str(run.report))
+    return 0

@@ -1,0 +1,154 @@
+"""``reprise run``: run a workload in one or several worlds, check and store each run, and compare
+the worlds.
+"""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING, Any
+
+import click
+from click.core import ParameterSource
+
+from commands.cli.exit_codes import Exit, exit_for
+from commands.cli.isolation import ensure_isolation
+from commands.cli.options import (
+    Request,
+    host_options,
+    output_options,
+    request_from,
+    scenario_options,
+    system_option,
+)
+from commands.cli.parameter_types import LIST
+from commands.cli.timestamps import start_time_now
+from commands.cli.workload_list import WorkloadCommand
+from harness.errors import UserMistake
+
+if TYPE_CHECKING:
+    from harness.scenario import Scenario
+    from harness.store import Store
+
+__all__ = ["command"]
+
+SEEDS = 100
+MAIN_JOB = "registry"
+
+
+@click.command(name="run", cls=WorkloadCommand)
+@click.argument("workload", required=False)
+@click.option(
+    "--world",
+    "worlds",
+    type=LIST,
+    metavar="LIST",
+    default=(),
+    help="Worlds to run in, one after the other: sim,local,docker,ssh. Results are compared.",
+)
+@system_option
+@scenario_options
+@host_options
+@output_options
+def command(**values: Any) -> int:
+    """Run WORKLOAD and check its history.
+
+    Without WORKLOAD, run the registry workload with the nemesis crash-replay, first in simulation,
+    then on real processes. The simulation runs up to 100 seeds and stops at the first that is not
+    valid; with --seed it runs only that one.
+    """
+    request = request_from(values)
+    source = click.get_current_context().get_parameter_source("hosts")
+    if source is ParameterSource.COMMANDLINE and "ssh" not in request.worlds:
+        raise UserMistake("--hosts needs --world ssh")
+    return _run(request)
+
+
+def _run(request: Request) -> int:
+    from cluster.worlds.platforms import linux_obstacle
+    from commands.campaign.run.world_factory import PLACES, prepare
+    from commands.cli.output import finish, print_json
+    from commands.cli.scenarios import scenarios_from
+    from commands.cli.world_comparison import compare, print_comparison
+    from harness.checkers.checker import merge_valid
+    from harness.errors import RunFailed
+    from harness.scenario import OWN_SYSTEM
+    from harness.store import Store
+    from workloads.on_systems import ON_SYSTEMS
+
+    main_job = request.workload is None
+    worlds = ("sim", "local") if main_job else ("sim",)
+    if request.scenario("", "local", 0).system != OWN_SYSTEM:
+        if main_job:
+            raise UserMistake(f"name a workload for the system: {', '.join(ON_SYSTEMS)}")
+        worlds = ("local",)
+        if "local" in (request.worlds or worlds):
+            ensure_isolation()
+    elif main_job and not request.worlds and (obstacle := linux_obstacle()):
+        worlds = ("sim",)
+        click.echo(f"reprise: only the simulated part runs: {obstacle}", err=True)
+    scenarios = scenarios_from(request, workload=MAIN_JOB, worlds=worlds)
+    for scenario in scenarios:
+        if scenario.world in PLACES:
+            prepare(scenario, lambda line: click.echo(f"reprise: {line}", err=True), request.reach)
+    store = Store(request.store)
+    start_time = start_time_now()
+    summaries: list[dict[str, Any]] = []
+    for scenario in scenarios:
+        try:
+            summary = _in_one_world(scenario, request, store, start_time)
+        except RunFailed as failure:
+            if len(scenarios) == 1:
+                raise
+            click.echo(f"reprise: {scenario.world}: {failure}", err=True)
+            summaries.append({"world": scenario.world, "valid": "unknown", "failed": str(failure)})
+            continue
+        summaries.append(summary)
+        finish(summary, quiet=request.json and request.quiet)
+        if summary.get("interrupted"):
+            break
+    valid = merge_valid([summary["valid"] for summary in summaries])
+    result = summaries[0]
+    if len(scenarios) > 1:
+        rows = compare(summaries)
+        if not (request.json and request.quiet):
+            print_comparison(rows)
+        result = {"valid": valid, "runs": summaries, "comparison": rows}
+    if request.json:
+        print_json(result)
+    if any("failed" in summary for summary in summaries):
+        return Exit.INTERNAL
+    return exit_for(valid, interrupted=any(summary.get("interrupted") for summary in summaries))
+
+
+def _in_one_world(
+    scenario: Scenario, request: Request, store: Store, start_time: str
+) -> dict[str, Any]:
+    """Run `scenario` and return its summary: one run, or many seeds in simulation if no seed was
+    given.
+    """
+    from commands.campaign.run.jobs import run_real, run_seed, run_seeds
+    from commands.campaign.run.world_factory import PLACES
+    from commands.cli.progress import progress
+    from harness.scenario import OWN_SYSTEM
+
+    if scenario.world in PLACES:
+        nodes = f"{scenario.nodes} {PLACES[scenario.world].nodes_are}"
+        if scenario.system != OWN_SYSTEM:
+            nodes = scenario.system
+        with progress(f"{scenario.workload} on {nodes}", 1, quiet=request.quiet) as bar:
+            bar.at(0, f"{scenario.time_limit_s:g} s of load")
+            summary = run_real(scenario, store, start_time, request.reach)
+            bar.at(1, "checked")
+            return summary
+    if request.seed is not None:
+        return run_seed(scenario, store, start_time)
+    what = f"{scenario.workload} on {scenario.nodes} simulated nodes"
+    with progress(what, SEEDS, quiet=request.quiet) as bar:
+        return run_seeds(
+            scenario,
+            store,
+            start_time,
+            seeds=SEEDS,
+            jobs=os.cpu_count() or 1,
+            progress=lambda done, failed: bar.at(done, f"{failed} not valid" if failed else ""),
+        )

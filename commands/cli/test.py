@@ -1,0 +1,34 @@
+"""``reprise test``: run the project's own tests, including style, types and import rules."""
+
+from __future__ import annotations
+
+import importlib.util
+import sys
+from pathlib import Path
+
+import click
+
+from commands.cli.leftover_processes import run_to_end
+from harness.errors import UserMistake
+
+__all__ = ["command"]
+
+_ROOT = Path(__file__).resolve().parents[2]
+
+
+@click.command(name="test", context_settings={"ignore_unknown_options": True})
+@click.option("--quick", is_flag=True, help="Skip tests that are slow or start real processes.")
+@click.argument("pytest_arguments", nargs=-1, type=click.UNPROCESSED)
+def command(quick: bool, pytest_arguments: tuple[str, ...]) -> int:
+    """Run the project's own tests. Further arguments are passed to pytest.
+
+    With REPRISE_REQUIRE=all, a skipped test fails.
+    """
+    if not (_ROOT / "tests").is_dir():
+        raise UserMistake("the tests are in the source checkout, not in the installed package")
+    if importlib.util.find_spec("pytest") is None:
+        raise UserMistake("pytest is missing; ./reprise test installs it")
+    selection = ["-m", "not slow and not real"] if quick else []
+    workers = [] if {"-n", "--pdb", "-s"} & set(pytest_arguments) else ["-n", "auto"]
+    pytest = [sys.executable, "-m", "pytest", *workers, *selection, *pytest_arguments]
+    return run_to_end(pytest, _ROOT)

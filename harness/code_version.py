@@ -1,0 +1,38 @@
+"""Name the code and the library versions that decide how a run goes."""
+
+from __future__ import annotations
+
+import platform
+from functools import cache
+from hashlib import blake2b
+from pathlib import Path
+
+import apsw
+import msgspec
+
+from harness.version import VERSION
+
+__all__ = ["environment"]
+
+_PACKAGES = ("cluster", "commands", "harness", "nemesis", "workloads")
+
+
+def environment() -> dict[str, str]:
+    """Return the versions that a fingerprint depends on, our own code among them."""
+    return {
+        "code": f"{VERSION}+{_digest()}",
+        "python": platform.python_version(),
+        "apsw": apsw.apsw_version(),
+        "sqlite": apsw.sqlite_lib_version(),
+        "msgspec": msgspec.__version__,
+    }
+
+
+@cache
+def _digest() -> str:
+    digest = blake2b(digest_size=6)
+    root = Path(__file__).parents[1]
+    for package in _PACKAGES:
+        for path in sorted((root / package).rglob("*.py")):
+            digest.update(path.read_bytes())
+    return digest.hexdigest()

@@ -1,0 +1,79 @@
+"""Group runs that are not valid by their cause: a search that finds one bug forty times has found
+one bug.
+
+The cause of an invalid run is the one that shrinking preserves
+(`harness.records.failure_cause`). Runs whose verdict is unknown are grouped by the checkers
+that returned unknown.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, Protocol
+
+import msgspec
+
+from harness.records.failure_cause import main_cause
+
+__all__ = ["CAUSES_KEPT_MAX", "FailedRun", "Group", "cause_of", "grouped"]
+
+CAUSES_KEPT_MAX = 20
+"""How many causes of each verdict get a run folder; for further causes only the seeds are reported."""
+
+
+class FailedRun(Protocol):
+    """What grouping needs to know of a run."""
+
+    @property
+    def seed(self) -> int:
+        """Its seed."""
+
+    @property
+    def cause(self) -> str:
+        """Why the run is not valid; empty if it is."""
+
+    @property
+    def run(self) -> str:
+        """The run's folder; empty if it was not stored."""
+
+
+class Group(msgspec.Struct, frozen=True):
+    """One cause: its number of runs, and the seed and folder of the first (empty if it was not
+    stored).
+    """
+
+    cause: str
+    runs: int
+    seed: int
+    run: str
+
+
+def cause_of(results: Mapping[str, Any]) -> str:
+    """Return why a run with these results is not valid, "" if it is. Runs that fail alike have the
+    same text.
+    """
+    if results["valid"] is True:
+        return ""
+    cause = main_cause(results)
+    if cause is not None:
+        return cause.words
+    valid = results["valid"]
+    names = [name for name, verdict in results["checkers"].items() if verdict["valid"] == valid]
+    word = "invalid" if valid is False else "unknown"
+    return f"{', '.join(names)}: {word}"
+
+
+def grouped(briefs: Iterable[FailedRun]) -> list[Group]:
+    """Return the causes of these runs, the most frequent first, equally frequent ones in the order
+    of the search.
+    """
+    groups: dict[str, Group] = {}
+    for brief in briefs:
+        if not brief.cause:
+            continue
+        group = groups.get(brief.cause)
+        if group is None:
+            groups[brief.cause] = Group(brief.cause, 1, brief.seed, brief.run)
+        else:
+            groups[brief.cause] = msgspec.structs.replace(group, runs=group.runs + 1)
+    return sorted(groups.values(), key=lambda group: -group.runs)

@@ -1,0 +1,53 @@
+"""The coverage of a search: ``coverage.json`` in the folder of the run that the search shows."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+
+from harness.records.cause_groups import Group
+from harness.records.coverage import Cell
+from harness.store import NotARunFolder, RunFolder
+
+__all__ = ["Coverage", "coverage_file", "page_file", "read_coverage"]
+
+
+class Coverage(msgspec.Struct, frozen=True, kw_only=True):
+    """The coverage of a search: its number of runs, how many runs reached each cell, how many cells
+    each run opened, and why runs failed.
+    """
+
+    runs: int
+    cells: list[tuple[Cell, int]]
+    opened: list[int]
+    """Number of new cells, by run."""
+    ways: list[str]
+    """``fresh``, ``again`` or ``altered``, by run."""
+    causes: list[Group]
+
+
+_decoder: msgspec.json.Decoder[Coverage] = msgspec.json.Decoder(Coverage)
+
+
+def coverage_file(folder: RunFolder) -> Path:
+    """Return the path of the coverage."""
+    return folder.path / "coverage.json"
+
+
+def page_file(folder: RunFolder) -> Path:
+    """Return the path of its page."""
+    return folder.path / "coverage.html"
+
+
+def read_coverage(folder: RunFolder) -> Coverage | None:
+    """Return the coverage, or None if the run does not belong to a search. Raises NotARunFolder if
+    it is damaged.
+    """
+    file = coverage_file(folder)
+    if not file.exists():
+        return None
+    try:
+        return _decoder.decode(file.read_bytes())
+    except msgspec.MsgspecError as error:
+        raise NotARunFolder(f"{file} is damaged: {error}") from None

@@ -1,0 +1,176 @@
+"""The folder of a nightly run: its plan, its journal, and the results of its entries.
+
+    STORE/nights/<plan>/<start time>/
+        plan.toml  journal.jsonl
+        steps/<number>/   log.txt, one JSON file per finished run, the finished seeds of a search
+        index.html  junit.xml  summary.txt  results.json
+        runs/<test name>/<start time>/   the runs that the page links, so that the folder can be copied alone
+
+A journal line is on disk before anything relies on it. A process killed while writing leaves a line
+without a newline, which the next start removes. A lock on the journal keeps two processes out of
+one folder; the kernel releases it when the process ends.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import re
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import BinaryIO
+
+import msgspec
+
+from harness.errors import UserMistake
+from harness.records.night_progress import Began, Line, Progress, RunLine, fold
+from harness.store import write_atomically
+
+__all__ = [
+    "GOES_ON_FOR_S",
+    "NightFolder",
+    "nights_of",
+    "open_night",
+    "read_runs",
+    "whole_lines",
+    "write_run",
+]
+
+GOES_ON_FOR_S = 20 * 3600
+"""A killed nightly run continues if it is started again within this time; after that a new one
+begins.
+"""
+
+_lines: msgspec.json.Decoder[Line] = msgspec.json.Decoder(Line)
+
+
+_WEBHOOK = re.compile(
+    r"^([\ufeff# \t]*[\"']?webhook[\"']?[ \t]*=[ \t]*)(?:(\"{3}|'{3})(?s:.*?)\2|.*)", re.MULTILINE
+)
+
+
+class NightFolder:
+    """The files of one nightly run. `path` is absolute."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self.plan = path / "plan.toml"
+        self.journal = path / "journal.jsonl"
+        self.index = path / "index.html"
+        self.junit = path / "junit.xml"
+        self.summary = path / "summary.txt"
+        self.results = path / "results.json"
+        self.runs = path / "runs"
+
+    def progress(self) -> Progress:
+        """Return the progress according to the journal. Raises UserMistake if a complete line
+        cannot be read.
+        """
+        try:
+            return fold(_lines.decode_lines(whole_lines(self.journal)))
+        except msgspec.MsgspecError as error:
+            raise UserMistake(f"{self.journal} is damaged: {error}") from None
+
+    def step(self, number: int) -> Path:
+        """Return the folder of an entry; create it if necessary."""
+        folder = self.path / "steps" / str(number)
+        folder.mkdir(parents=True, exist_ok=True)
+        return folder
+
+    def include(self, run: Path) -> None:
+        """Add the files of a run folder without those of its nodes. They are links, which take no
+        space, where the file system has them.
+        """
+        for file in run.rglob("*"):
+            name = file.relative_to(run)
+            if "nodes" in name.parts or file.is_symlink() or not file.is_file():
+                continue
+            copy = self.runs / run.parent.name / run.name / name
+            if copy.exists() and copy.samefile(file):
+                continue
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            copy.unlink(missing_ok=True)
+            try:
+                copy.hardlink_to(file)
+            except OSError:
+                shutil.copy2(file, copy)
+
+    @contextmanager
+    def writing(self) -> Iterator[_Journal]:
+        """Lock the journal for the length of the block. Raises UserMistake if another process holds
+        the lock.
+        """
+        with self.journal.open("r+b") as file:
+            try:
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                raise UserMistake(
+                    f"another process is running the night in {self.path}; wait for it, or stop it"
+                ) from None
+            file.truncate(len(whole_lines(self.journal)))
+            file.seek(0, os.SEEK_END)
+            yield _Journal(file)
+
+
+class _Journal:
+    """Appends lines to the journal."""
+
+    def __init__(self, file: BinaryIO) -> None:
+        self._file = file
+
+    def write(self, line: Line) -> None:
+        """Write `line` and sync it to disk."""
+        self._file.write(msgspec.json.encode(line) + b"\n")
+        self._file.flush()
+        os.fsync(self._file.fileno())
+
+
+def open_night(store: Path, name: str, plan: str, now_s: int, start_time: str) -> NightFolder:
+    """Return the nightly run of the plan `name` that continues, or a new one.
+
+    The newest continues if it has not ended, began less than `GOES_ON_FOR_S` seconds ago, and has
+    the same plan. The folder's copy of the plan has no webhook: folders are published.
+    """
+    kept = _WEBHOOK.sub(r'\1""  # not kept', plan)
+    newest = next(iter(nights_of(store, name)), None)
+    if newest is not None and newest.plan.read_text(encoding="utf-8") in (plan, kept):
+        progress = newest.progress()
+        if not progress.ended and now_s - progress.began_s < GOES_ON_FOR_S:
+            return newest
+    path = store.absolute() / "nights" / name / start_time
+    path.mkdir(parents=True)
+    night = NightFolder(path)
+    night.plan.write_text(kept, encoding="utf-8")
+    # Written last: a start that was killed earlier leaves no journal, and its folder is ignored.
+    write_atomically(night.journal, msgspec.json.encode(Began(now_s)) + b"\n")
+    return night
+
+
+def nights_of(store: Path, name: str) -> list[NightFolder]:
+    """Return all nightly runs of the plan `name`, newest first."""
+    folders = sorted((store.absolute() / "nights" / name).glob("*/journal.jsonl"), reverse=True)
+    return [NightFolder(journal.parent) for journal in folders]
+
+
+# -- results of an entry: written by its own process, read by the nightly run ---------------------------------------
+
+
+def write_run(step: Path, number: int, line: RunLine) -> None:
+    """Store the result of the entry's run `number`. Unless it was interrupted, it is not run again."""
+    write_atomically(step / f"run-{number}.json", msgspec.json.encode(line))
+
+
+def read_runs(step: Path) -> dict[int, RunLine]:
+    """Return the results of the entry's runs by number, also of an interrupted search."""
+    return {
+        int(path.stem.removeprefix("run-")): msgspec.json.decode(path.read_bytes(), type=RunLine)
+        for path in sorted(step.glob("run-*.json"))
+    }
+
+
+def whole_lines(path: Path) -> bytes:
+    """Return the content of a file without a last line that a kill has cut short."""
+    content = path.read_bytes()
+    return content[: content.rfind(b"\n") + 1]

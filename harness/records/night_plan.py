@@ -1,0 +1,40 @@
+"""The checked plan of a nightly run."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from harness.scenario import Scenario
+
+__all__ = ["Expected", "NightPlan", "Step"]
+
+Expected = Literal["valid", "invalid", "unknown"]
+
+
+class Step(msgspec.Struct, frozen=True, kw_only=True):
+    """A checked entry with its scenarios, one for each world."""
+
+    name: str
+    kind: Literal["search", "run"]
+    budget_s: float
+    expect: Expected
+    keep_going: bool
+    fresh: bool
+    """Whether its first seed comes from the nightly run, because the plan names none."""
+    scenarios: tuple[Scenario, ...]
+    said: frozenset[str] | None = None
+    """The fields of the scenario that the plan sets; None if a scenario file sets all."""
+
+
+class NightPlan(msgspec.Struct, frozen=True, kw_only=True):
+    """A checked plan. `text` is the file as read; a nightly run continues only with the same text."""
+
+    name: str
+    text: str
+    steps: tuple[Step, ...]
+    shrink_s: float = 0.0
+    keep_s: float = 0.0
+    """0: runs that passed are kept for ever."""
+    webhook: str = ""

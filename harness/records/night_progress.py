@@ -1,0 +1,212 @@
+"""The state of a nightly run, computed from the lines of its journal, and the grades of its
+entries. No input or output.
+
+A nightly run that was killed continues from its journal: finished entries stay finished, and the
+interrupted one is repeated or continued. An entry that was interrupted `ATTEMPTS_MAX` times is
+given up, so that an entry that kills the nightly run does not prevent the others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Any, Literal
+
+import msgspec
+
+from harness.checkers.checker import Valid
+from harness.checkers.finding_order import summary as summary_of
+from harness.records.night_plan import Expected, Step
+
+__all__ = [
+    "ATTEMPTS_MAX",
+    "Began",
+    "Begun",
+    "Done",
+    "Ended",
+    "Grade",
+    "Line",
+    "Outcome",
+    "Progress",
+    "RunLine",
+    "Stopped",
+    "fold",
+    "given_up",
+    "grade",
+    "run_line",
+    "took_s",
+    "worst",
+]
+
+ATTEMPTS_MAX = 3
+"""How often an entry is started before it is given up."""
+
+Grade = Literal["error", "failed", "unknown", "passed"]
+GRADES: tuple[Grade, ...] = ("error", "failed", "unknown", "passed")
+"""From worst to best. An error is worse than a failure: a harness that does not work hides all
+failures.
+"""
+
+_WORDS: dict[Any, Expected] = {True: "valid", False: "invalid", "unknown": "unknown"}
+
+
+class RunLine(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of a run, or of a search with its stored run. `words` is the first finding,
+    `report` a path.
+    """
+
+    world: str
+    workload: str
+    seed: int
+    seeds: int
+    valid: Valid
+    wall_s: float
+    words: str
+    report: str
+    command: str
+    operations: int = 0
+    """Operations of the stored run that ended ``ok``."""
+    latency_ms: tuple[float, float] | None = None
+    """Median and 99th percentile of their latencies."""
+    interrupted: bool = False
+    """Whether a search was stopped before its end. If the nightly run continues, so does the search."""
+    not_exercised: tuple[str, ...] = ()
+    """The guarantees that a valid run says nothing about."""
+
+
+class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+    """How an entry ended: ``done``, ``late`` (out of time), ``failed`` (an error of the harness) or
+    ``given-up``.
+
+    `words` is the reason if it is not done; there may be `runs` in any case.
+    """
+
+    state: Literal["done", "late", "failed", "given-up"]
+    wall_s: float
+    runs: tuple[RunLine, ...] = ()
+    words: str = ""
+
+
+class Began(msgspec.Struct, frozen=True, tag="began"):
+    """The first line, with the start in seconds since 1970. That number is also the first seed of
+    entries that name none.
+    """
+
+    at_s: int
+
+
+class Begun(msgspec.Struct, frozen=True, tag="begun"):
+    """An entry was started."""
+
+    number: int
+
+
+class Stopped(msgspec.Struct, frozen=True, tag="stopped"):
+    """The user stopped the nightly run during this entry, so the attempt does not count."""
+
+    number: int
+
+
+class Done(msgspec.Struct, frozen=True, tag="done"):
+    """An entry has ended."""
+
+    number: int
+    outcome: Outcome
+
+
+class Ended(msgspec.Struct, frozen=True, tag="ended"):
+    """The last line: all entries have ended."""
+
+
+Line = Began | Begun | Stopped | Done | Ended
+
+
+class Progress(msgspec.Struct, frozen=True, kw_only=True):
+    """The state of a nightly run. `attempts` maps each entry to the number of its starts."""
+
+    began_s: int
+    attempts: dict[int, int]
+    outcomes: dict[int, Outcome]
+    ended: bool
+
+
+def fold(lines: Iterable[Line]) -> Progress:
+    """Return the state that the journal describes."""
+    began_s, ended = 0, False
+    attempts: dict[int, int] = {}
+    outcomes: dict[int, Outcome] = {}
+    for line in lines:
+        if isinstance(line, Began):
+            began_s = line.at_s
+        elif isinstance(line, Begun):
+            attempts[line.number] = attempts.get(line.number, 0) + 1
+        elif isinstance(line, Stopped):
+            attempts[line.number] = attempts.get(line.number, 1) - 1
+        elif isinstance(line, Done):
+            outcomes[line.number] = line.outcome
+        else:
+            ended = True
+    return Progress(began_s=began_s, attempts=attempts, outcomes=outcomes, ended=ended)
+
+
+def given_up(attempts: int) -> Outcome | None:
+    """Return the outcome of an entry that was interrupted `attempts` times, None if it may be tried
+    again.
+    """
+    if attempts < ATTEMPTS_MAX:
+        return None
+    words = f"the night was interrupted {attempts} times during this entry; it is not tried again"
+    return Outcome(state="given-up", wall_s=0.0, words=words)
+
+
+def run_line(summary: dict[str, Any], latencies_ns: Sequence[int] = ()) -> RunLine:
+    """Return the line for the summary of a run or a search (`commands.campaign.run.jobs`).
+
+    `latencies_ns` are those of its successful operations, in ascending order.
+    """
+    evidence = summary["evidence"]
+    count = len(latencies_ns)
+    return RunLine(
+        world=summary["world"],
+        workload=summary["workload"],
+        seed=summary["seed"],
+        seeds=summary.get("seeds", 1),
+        valid=summary["valid"],
+        wall_s=summary.get("wall_s", summary.get("duration_ns", 0) / 1e9),
+        words=f"{evidence[0]['checker']}: {summary_of(evidence[0])}" if evidence else "",
+        report=summary["report"],
+        command=summary["command"],
+        interrupted=summary.get("interrupted", False),
+        not_exercised=tuple(summary.get("not_exercised", ())),
+        operations=count,
+        latency_ms=(
+            latencies_ns[(count - 1) // 2] / 1e6,
+            latencies_ns[-(-count * 99 // 100) - 1] / 1e6,
+        )
+        if count
+        else None,
+    )
+
+
+def took_s(step: Step, wall_s: float, runs: Sequence[RunLine]) -> float:
+    """Return the time that an entry took; its last process took `wall_s`. A search includes the
+    time before an interruption.
+    """
+    searched_s = sum(run.wall_s for run in runs) if step.kind == "search" else 0.0
+    return max(wall_s, searched_s)
+
+
+def grade(step: Step, outcome: Outcome) -> Grade:
+    """Return the grade of `step`: it passes if every run has the expected verdict."""
+    if outcome.state in ("failed", "given-up"):
+        return "error"
+    verdicts = [_WORDS[run.valid] for run in outcome.runs]
+    grades: list[Grade] = [
+        "passed" if verdict == step.expect else "unknown" if verdict == "unknown" else "failed"
+        for verdict in verdicts
+    ]
+    return worst(grades if outcome.state == "done" else [*grades, "unknown"])
+
+
+def worst(grades: Sequence[Grade]) -> Grade:
+    """Return the worst of `grades`, ``unknown`` if there are none."""
+    return min(grades, key=GRADES.index, default="unknown")
