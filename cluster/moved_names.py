@@ -456,6 +456,8 @@ NAMES: Final = {
     "harness.triggers:narrowed": "conditions_of",
     "harness.triggers:told": "trigger_event",
     "harness.watching:Watching": "TriggerPoller",
+    "nemesis.arguments:ARGUMENTS": "nemesis.catalogue:ARGUMENTS",
+    "nemesis.arguments:check_fault": "nemesis.catalogue:check_fault",
     "nemesis.catalogue:EVERY": "NEMESIS_CLASSES",
     "nemesis.catalogue:REFUSED": "NEED_NOT_SURVIVE",
     "nemesis.moments:check_moment": "check_trigger",

@@ -1,14 +1,18 @@
-"""The nemeses by name, and the operations they understand.
+"""The nemeses, one row each in `CATALOGUE`. The other tables are derived from the rows.
 
-Add a row for a new nemesis or a new kind of fault.
+To add a nemesis, write one file like `nemesis.clients`, with a class that lists its operations in
+`faults` and a function that returns its random schedule, and add its row.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from typing import Any
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Any, ClassVar, Protocol
+
+import msgspec
 
 from harness.runner.client import Nemesis
+from harness.scenario import FaultEntry
 from nemesis.catch_up import CatchUpNemesis
 from nemesis.clients import ClientsNemesis, clients
 from nemesis.clock import ClockNemesis, clock
@@ -16,6 +20,7 @@ from nemesis.crash_replay import CrashReplayNemesis, crash_replay
 from nemesis.disk import DiskNemesis, disk, short_reads
 from nemesis.disk_crash import DiskCrashNemesis, disk_crash
 from nemesis.exact import ExactNemesis
+from nemesis.fault_arguments import FaultKind, check_arguments
 from nemesis.files import FilesNemesis
 from nemesis.limits import LimitsNemesis
 from nemesis.membership import MembershipNemesis, membership
@@ -27,54 +32,79 @@ from nemesis.realtime import RealtimeNemesis, realtime
 from nemesis.snapshot import SnapshotNemesis, snapshot
 from nemesis.upgrade import UpgradeNemesis, downgrade, upgrade
 
-__all__ = ["NEED_NOT_SURVIVE", "NEMESES", "NEMESIS_CLASSES", "OPERATIONS", "STRIKES", "strikes_of"]
+__all__ = [
+    "ARGUMENTS",
+    "CATALOGUE",
+    "NEED_NOT_SURVIVE",
+    "NEMESES",
+    "NEMESIS_CLASSES",
+    "OPERATIONS",
+    "REFERENCE_ONLY",
+    "STRIKES",
+    "check_fault",
+    "strikes_of",
+]
 
-NEMESES: dict[str, Callable[[Mapping[str, Any]], Package]] = {
-    "clients": clients,
-    "clock": clock,
-    "crash-replay": crash_replay,
-    "disk": disk,
-    "disk-crash": disk_crash,
-    "downgrade": downgrade,
-    "kill": kill,
-    "membership": membership,
-    "packet": packet,
-    "partition": partition,
-    "pause": pause,
-    "power": power,
-    "realtime": realtime,
-    "reconfigure": reconfigure,
-    "restart-loop": restart_loop,
-    "short-reads": short_reads,
-    "snapshot": snapshot,
-    "upgrade": upgrade,
-}
-"""Name -> factory.
 
-Its options are `nodes` and `interval_s`, the mean time between faults; some take more.
-"""
+class _Listed(Nemesis, Protocol):
+    faults: ClassVar[dict[str, FaultKind]]
 
-STRIKES: dict[str, frozenset[str]] = {
-    "clients": frozenset({"cut-clients"}),
-    "clock": frozenset({"skew"}),
-    "crash-replay": frozenset({"crash-point"}),
-    "disk": frozenset({"disk-fault"}),
-    "disk-crash": frozenset({"disk-crash"}),
-    "downgrade": frozenset({"downgrade"}),
-    "kill": frozenset({"kill"}),
-    "membership": MembershipNemesis.fs - {"settle-membership"},
-    "packet": frozenset({"degrade"}),
-    "partition": frozenset({"start-partition"}),
-    "pause": frozenset({"pause"}),
-    "power": frozenset({"power-loss"}),
-    "realtime": frozenset({"bump-clock", "strobe-clock"}),
-    "reconfigure": frozenset({"reconfigure"}),
-    "restart-loop": frozenset({"restart-loop"}),
-    "short-reads": frozenset({"short-reads"}),
-    "snapshot": frozenset({"snapshot"}),
-    "upgrade": frozenset({"upgrade"}),
-}
-"""Nemesis -> the operations that are its faults."""
+
+class Row(msgspec.Struct, frozen=True):
+    """A nemesis class, and its random `schedule` under the `name` that ``--nemesis`` takes.
+
+    Without these two, only scenario files can use its operations. The options of a schedule are
+    `nodes` and `interval_s`, the mean time between faults; some take more.
+    """
+
+    nemesis: type[_Listed]
+    name: str = ""
+    schedule: Callable[[Mapping[str, Any]], Package] | None = None
+    strikes: Collection[str] = ()
+    """The operations that count as faults of the schedule, if not all of the class do."""
+    survivable: bool = True
+    """False where a node may refuse to start or halt: a failing disk, data of a newer version."""
+    reference_only: bool = False
+    """Whether systems cannot have it, even in a world with the abilities that it needs."""
+
+
+CATALOGUE = (
+    Row(ClientsNemesis, "clients", clients),
+    Row(ClockNemesis, "clock", clock),
+    Row(CrashReplayNemesis, "crash-replay", crash_replay),
+    Row(DiskNemesis, "disk", disk, {"disk-fault"}, survivable=False),
+    Row(DiskCrashNemesis, "disk-crash", disk_crash),
+    Row(UpgradeNemesis, "downgrade", downgrade, {"downgrade"}, survivable=False),
+    Row(ProcessNemesis, "kill", kill, {"kill"}),
+    Row(MembershipNemesis, "membership", membership, MembershipNemesis.fs - {"settle-membership"}),
+    Row(PacketNemesis, "packet", packet),
+    Row(PartitionNemesis, "partition", partition, {"start-partition"}),
+    Row(ProcessNemesis, "pause", pause, {"pause"}),
+    Row(ProcessNemesis, "power", power, {"power-loss"}),
+    Row(RealtimeNemesis, "realtime", realtime, {"bump-clock", "strobe-clock"}),
+    Row(ProcessNemesis, "reconfigure", reconfigure, {"reconfigure"}, reference_only=True),
+    Row(ProcessNemesis, "restart-loop", restart_loop, {"restart-loop"}),
+    Row(DiskNemesis, "short-reads", short_reads, {"short-reads"}),
+    Row(SnapshotNemesis, "snapshot", snapshot),
+    Row(UpgradeNemesis, "upgrade", upgrade, {"upgrade"}),
+    Row(CatchUpNemesis),
+    Row(ExactNemesis),
+    Row(FilesNemesis),
+    Row(LimitsNemesis),
+)
+"""Seeds draw the members of ``all`` and ``survivable`` in this order."""
+
+NEMESES = {row.name: row.schedule for row in CATALOGUE if row.schedule}
+"""Name -> schedule. The nemeses of users are added at run time."""
+STRIKES = {row.name: frozenset(row.strikes or row.nemesis.faults) for row in CATALOGUE if row.name}
+NEED_NOT_SURVIVE = frozenset(row.name for row in CATALOGUE if not row.survivable)
+REFERENCE_ONLY = frozenset(row.name for row in CATALOGUE if row.reference_only)
+NEMESIS_CLASSES = tuple(sorted({row.nemesis for row in CATALOGUE}, key=lambda one: one.__name__))
+
+_KINDS = {f: kind for nemesis in NEMESIS_CLASSES for f, kind in nemesis.faults.items()}
+OPERATIONS = {f: frozenset(_KINDS[f].needs) for f in sorted(_KINDS)}
+"""Operation that a scenario file may name as a fault -> the abilities that its world must have."""
+ARGUMENTS = {f: (kind.untargeted, kind.targeted) for f, kind in _KINDS.items()}
 
 
 def strikes_of(name: str, options: Mapping[str, Any]) -> frozenset[str]:
@@ -82,79 +112,8 @@ def strikes_of(name: str, options: Mapping[str, Any]) -> frozenset[str]:
     return STRIKES.get(name) or frozenset(NEMESES[name](options).nemesis.fs)
 
 
-NEED_NOT_SURVIVE = frozenset({"disk", "downgrade"})
-"""Nemeses that nodes need not survive: with a failing disk, or with data of a newer version, it is
-correct to refuse or to halt.
-"""
-
-NEMESIS_CLASSES: tuple[Callable[[], Nemesis], ...] = (
-    CatchUpNemesis,
-    ClientsNemesis,
-    ClockNemesis,
-    CrashReplayNemesis,
-    DiskCrashNemesis,
-    DiskNemesis,
-    ExactNemesis,
-    FilesNemesis,
-    LimitsNemesis,
-    MembershipNemesis,
-    PacketNemesis,
-    PartitionNemesis,
-    ProcessNemesis,
-    RealtimeNemesis,
-    SnapshotNemesis,
-    UpgradeNemesis,
-)
-"""All nemesis classes; together they handle all of `OPERATIONS`."""
-
-_MEMBERSHIP = frozenset({"inspect", "kill", "membership"})
-
-OPERATIONS: dict[str, frozenset[str]] = {
-    "add-learner": _MEMBERSHIP,
-    "arm": frozenset({"crash-points"}),
-    "await-exit": frozenset(),
-    "bitflip": frozenset({"file-faults"}),
-    "bump-clock": frozenset({"realtime"}),
-    "catch-up": frozenset({"inspect"}),
-    "crash-point": frozenset({"crash-points", "kill", "power", "inspect"}),
-    "cut-clients": frozenset({"cut-clients"}),
-    "degrade": frozenset({"link-faults"}),
-    "disarm": frozenset({"crash-points"}),
-    "disk-crash": frozenset({"disk-crashes", "kill"}),
-    "disk-fault": frozenset({"disk-faults", "power"}),
-    "downgrade": frozenset({"kill", "versions"}),
-    "dump": frozenset({"disk-dump"}),
-    "heal": frozenset({"cut"}),
-    "join": _MEMBERSHIP,
-    "keep": frozenset({"file-faults"}),
-    "kill": frozenset({"kill"}),
-    "limit": frozenset({"limits"}),
-    "limit-disk": frozenset({"limit-disk"}),
-    "limit-files": frozenset({"limit-files"}),
-    "misdirect": frozenset({"disk-errors"}),
-    "partition": frozenset({"cut"}),
-    "pause": frozenset({"pause"}),
-    "power-loss": frozenset({"power"}),
-    "promote": _MEMBERSHIP,
-    "reconfigure": frozenset({"kill"}),
-    "remove": _MEMBERSHIP,
-    "replace": _MEMBERSHIP,
-    "reset-clock": frozenset({"realtime"}),
-    "restart-loop": frozenset({"kill"}),
-    "resume": frozenset(),
-    "settle-membership": _MEMBERSHIP,
-    "short-reads": frozenset({"disk-errors", "kill"}),
-    "skew": frozenset({"clock-rate"}),
-    "snapshot": frozenset({"inspect"}),
-    "stale": frozenset({"file-faults"}),
-    "start": frozenset(),
-    "start-partition": frozenset({"cut"}),
-    "stop-partition": frozenset({"cut"}),
-    "strobe-clock": frozenset({"realtime"}),
-    "swap-disks": frozenset({"file-faults"}),
-    "transfer": _MEMBERSHIP,
-    "truncate": frozenset({"file-faults"}),
-    "upgrade": frozenset({"kill", "versions"}),
-    "wipe": frozenset({"file-faults"}),
-}
-"""Operation that a scenario file may name as a fault -> the abilities that its world must have."""
+def check_fault(fault: FaultEntry, nodes: Sequence[str], groups: int = 1) -> None:
+    """Raise UserMistake if `fault` has wrong targets or arguments for a cluster of `nodes` with so many
+    Raft `groups`.
+    """
+    check_arguments(_KINDS[fault.f], fault, nodes, groups)

@@ -10,10 +10,13 @@ stay behind is checked by `harness.checkers.raft.liveness`.
 
 from __future__ import annotations
 
+from typing import ClassVar
+
 from cluster.reference.raft.quorum import agreed_value
 from cluster.worlds.world import World, groups_of
 from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS
 from harness.history.operation import Operation
+from nemesis.fault_arguments import Arguments, FaultKind
 from nemesis.members import configuration_of
 
 __all__ = ["LIMIT_NS", "CatchUpNemesis"]
@@ -32,7 +35,8 @@ Ends = dict[int, tuple[int, int]]
 class CatchUpNemesis:
     """Wait until the running members have caught up."""
 
-    fs = frozenset({CATCH_UP})
+    faults: ClassVar = {CATCH_UP: FaultKind({"inspect"}, untargeted=Arguments)}
+    fs = frozenset(faults)
 
     async def setup(self, world: World) -> None:
         """Nothing to prepare."""

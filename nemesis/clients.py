@@ -8,11 +8,12 @@ it lasts until ``heal``.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, cast
+from typing import Any, ClassVar, cast
 
 from cluster.worlds.world import ClientFaults, World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
+from nemesis.fault_arguments import DrawnDuration, Duration, FaultKind
 from nemesis.package import Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
@@ -22,7 +23,10 @@ __all__ = ["ClientsNemesis", "clients"]
 class ClientsNemesis:
     """Cut clients off, and let them reach the nodes again."""
 
-    fs = frozenset({"cut-clients"})
+    faults: ClassVar = {
+        "cut-clients": FaultKind({"cut-clients"}, untargeted=DrawnDuration, targeted=Duration)
+    }
+    fs = frozenset(faults)
 
     async def setup(self, world: World) -> None:
         """Nothing to prepare."""

@@ -8,21 +8,32 @@ with `drift_ppm` 0, or the end of the run.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, cast
+from typing import Any, ClassVar, cast
 
 from cluster.worlds.world import ClockFaults, World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
+from nemesis.fault_arguments import Drawn, DriftPpm, Duration, FaultKind, Nanoseconds
 from nemesis.package import Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
 __all__ = ["ClockNemesis", "clock"]
 
 
+class _Skew(Duration, kw_only=True):
+    drift_ppm: DriftPpm
+
+
+class _DrawnSkew(Drawn, kw_only=True):
+    drift_ppm: DriftPpm
+    duration_ns: Nanoseconds
+
+
 class ClockNemesis:
     """Change the rate of clocks."""
 
-    fs = frozenset({"skew"})
+    faults: ClassVar = {"skew": FaultKind({"clock-rate"}, untargeted=_DrawnSkew, targeted=_Skew)}
+    fs = frozenset(faults)
 
     async def setup(self, world: World) -> None:
         """Nothing to prepare."""

@@ -12,7 +12,7 @@ purpose is repaired by rebuilding the store from snapshot and log.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, ClassVar
 
 from cluster.reference.machine.entries import (
     ENCRYPTION_OPCODES,
@@ -29,6 +29,8 @@ from cluster.reference.node.requests import CrashOrder, Request
 from cluster.worlds.world import World
 from harness.generator import SECOND_NS, Context, Generatorish, nemesis, once, stagger
 from harness.history.operation import Operation
+from nemesis.exact import check_crash_order
+from nemesis.fault_arguments import Drawn, FaultKind, Nanoseconds
 from nemesis.members import configuration_of, members_in
 from nemesis.package import Package
 from nemesis.targets import leader_of, shuffled, targets_of
@@ -64,10 +66,27 @@ Only a halting node passes ``eng.halt``; workloads that cause a halt arm it.
 """
 
 
+class _DrawnCrashPoint(Drawn, kw_only=True):
+    point: str
+    action: str
+    nth: int
+    opcode: int
+    again: bool
+    stall_ns: Nanoseconds = 0
+    wait_ns: Nanoseconds = STRIKE_WAIT_NS
+
+
 class CrashReplayNemesis:
     """Crash nodes at crash points, and start them again."""
 
-    fs = frozenset({"crash-point"})
+    faults: ClassVar = {
+        "crash-point": FaultKind(
+            {"crash-points", "kill", "power", "inspect"},
+            untargeted=_DrawnCrashPoint,
+            check=check_crash_order,
+        )
+    }
+    fs = frozenset(faults)
 
     async def setup(self, world: World) -> None:
         """Nothing to prepare."""
@@ -182,7 +201,7 @@ def crash_replay(options: Mapping[str, Any]) -> Package:
 
     The first crash is at a point of `OPENING`, on an entry with the opcode in `options`.
     """
-    nodes, opcode = options["nodes"], options["opcode"]
+    nodes, opcode = options["nodes"], options.get("opcode", 0)
     has_keys = opcode == OPCODE_ROTATION
     registering = has_keys or opcode == OPCODE_REGISTRATION
     opening_points = [point for point in OPENING if registering or not point.startswith("reg.")]

@@ -14,11 +14,12 @@ the targets land before its place, and leaves the damage.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, cast
+from typing import Any, ClassVar, Literal, cast
 
 from cluster.worlds.world import DiskError, DiskErrors, DiskFault, DiskFaults, World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
+from nemesis.fault_arguments import Drawn, FaultKind, Nanoseconds, PathAndCount
 from nemesis.package import Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
@@ -30,10 +31,30 @@ _START_NS = SECOND_NS // 10
 """How long a node may run on a disk that returns too little, if it starts at all."""
 
 
+class _DrawnDiskFault(Drawn, kw_only=True):
+    kind: Literal["eio", "full", "slow"]
+    path: str
+    extra_ns: Nanoseconds
+    duration_ns: Nanoseconds
+    power: bool = True
+
+
+class _DrawnShortReads(Drawn, kw_only=True):
+    path: str
+    count: int
+
+
 class DiskNemesis:
     """Let disks fail, and repair them."""
 
-    fs = frozenset({"disk-fault", "misdirect", "short-reads"})
+    faults: ClassVar = {
+        "disk-fault": FaultKind({"disk-faults", "power"}, untargeted=_DrawnDiskFault),
+        "misdirect": FaultKind({"disk-errors"}, targeted=PathAndCount),
+        "short-reads": FaultKind(
+            {"disk-errors", "kill"}, untargeted=_DrawnShortReads, targeted=PathAndCount
+        ),
+    }
+    fs = frozenset(faults)
 
     async def setup(self, world: World) -> None:
         """Nothing to prepare."""

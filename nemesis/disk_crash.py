@@ -11,13 +11,14 @@ of our own cluster.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, cast
+from typing import Any, ClassVar, cast
 
 import msgspec
 
-from cluster.worlds.world import DiskCrash, DiskCrashes, World
+from cluster.worlds.world import DiskCrash, DiskCrashes, DiskOperation, World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
+from nemesis.fault_arguments import Arguments, FaultKind, Nanoseconds, Times, drawn
 from nemesis.package import Package, random_faults
 from nemesis.process import start_all
 from nemesis.ready import ReadyChecks, until, until_ready
@@ -34,10 +35,26 @@ _OPERATIONS = ("write", "fsync", "write", "fsync", "rename")
 _NUMBERS = 20
 
 
+class _DiskCrash(Arguments, kw_only=True):
+    operation: DiskOperation
+    path: str = "*"
+    number: Times = 1
+    after: bool = False
+    power: bool = False
+    wait_ns: Nanoseconds = WAIT_NS
+    restart: bool = False
+    rejoin: bool = False
+
+
 class DiskCrashNemesis:
     """Crash nodes at operations on their disks, and start them again."""
 
-    fs = frozenset({"disk-crash"})
+    faults: ClassVar = {
+        "disk-crash": FaultKind(
+            {"disk-crashes", "kill"}, untargeted=drawn(_DiskCrash), targeted=_DiskCrash
+        )
+    }
+    fs = frozenset(faults)
 
     def __init__(self) -> None:
         self._stays_down = False

@@ -9,9 +9,9 @@ and starting nodes is in `nemesis.process`.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from itertools import permutations
-from typing import Any, get_args
+from typing import Annotated, Any, ClassVar, get_args
 
 import msgspec
 
@@ -22,9 +22,11 @@ from cluster.worlds.world import World
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
+from harness.scenario import SECONDS_MAX
+from nemesis.fault_arguments import Arguments, FaultKind
 from nemesis.targets import targets_of
 
-__all__ = ["AWAIT_EXIT_S", "ExactNemesis", "crash_order"]
+__all__ = ["AWAIT_EXIT_S", "ExactNemesis", "check_crash_order", "crash_order"]
 
 _ROLES = ("", *get_args(Role))
 
@@ -51,10 +53,27 @@ def crash_order(value: Mapping[str, Any]) -> CrashOrder:
     return order
 
 
+class _Wait(Arguments):
+    timeout_s: Annotated[float, msgspec.Meta(ge=0, le=SECONDS_MAX)] = AWAIT_EXIT_S
+
+
+def check_crash_order(value: Mapping[str, Any], _nodes: Sequence[str]) -> None:
+    """Raise UserMistake if the crash order among the arguments of a fault is wrong."""
+    crash_order({name: value[name] for name in value if name in CrashOrder.__struct_fields__})
+
+
 class ExactNemesis:
     """Do one step of a scenario file."""
 
-    fs = frozenset({"arm", "await-exit", "disarm", "dump", "heal", "partition"})
+    faults: ClassVar = {
+        "arm": FaultKind({"crash-points"}, targeted=CrashOrder, check=check_crash_order),
+        "await-exit": FaultKind((), untargeted=_Wait),
+        "disarm": FaultKind({"crash-points"}, untargeted=Arguments),
+        "dump": FaultKind({"disk-dump"}, untargeted=Arguments),
+        "heal": FaultKind({"cut"}, untargeted=Arguments),
+        "partition": FaultKind({"cut"}, targeted=Arguments),
+    }
+    fs = frozenset(faults)
 
     def __init__(self) -> None:
         self._armed: tuple[str, ...] = ()

@@ -8,10 +8,19 @@ either.
 
 from __future__ import annotations
 
-from typing import Any, cast
+from collections.abc import Mapping, Sequence
+from typing import Any, ClassVar, cast
 
 from cluster.worlds.world import FileDamage, FileFaults, World
 from harness.history.operation import Operation
+from nemesis.fault_arguments import (
+    Arguments,
+    Count,
+    FaultKind,
+    Path,
+    PathAndCount,
+    check_word,
+)
 from nemesis.targets import targets_of
 
 __all__ = ["FilesNemesis"]
@@ -26,10 +35,31 @@ _KINDS: dict[str, Any] = {
 }
 
 
+class _BitFlip(PathAndCount, kw_only=True):
+    seed: Count = 0
+    spared_bytes: Count = 0
+
+
+class _Swap(Arguments, kw_only=True):
+    other: str
+
+
+def _check_other(value: Mapping[str, Any], nodes: Sequence[str]) -> None:
+    check_word("swap-disks: other", value["other"], nodes)
+
+
 class FilesNemesis:
     """Damage files."""
 
-    fs = frozenset(_KINDS)
+    faults: ClassVar = {
+        "bitflip": FaultKind({"file-faults"}, targeted=_BitFlip),
+        "keep": FaultKind({"file-faults"}, targeted=Path),
+        "stale": FaultKind({"file-faults"}, targeted=Path),
+        "swap-disks": FaultKind({"file-faults"}, targeted=_Swap, check=_check_other),
+        "truncate": FaultKind({"file-faults"}, targeted=PathAndCount),
+        "wipe": FaultKind({"file-faults"}, targeted=Path),
+    }
+    fs = frozenset(faults)
 
     async def setup(self, world: World) -> None:
         """Nothing to prepare."""

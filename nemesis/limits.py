@@ -8,19 +8,38 @@ values they remove the limit.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, cast
+from typing import Any, ClassVar, cast
 
 from cluster.worlds.world import DiskLimits, FileLimits, Limits, ResourceFaults, World
 from harness.history.operation import Operation
+from nemesis.fault_arguments import Arguments, Count, FaultKind
 from nemesis.targets import targets_of
 
 __all__ = ["LimitsNemesis"]
 
 
+class _OpenFiles(Arguments, kw_only=True):
+    open_files: Count = 0
+
+
+class _DiskSize(Arguments, kw_only=True):
+    disk_bytes: Count = 0
+
+
+class _Limits(_OpenFiles, kw_only=True):
+    cpu_percent: Count = 0
+    memory_bytes: Count = 0
+
+
 class LimitsNemesis:
     """Set and remove limits."""
 
-    fs = frozenset({"limit", "limit-disk", "limit-files"})
+    faults: ClassVar = {
+        "limit": FaultKind({"limits"}, targeted=_Limits),
+        "limit-disk": FaultKind({"limit-disk"}, targeted=_DiskSize),
+        "limit-files": FaultKind({"limit-files"}, targeted=_OpenFiles),
+    }
+    fs = frozenset(faults)
 
     def __init__(self) -> None:
         self._limited: dict[tuple[str, str], None] = {}

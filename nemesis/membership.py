@@ -22,13 +22,14 @@ The texts of outcomes are part of the history, and so of a run's fingerprint: do
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, cast
+from typing import Any, ClassVar, cast
 
 from cluster.reference.node.requests import Reply, Request
 from cluster.reference.raft.configuration import Configuration
 from cluster.worlds.world import SpareNodes, World, groups_of
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
+from nemesis.fault_arguments import Arguments, Drawn, FaultKind, drawn
 from nemesis.members import configuration_of, first_members
 from nemesis.package import Package, random_faults
 from nemesis.targets import leader_of, shuffled, targets_of
@@ -47,6 +48,7 @@ Short, because a fault that prevents one may last until this operation has ended
 _SETTLE_NS = 15 * SECOND_NS
 _RETRY_NS = 50 * _MS
 _VOTERS_MIN = 3
+_NEEDS = frozenset({"inspect", "kill", "membership"})
 
 SPARES = 3
 """Default number of spare nodes in a run with membership changes."""
@@ -56,12 +58,27 @@ class _Skipped(Exception):
     """No node can be added, promoted or removed; the message says why."""
 
 
+class _Spare(Arguments, kw_only=True):
+    order: list[str]
+
+
+class _Remove(Arguments, kw_only=True):
+    kill: bool = False
+
+
 class MembershipNemesis:
     """Change the membership."""
 
-    fs = frozenset(
-        {"add-learner", "promote", "join", "remove", "replace", "transfer", "settle-membership"}
-    )
+    faults: ClassVar = {
+        "add-learner": FaultKind(_NEEDS, untargeted=_Spare, targeted=Arguments),
+        "promote": FaultKind(_NEEDS, untargeted=_Spare, targeted=Arguments),
+        "join": FaultKind(_NEEDS, untargeted=_Spare, targeted=Arguments),
+        "remove": FaultKind(_NEEDS, untargeted=drawn(_Remove), targeted=_Remove),
+        "replace": FaultKind(_NEEDS, untargeted=Drawn, targeted=Arguments),
+        "transfer": FaultKind(_NEEDS, untargeted=Drawn, targeted=Arguments),
+        "settle-membership": FaultKind(_NEEDS, untargeted=Arguments),
+    }
+    fs = frozenset(faults)
 
     def __init__(self) -> None:
         self._used: list[str] = []

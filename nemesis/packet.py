@@ -9,21 +9,44 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from itertools import permutations
-from typing import Any, cast
+from typing import Any, ClassVar, cast
 
 from cluster.worlds.world import LinkFault, LinkFaults, World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
+from nemesis.fault_arguments import Count, Drawn, Duration, FaultKind, Nanoseconds, Percent
 from nemesis.package import Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
 __all__ = ["PacketNemesis", "packet"]
 
 
+class _Degrade(Duration, kw_only=True):
+    delay_ns: Nanoseconds = 0
+    loss_percent: Percent = 0
+    duplication_percent: Percent = 0
+    jitter_ns: Nanoseconds = 0
+    reordering_percent: Percent = 0
+    bandwidth_bps: Count = 0
+
+
+class _DrawnDegrade(Drawn, kw_only=True):
+    delay_ns: Nanoseconds
+    loss_percent: Percent
+    duplication_percent: Percent
+    jitter_ns: Nanoseconds = 0
+    reordering_percent: Percent = 0
+    bandwidth_bps: Count = 0
+    duration_ns: Nanoseconds
+
+
 class PacketNemesis:
     """Make links bad, and heal them."""
 
-    fs = frozenset({"degrade"})
+    faults: ClassVar = {
+        "degrade": FaultKind({"link-faults"}, untargeted=_DrawnDegrade, targeted=_Degrade)
+    }
+    fs = frozenset(faults)
 
     async def setup(self, world: World) -> None:
         """Nothing to prepare."""

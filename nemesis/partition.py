@@ -10,11 +10,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from itertools import permutations
-from typing import Any
+from typing import Any, ClassVar
 
 from cluster.worlds.world import World
 from harness.generator import Context, Generatorish, cycle, flip_flop
 from harness.history.operation import Operation
+from nemesis.fault_arguments import Arguments, FaultKind, check_word
 from nemesis.members import configuration_of, members_in
 from nemesis.package import Package, random_faults
 from nemesis.targets import leader_of, shuffled
@@ -105,10 +106,24 @@ Partial partitions change the leader less often, so the others are twice as like
 """
 
 
+class _Grudge(Arguments, kw_only=True):
+    grudge: str
+    around_leader: bool
+    order: list[str]
+
+
+def _check_grudge(value: Mapping[str, Any], _nodes: Sequence[str]) -> None:
+    check_word("start-partition: grudge", value["grudge"], GRUDGES)
+
+
 class PartitionNemesis:
     """Cut links, and heal them."""
 
-    fs = frozenset({"start-partition", "stop-partition"})
+    faults: ClassVar = {
+        "start-partition": FaultKind({"cut"}, untargeted=_Grudge, check=_check_grudge),
+        "stop-partition": FaultKind({"cut"}, untargeted=Arguments),
+    }
+    fs = frozenset(faults)
 
     async def setup(self, world: World) -> None:
         """Nothing to prepare."""

@@ -10,11 +10,22 @@ restarts keep.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Any
+from typing import Any, ClassVar
 
+from cluster.reference.node.config import Durability
 from cluster.worlds.world import Mailbox, World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
+from nemesis.fault_arguments import (
+    Arguments,
+    Count,
+    DrawnDuration,
+    Duration,
+    FaultKind,
+    Nanoseconds,
+    Times,
+    drawn,
+)
 from nemesis.package import Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
@@ -40,12 +51,36 @@ CHANGES = {
 """Argument of ``reconfigure`` -> field of the node's configuration."""
 
 
+class _RestartLoop(Arguments, kw_only=True):
+    times: Times
+    power: bool = False
+    pause_ns: Nanoseconds = 0
+
+
+class _Settings(Arguments, kw_only=True):
+    durability: Durability = "data"
+    snapshot_threshold: Count = 0
+    log_entries_kept: Count = 0
+    power: bool = False
+
+
+class _Reconfigure(_Settings, kw_only=True):
+    encryption: bool = True
+
+
 class ProcessNemesis:
     """Kill, start, pause and resume nodes."""
 
-    fs = frozenset(
-        {"kill", "power-loss", "start", "pause", "resume", "restart-loop", "reconfigure"}
-    )
+    faults: ClassVar = {
+        "kill": FaultKind({"kill"}, untargeted=DrawnDuration, targeted=Duration),
+        "power-loss": FaultKind({"power"}, untargeted=DrawnDuration, targeted=Duration),
+        "start": FaultKind((), untargeted=Arguments, targeted=Arguments),
+        "pause": FaultKind({"pause"}, untargeted=DrawnDuration, targeted=Duration),
+        "resume": FaultKind((), untargeted=Arguments, targeted=Arguments),
+        "restart-loop": FaultKind({"kill"}, untargeted=drawn(_RestartLoop), targeted=_RestartLoop),
+        "reconfigure": FaultKind({"kill"}, untargeted=drawn(_Settings), targeted=_Reconfigure),
+    }
+    fs = frozenset(faults)
 
     async def setup(self, world: World) -> None:
         """Nothing to prepare."""

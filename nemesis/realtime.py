@@ -12,12 +12,22 @@ checks that timestamps did not go back.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, cast
+from typing import Any, ClassVar, cast
 
 from cluster.reference.node.requests import Request
 from cluster.worlds.world import RealtimeFaults, World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
+from nemesis.fault_arguments import (
+    Arguments,
+    DriftPpm,
+    Duration,
+    FaultKind,
+    Nanoseconds,
+    OffsetNanoseconds,
+    Period,
+    drawn,
+)
 from nemesis.package import Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
@@ -33,10 +43,26 @@ Each power of two is equally likely.
 Readings = list[dict[str, Any]]
 
 
+class _Bump(Duration, kw_only=True):
+    offset_ns: OffsetNanoseconds
+    drift_ppm: DriftPpm = 0
+
+
+class _Strobe(Arguments, kw_only=True):
+    offset_ns: OffsetNanoseconds
+    period_ns: Period
+    duration_ns: Nanoseconds
+
+
 class RealtimeNemesis:
     """Change wall clocks, and correct them."""
 
-    fs = frozenset({"bump-clock", "reset-clock", "strobe-clock"})
+    faults: ClassVar = {
+        "bump-clock": FaultKind({"realtime"}, untargeted=drawn(_Bump), targeted=_Bump),
+        "reset-clock": FaultKind({"realtime"}, untargeted=Arguments, targeted=Arguments),
+        "strobe-clock": FaultKind({"realtime"}, untargeted=drawn(_Strobe), targeted=_Strobe),
+    }
+    fs = frozenset(faults)
 
     def __init__(self) -> None:
         self._wrong: dict[str, None] = {}

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, ClassVar
 
 from cluster.reference.node.requests import Request
 from cluster.worlds.world import World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
+from nemesis.fault_arguments import Drawn, FaultKind
 from nemesis.package import Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
@@ -20,7 +21,8 @@ TIMEOUT_NS = SECOND_NS // 2
 class SnapshotNemesis:
     """Ask nodes for local snapshots."""
 
-    fs = frozenset({"snapshot"})
+    faults: ClassVar = {"snapshot": FaultKind({"inspect"}, untargeted=Drawn)}
+    fs = frozenset(faults)
 
     async def setup(self, world: World) -> None:
         """Nothing to prepare."""

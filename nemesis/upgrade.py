@@ -9,12 +9,13 @@ get that one.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, cast
+from typing import Any, ClassVar, cast
 
 from cluster.worlds.world import Versions, World
 from harness.generator import SECOND_NS, Context, Generatorish, cycle, limit, once, stagger
 from harness.generator import nemesis as on_nemesis
 from harness.history.operation import Operation
+from nemesis.fault_arguments import Arguments, FaultKind, Nanoseconds, drawn
 from nemesis.package import Package
 from nemesis.ready import until_ready
 from nemesis.targets import shuffled, targets_of
@@ -24,10 +25,19 @@ __all__ = ["UpgradeNemesis", "downgrade", "upgrade"]
 _STEPS = {"upgrade": 1, "downgrade": -1}
 
 
+class _Upgrade(Arguments, kw_only=True):
+    version: str = ""
+    pause_ns: Nanoseconds = 0
+
+
 class UpgradeNemesis:
     """Restart nodes with another version."""
 
-    fs = frozenset(_STEPS)
+    faults: ClassVar = {
+        "upgrade": FaultKind({"kill", "versions"}, untargeted=drawn(_Upgrade), targeted=_Upgrade),
+        "downgrade": FaultKind({"kill", "versions"}, untargeted=drawn(_Upgrade), targeted=_Upgrade),
+    }
+    fs = frozenset(faults)
 
     async def setup(self, world: World) -> None:
         """Nothing to prepare."""

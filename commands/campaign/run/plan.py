@@ -43,10 +43,9 @@ from harness.runner.client import NO_CLIENT
 from harness.runner.test import Test, Workload, arrange, exact_faults, triggers_of
 from harness.scenario import NO_NEMESIS, OWN_SYSTEM, PROFILE, At, Scenario
 from nemesis.aim import aimed
-from nemesis.catalogue import NEMESES, NEMESIS_CLASSES, OPERATIONS, strikes_of
+from nemesis.catalogue import NEMESES, NEMESIS_CLASSES, OPERATIONS, check_fault, strikes_of
 from nemesis.catch_up import CatchUpNemesis
 from nemesis.exact import ExactNemesis
-from nemesis.fault_arguments import check_fault
 from nemesis.last_write import LastWriteNemesis
 from nemesis.membership import SPARES, MembershipNemesis
 from nemesis.package import Composed, Package, compose

@@ -26,7 +26,7 @@ from harness.generator import SECOND_NS, sleep
 from harness.runner.test import OVERTIME_NS, Test, arrange, exact_faults, triggers_of
 from harness.runner.timeouts import ClientTimeouts, final_timeout_ns, recovery_limits
 from harness.scenario import ALL_NEMESES, NO_NEMESIS, SECONDS_MAX, SURVIVABLE, Scenario
-from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES, strikes_of
+from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES, REFERENCE_ONLY, strikes_of
 from nemesis.disk_crash import REJOIN
 from nemesis.exact import ExactNemesis
 from nemesis.fault_arguments import check_word
@@ -38,9 +38,6 @@ from workloads.catalogue import WORKLOADS
 from workloads.on_systems import OnSystem, on_system, way_for
 
 __all__ = ["SystemPlan", "check_faults", "needs_of", "plan_system", "system_with_options"]
-
-NOT_OURS = frozenset({"reconfigure"})
-"""Nemeses that change the configuration of our own cluster."""
 
 PROMISE = "promise"
 """The option that checks something else than what the system promises."""
@@ -126,7 +123,9 @@ def check_faults(
         return []
     about = {"nodes": _names(scenario.nodes), "opcode": 0}
     possible = [
-        name for name, make in NEMESES.items() if name not in NOT_OURS and make(about).needs <= able
+        name
+        for name, make in NEMESES.items()
+        if name not in REFERENCE_ONLY and make(about).needs <= able
     ]
     groups = {
         ALL_NEMESES: possible,

@@ -19,8 +19,7 @@ from harness.errors import UserMistake
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
-from nemesis.catalogue import OPERATIONS
-from nemesis.fault_arguments import ARGUMENTS
+from nemesis.catalogue import ARGUMENTS, OPERATIONS
 from nemesis.ready import AWAIT_SERVICE
 
 __all__ = ["written_down"]

@@ -11,7 +11,7 @@ from commands.campaign.run.plan import INTERVALS_S, Plan, make_plan
 from commands.campaign.run.requirements import UnsupportedByWorld, check_requirements
 from commands.campaign.run.world_abilities import CAPABILITIES
 from harness.scenario import Scenario
-from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES, STRIKES
+from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES
 
 
 def plan(*nemesis: str, seed: int = 0, world: str = "sim", **fields: object) -> Plan:
@@ -35,11 +35,6 @@ def test_who_names_faults_gets_each_in_every_run() -> None:
     assert all(one["nemesis"] == ["kill", "partition", "pause"] for one in drawn)
     assert {pace for one in drawn for pace in one["nemesis_interval_s"].values()} == {*INTERVALS_S}
     assert all(list(one["nemesis_interval_s"]) == one["nemesis"] for one in drawn)
-
-
-def test_every_nemesis_says_which_operations_are_its_faults() -> None:
-    """Otherwise nobody could tell whether it struck."""
-    assert {*STRIKES} == {*NEMESES}
 
 
 def test_of_a_group_each_seed_has_its_own_mix() -> None:

@@ -14,7 +14,7 @@ from harness.generator import new_context
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import At, FaultEntry, Scenario
 from nemesis.aim import aimed
-from nemesis.fault_arguments import check_fault
+from nemesis.catalogue import check_fault
 from nemesis.targets import targets_of
 
 NODES = ("n1", "n2", "n3")

@@ -10,9 +10,8 @@ from commands.campaign.run.simulation import simulate
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS
 from harness.scenario import After, At, FaultEntry, Scenario
-from nemesis.catalogue import NEMESES, NEMESIS_CLASSES, OPERATIONS
+from nemesis.catalogue import NEMESES, NEMESIS_CLASSES, OPERATIONS, check_fault
 from nemesis.exact import crash_order
-from nemesis.fault_arguments import ARGUMENTS, check_fault
 
 STEPS = [
     {"f": "register", "value": {"dek_id": 1, "writer": "n1", "epoch": 1}},
@@ -132,11 +131,6 @@ def test_a_partition_cuts_the_targets_off_and_heals():
     }
     assert {tuple(link.split(">")) for link in cut.split()} == across
     assert done.results["valid"] is True
-
-
-def test_every_operation_states_its_arguments():
-    """Whoever adds an operation says what a scenario file may tell it."""
-    assert ARGUMENTS.keys() == OPERATIONS.keys()
 
 
 STORY = {"target": "one", "order": ["n1", "n2", "n3"]}

@@ -10,7 +10,7 @@ from cluster.trace import SnapshotTaken, Started, Stopped
 from commands.campaign.run.simulation import simulate
 from harness.errors import UserMistake
 from harness.scenario import At, FaultEntry, Scenario
-from nemesis.fault_arguments import check_fault
+from nemesis.catalogue import check_fault
 
 NODES = ("n1", "n2", "n3")
 

@@ -13,8 +13,7 @@ from harness.errors import UserMistake
 from harness.generator import limit, new_context
 from harness.history.operation import Operation
 from harness.scenario import At, FaultEntry
-from nemesis.catalogue import NEMESES
-from nemesis.fault_arguments import check_fault
+from nemesis.catalogue import NEMESES, check_fault
 from nemesis.upgrade import UpgradeNemesis
 
 NODES = ("n1", "n2", "n3")
