@@ -34,6 +34,10 @@ for _number in (signal.SIGINT, signal.SIGHUP):
 # Commands in the output begin with the program as it was called, here with that of the checkout.
 os.environ.pop("REPRISE_CALLED_AS", None)
 
+# The tests start thousands of processes. Without cached bytecode each of them compiles its modules again.
+os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+sys.dont_write_bytecode = False
+
 REQUIRE_ALL = os.environ.get("REPRISE_REQUIRE") == "all"
 
 
