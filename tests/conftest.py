@@ -119,6 +119,14 @@ def _no_files_in_the_catalogues() -> Iterator[None]:
                 del table[name]
 
 
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config: pytest.Config, log: object) -> object:
+    """Hand out tests by file, so that a module's fixtures are made once."""
+    from scheduling import FileScheduling  # noqa: PLC0415 - needs xdist
+
+    return FileScheduling(config, log)
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
     """Turn a skipped test into a failed one where everything is required."""

@@ -1,0 +1,23 @@
+"""Which tests run in the same pytest-xdist worker, one after the other."""
+
+import re
+
+from xdist.scheduler import LoadFileScheduling
+
+GROUPS = {
+    "containers": r"(real|contract|proofs)/.*(docker|ssh|container|killed_harness\.py)",
+    "loop disks": r"real/test_power_disk_(and_kernel|beside_ext4)",
+}
+"""Group -> pattern of the ids of its tests.
+
+Each start of a container or loop disk removes those of killed runs, which other tests of the group
+count. The hosts of the world `ssh` are started once in each worker that needs them.
+"""
+
+
+class FileScheduling(LoadFileScheduling):
+    """The tests of a group stay together, and otherwise those of a file."""
+
+    def _split_scope(self, nodeid: str) -> str:
+        groups = (name for name, pattern in GROUPS.items() if re.search(pattern, nodeid))
+        return next(groups, None) or super()._split_scope(nodeid)
