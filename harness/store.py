@@ -25,6 +25,7 @@ from cluster.trace import Event
 from cluster.worlds.host.sparse_files import dig_holes
 from harness.errors import UserMistake
 from harness.history.journal import History, load_history
+from harness.run_result import RunResult
 from harness.version import FORMAT
 
 __all__ = ["NotARunFolder", "RunFolder", "Store", "folder_name", "open_run", "write_atomically"]
@@ -157,7 +158,7 @@ class RunFolder:
         encoded = msgspec.json.format(msgspec.json.encode(results), indent=2)
         write_atomically(self.results, encoded + b"\n")
 
-    def read_results(self) -> dict[str, Any]:
+    def read_results(self) -> RunResult:
         """Read ``results.json``. Raises NotARunFolder if it is damaged, or missing because the run
         did not finish.
         """
@@ -174,11 +175,11 @@ class RunFolder:
             raise NotARunFolder(
                 f"{self.path} was stored by a newer release (format {about.format}); update Reprise"
             )
-        return found
+        return RunResult.of(found)
 
 
 class _Results(msgspec.Struct):
-    """The fields of ``results.json`` that every reader may rely on."""
+    """The fields of ``results.json`` whose types are checked when it is read."""
 
     valid: bool | Literal["unknown"]
     format: int = 1

@@ -27,6 +27,7 @@ from harness.checkers.checker import (
 )
 from harness.checkers.finding_order import finding_kinds
 from harness.errors import HarnessError
+from harness.run_result import RunResult
 
 __all__ = ["FactCollision", "Judgement", "Stimulus", "judge", "results"]
 
@@ -113,7 +114,7 @@ def _name_groups(verdicts: Iterable[Verdict]) -> None:
                 found["what"] = f"group {found['group']}: {found['what']}"
 
 
-def results(judgement: Judgement, **about_the_run: Any) -> dict[str, Any]:
+def results(judgement: Judgement, **about_the_run: Any) -> RunResult:
     """Return the content of ``results.json``.
 
     `about_the_run` comes before the facts and contains at least workload, world, seed and
@@ -130,22 +131,18 @@ def results(judgement: Judgement, **about_the_run: Any) -> dict[str, Any]:
         }
         for name, verdict in verdicts.items()
     }
-    return {
+    fields = {
         "valid": judgement.valid,
         **about_the_run,
         "facts": judgement.facts,
         "stimuli": [
-            {
-                "fact": stimulus.fact,
-                "needed": stimulus.needed,
-                "seen": stimulus.seen,
-                "met": stimulus.met,
-            }
+            {**msgspec.structs.asdict(stimulus), "met": stimulus.met}
             for stimulus in judgement.stimuli
         ],
         "checkers": checkers,
         "evidence": _in_order(checkers),
     }
+    return RunResult.of(fields)
 
 
 def _in_order(checkers: Mapping[str, Any]) -> list[dict[str, Any]]:

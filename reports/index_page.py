@@ -15,6 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from harness.checkers.finding_order import finding_kinds, summary
+from harness.run_result import RunResult
 from harness.store import NotARunFolder, RunFolder, Store
 from reports.page import ASSETS, environment
 from reports.verdicts import verdict_word
@@ -99,7 +100,7 @@ def _row(store: Store, folder: RunFolder) -> IndexRow:
     try:
         results = folder.read_results()
     except NotARunFolder:
-        results = _planned(folder)
+        results = RunResult.of(_planned(folder))
     return IndexRow(
         verdict=verdict_word(results["valid"]) if "valid" in results else "unfinished",
         workload=str(results.get("workload", "")),

@@ -19,7 +19,16 @@ from cluster.trace import Event
 from harness.history.operation import Operation
 from harness.user_files import mistake_in_file, words_of
 
-__all__ = ["UNKNOWN", "Checker", "Run", "Valid", "Verdict", "check_safely", "merge_valid"]
+__all__ = [
+    "UNKNOWN",
+    "Checker",
+    "Run",
+    "Valid",
+    "Verdict",
+    "check_safely",
+    "merge_valid",
+    "verdict_word",
+]
 
 Valid = bool | Literal["unknown"]
 
@@ -97,6 +106,11 @@ def merge_valid(valids: Sequence[Valid]) -> Valid:
     if not valids or any(valid == "unknown" for valid in valids):
         return "unknown"
     return True
+
+
+def verdict_word(valid: Valid) -> Literal["valid", "invalid", "unknown"]:
+    """Return the word for `valid` that output and pages show."""
+    return "valid" if valid is True else "invalid" if valid is False else "unknown"
 
 
 def check_safely(checker: Checker, run: Run) -> Verdict:

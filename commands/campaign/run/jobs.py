@@ -36,6 +36,7 @@ from commands.campaign.search.many_seeds import (
 from commands.campaign.search.worker_process import Workers
 from commands.campaign.systems.execution import execute_system
 from harness.records.coverage_files import Coverage, coverage_file, page_file
+from harness.run_result import Summary
 from harness.scenario import OWN_SYSTEM, Scenario
 from harness.store import RunFolder, Store, folder_name, open_run
 from workloads.catalogue import WORKLOADS
@@ -54,7 +55,7 @@ _OF_ALL_SEEDS = (
 """Parts of a search's summary that the results of its most interesting run keep as ``search``."""
 
 
-def run_seed(scenario: Scenario, store: Store, start_time: str) -> dict[str, Any]:
+def run_seed(scenario: Scenario, store: Store, start_time: str) -> Summary:
     """Simulate the scenario with its own seed and store the run."""
     finished = _with_gaps(simulate(standing_alone(scenario)))
     return store_finished(finished, store.create(_name_of(scenario), start_time))
@@ -62,7 +63,7 @@ def run_seed(scenario: Scenario, store: Store, start_time: str) -> dict[str, Any
 
 def run_real(
     scenario: Scenario, store: Store, start_time: str, reach: SshAccess | None = None
-) -> dict[str, Any]:
+) -> Summary:
     """Run on real nodes and store the run. Raises RunFailed.
 
     `commands.campaign.run.world_factory.prepare` must have been called before.
@@ -79,7 +80,7 @@ def run_real(
 def _with_gaps(finished: Finished) -> Finished:
     """Return the run with the guarantees that it did not exercise, if there are any."""
     gaps = not_exercised(finished.results)
-    results = {**finished.results, "not_exercised": gaps} if gaps else finished.results
+    results = finished.results.replace(not_exercised=gaps) if gaps else finished.results
     return msgspec.structs.replace(finished, results=results)
 
 
@@ -96,7 +97,7 @@ def run_seeds(
     manner: SearchMode = PLAIN,
     memory: SearchState = NOTHING_YET,
     workers: Workers | None = None,
-) -> dict[str, Any]:
+) -> Summary:
     """Search many seeds, store the interesting runs, and return the totals, also of an interrupted
     search. `workers` may be on other machines; runs are stored here.
 
@@ -163,7 +164,7 @@ def _missing_facts(scenario: Scenario, found: Search) -> list[dict[str, Any]]:
 
 def _summary(
     scenario: Scenario, found: Search, folder: RunFolder, missing: list[dict[str, Any]]
-) -> dict[str, Any]:
+) -> Summary:
     """Return the summary of a search whose most interesting run is in `folder`."""
     kept = folder.read_results()
     write_coverage(folder, found)
@@ -193,7 +194,7 @@ def _summary(
         "coverage": str(page_file(folder)),
     }
     folder.write_results({**kept, "search": {name: summary[name] for name in _OF_ALL_SEEDS}})
-    return summary
+    return Summary.of(summary)
 
 
 def command_of(
@@ -224,15 +225,14 @@ def command_of(
 
 def store_finished(
     finished: Finished, folder: RunFolder, reach: SshAccess | None = None
-) -> dict[str, Any]:
+) -> Summary:
     """Write the run to `folder`, with the command that repeats it, and return its summary."""
     finished = with_differing_rows(finished)
     failed = finished.scenario.system != OWN_SYSTEM and finished.results["valid"] is False
     command = command_of(finished.scenario, folder, reach, failed_system=failed)
-    results = {**finished.results, "command": command}
-    results["started"] = folder.start_time
+    results = finished.results.replace(command=command, started=folder.start_time)
     store_run(msgspec.structs.replace(finished, results=results), folder)
-    return {**results, "run": str(folder.path), "report": str(folder.report)}
+    return Summary.of(results).replace(run=str(folder.path), report=str(folder.report))
 
 
 def write_coverage(folder: RunFolder, found: Search) -> None:

@@ -17,6 +17,7 @@ from harness.checkers.checker import Checker, Run
 from harness.code_version import environment
 from harness.history.journal import Journal
 from harness.history.operation import Operation
+from harness.run_result import RunResult
 from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
 from harness.verdict import judge, results
@@ -31,10 +32,14 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     scenario: Scenario
-    results: dict[str, Any]
+    results: RunResult
     history: Sequence[Operation]
     trace: Sequence[Event]
     draws: dict[str, list[int]]
+
+    def __post_init__(self) -> None:
+        """Accept `results` as a plain dict too."""
+        msgspec.structs.force_setattr(self, "results", RunResult.of(self.results))
 
 
 def judge_run(
@@ -119,5 +124,5 @@ def store_run(finished: Finished, folder: RunFolder) -> None:
             journal.close()
     folder.write_trace(finished.trace)
     folder.write_tape(finished.draws)
-    folder.settle_disks(keep=finished.scenario.keep_disks or finished.results["valid"] is not True)
+    folder.settle_disks(keep=finished.scenario.keep_disks or finished.results.valid is not True)
     folder.write_results(finished.results)

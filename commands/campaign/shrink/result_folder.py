@@ -73,7 +73,7 @@ def _replace_run(finished: Finished, folder: RunFolder) -> None:
     """Store a run, and delete the history of an earlier one."""
     folder.history.unlink(missing_ok=True)
     command = f"{REPRISE} replay {shlex.quote(str(folder.path))}"
-    results = {**finished.results, "command": command, "started": ""}
+    results = finished.results.replace(command=command, started="")
     store_run(msgspec.structs.replace(finished, results=results), folder)
 
 

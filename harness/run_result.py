@@ -1,0 +1,166 @@
+"""The typed results of a checker, a run, a search and a ``reprise check``.
+
+Each is a `Record`: its fields are attributes, and it is also the dict that ``results.json`` and
+``--json`` hold. To store something new about a run, add a field with a default to `RunResult`.
+"""
+
+# ruff: noqa: RUF012 - `Record` copies a default whenever it returns it
+from __future__ import annotations
+
+import inspect
+from collections.abc import Mapping
+from copy import copy
+from typing import Any, Self, dataclass_transform
+
+from harness.checkers.checker import Valid
+
+__all__ = ["CheckResult", "CheckerResult", "Record", "RunResult", "Summary"]
+
+
+@dataclass_transform(kw_only_default=True, frozen_default=True)
+class Record(dict[str, Any]):
+    """A dict whose keys a subclass declares as typed, read-only attributes.
+
+    It holds the keys that it was given, in their order, so the file of any release is written back
+    as it was read. An attribute whose key is missing or null has its default.
+    """
+
+    def __init_subclass__(cls) -> None:
+        for name in inspect.get_annotations(cls):
+            setattr(cls, name, _attribute(name, vars(cls).get(name, ...)))
+
+    @classmethod
+    def of(cls, fields: Mapping[str, Any]) -> Self:
+        """Return `fields` as a record of this class."""
+        return fields if isinstance(fields, cls) else cls(fields)
+
+    def replace(self, **changes: Any) -> Self:
+        """Return a copy with `changes`; new keys come last."""
+        return self.of({**self, **changes})
+
+
+def _attribute(name: str, default: Any) -> property:
+    def read(record: Record) -> Any:
+        if default is ...:
+            return record[name]
+        return copy(default) if record.get(name) is None else record[name]
+
+    return property(read)
+
+
+class _Judged(Record):
+    """The fields of `harness.checkers.checker.Verdict`, which explains them."""
+
+    valid: Valid = "unknown"
+    facts: dict[str, Any] = {}
+    evidence: list[dict[str, Any]] = []
+
+
+class CheckerResult(_Judged):
+    """The verdict of one checker of a run."""
+
+    user_defined: bool = False
+
+
+class RunResult(_Judged):
+    """The content of a run's ``results.json``. `evidence` has the findings of all checkers, the first
+    of each kind before the others.
+    """
+
+    format: int = 1
+    name: str = ""
+    workload: str = ""
+    world: str = ""
+    seed: int = 0
+    nodes: list[str] = []
+    groups: int = 1
+    plan: dict[str, Any] = {}
+    """What the seed chose where the scenario left a choice."""
+    bug: str = ""
+    compat: str = ""
+    environment: dict[str, str] = {}
+    """The versions of the code and of what it ran on."""
+    notes: list[list[Any]] = []
+    fingerprint: str = ""
+    """A hash of everything that happened in a simulated run; empty for a real one."""
+    duration_ns: int = 0
+    events: int = 0
+    stimuli: list[dict[str, Any]] = []
+    checkers: dict[str, CheckerResult] = {}
+    not_exercised: list[str] = []
+    """The guarantees about which a valid run says nothing."""
+    command: str = ""
+    """The command that repeats the run."""
+    started: str = ""
+    search: Summary | None = None
+    """The totals of the search that stored this run as its most interesting one."""
+
+    # Only runs of systems have the following.
+    system: str = ""
+    system_options: dict[str, Any] = {}
+    """The options that differ from their defaults."""
+    program: str = ""
+    versions: dict[str, list[list[Any]]] = {}
+    promise: str = ""
+    promise_source: str = ""
+    disk_rule: str = ""
+    stepped_aside: list[str] = []
+    """The checkers that were left out because the system does not promise what they check."""
+
+    @classmethod
+    def of(cls, fields: Mapping[str, Any]) -> Self:
+        """Return `fields` as a record of this class, with records for its checkers and its search."""
+        if isinstance(fields, cls):
+            return fields
+        record = super().of(fields)
+        if checkers := fields.get("checkers"):
+            record["checkers"] = {name: CheckerResult.of(one) for name, one in checkers.items()}
+        if isinstance(search := fields.get("search"), Mapping):
+            record["search"] = Summary.of(search)
+        return record
+
+
+class Summary(RunResult):
+    """What ``run`` and ``search`` print: a stored run with its folder, or the most interesting run
+    of a search with the verdict and the totals of all seeds.
+    """
+
+    run: str = ""
+    report: str = ""
+    seeds: int = 1
+    seeds_unknown: int = 0
+    seeds_not_valid: list[int] = []
+    causes: list[dict[str, Any]] = []
+    """The fields of a `harness.records.cause_groups.Group` for each cause."""
+    cells: dict[str, int] = {}
+    ways: dict[str, int] = {}
+    """How a run was chosen -> number of runs."""
+    checked_twice: int = 0
+    seeds_with: dict[str, int] = {}
+    """Fact -> number of runs in which it was above zero."""
+    wall_s: float = 0.0
+    cpu_s: float = 0.0
+    interrupted: bool = False
+    coverage: str = ""
+
+    @property
+    def is_search(self) -> bool:
+        """Whether this sums up a search, be it of one seed."""
+        return "seeds" in self
+
+
+class CheckResult(_Judged):
+    """The result of ``reprise check`` for one history file."""
+
+    file: str = ""
+    format: str = ""
+    model: str = ""
+    words: str = ""
+    """What the model demands."""
+    operations: int = 0
+    notes: list[str] = []
+    torn: str = ""
+    """An incomplete last line, which was ignored."""
+    wall_s: float = 0.0
+    error: str = ""
+    """Why the file could not be read."""
