@@ -1,4 +1,6 @@
-"""List every public name of the packages with its parameters: ``python tests/compat/signatures.py > names.txt``.
+"""List public names with their parameters: ``python tests/compat/signatures.py CHECKOUT [MODULE ...] > names.txt``.
+
+Without modules, those of all packages are listed.
 
 One line a name: ``module name`` for a value, ``module name(parameters)`` for a function or class, and
 ``module Class.method(parameters)``. A parameter is ``name``, ``name=`` with a default, behind ``*`` if it must be
@@ -12,7 +14,7 @@ import importlib
 import inspect
 import pkgutil
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from types import ModuleType
 from typing import Any
@@ -65,9 +67,9 @@ def public(module: ModuleType) -> list[str]:
     return sorted(name for name in found if not name.startswith("_") and hasattr(module, name))
 
 
-def lines() -> Iterator[str]:
+def lines(listed: Iterable[ModuleType]) -> Iterator[str]:
     """Yield one line for each public name and method."""
-    for module in modules():
+    for module in listed:
         for name in public(module):
             value = getattr(module, name)
             if not callable(value) or (told := parameters(value)) is None:
@@ -85,5 +87,6 @@ def lines() -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    sys.path.insert(0, str(Path(__file__).parents[2]))
-    sys.stdout.writelines(f"{line}\n" for line in lines())
+    sys.path.insert(0, sys.argv[1])
+    named = [importlib.import_module(name) for name in sys.argv[2:]]
+    sys.stdout.writelines(f"{line}\n" for line in lines(named or modules()))

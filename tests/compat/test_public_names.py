@@ -1,4 +1,7 @@
-"""What programs import keeps working: every public name of the first release, from its old place, with its arguments."""
+"""What programs import keeps working: from its old place, with its arguments.
+
+That is every public name of commit 543339b, and of commit 0c2c3e5 the API and what its docs and examples import.
+"""
 
 from __future__ import annotations
 
@@ -14,13 +17,13 @@ import pytest
 from signatures import PACKAGES, parameters
 
 ROOT = Path(__file__).parents[2]
-RECORDED = Path(__file__).with_name("public_names_1.txt")
+RECORDED = [Path(__file__).with_name(f"public_names_{one}.txt") for one in ("1", "0c2c3e5")]
 PLAIN = re.compile(r"\w+=?$")
 
 
 def recorded(package: str) -> Iterator[tuple[str, str, str | None]]:
     """(module, name, parameters) of each public name of `package`; None for what takes none."""
-    for line in RECORDED.read_text().splitlines():
+    for line in "".join(file.read_text() for file in RECORDED).splitlines():
         module, _, rest = line.partition(" ")
         name, bracket, told = rest.partition("(")
         if module.split(".")[0] == package:
@@ -49,8 +52,9 @@ def problem(old: str, new: str) -> str:
     return f"{', '.join(sorted(extra))} must be given" if extra else ""
 
 
-@pytest.mark.parametrize("package", PACKAGES)
-def test_every_name_of_the_first_release_works_in_its_old_place(package: str) -> None:
+@pytest.mark.slow
+@pytest.mark.parametrize("package", [*PACKAGES, "reprise"])
+def test_every_promised_name_works_in_its_old_place(package: str) -> None:
     """Each recorded module can be imported, has its names, and they take the arguments that they took."""
     broken = []
     with warnings.catch_warnings():
@@ -87,13 +91,17 @@ def test_a_call_that_would_break_is_seen(old: str, new: str, wrong: str) -> None
     assert problem(old, new) == wrong
 
 
-def test_a_module_that_moved_still_starts_as_a_program() -> None:
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "module", ["cluster.ask", "cluster.query_cli", "cluster.node.start_node", "harness.cli"]
+)
+def test_a_module_that_moved_still_starts_as_a_program(module: str) -> None:
     """``python -m`` with an old name runs the new module."""
-    command = [sys.executable, "-m", "cluster.ask", "--help"]
+    command = [sys.executable, "-m", module, "--help"]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
 
     assert done.returncode == 0, done.stderr
-    assert done.stdout.startswith("usage:")
+    assert done.stdout.lower().startswith("usage:")
 
 
 def test_an_old_place_names_the_new_one() -> None:
@@ -102,3 +110,13 @@ def test_an_old_place_names_the_new_one() -> None:
 
     with pytest.warns(DeprecationWarning, match=r"JUDGES is now harness\.check\.models\.JUDGES"):
         assert judges.JUDGES
+
+
+def test_a_module_of_a_moved_package_is_the_same_under_both_names() -> None:
+    """So its classes are the same, and patching it has an effect."""
+    old = importlib.import_module("cluster.raft.core")
+
+    assert old is importlib.import_module("cluster.reference.raft.core")
+    assert old.__spec__.name == "cluster.reference.raft.core"
+    with pytest.raises(ModuleNotFoundError, match=r"cluster\.raft\.nothing"):
+        importlib.import_module("cluster.raft.nothing")
