@@ -26,10 +26,11 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
+from harness.check.models import CONVENTIONS
 from harness.formats import jepsen_edn, jsonl
 from harness.formats.catalogue import load_columns, load_operations
 from harness.history.columns import Columns
-from harness.history.conventions import CONVENTIONS, independent
+from harness.history.conventions import independent
 from harness.history.operation import Operation
 from reports.page import ReportData, render
 from reports.results.plots import write_plots

@@ -24,9 +24,9 @@ import msgspec
 
 from harness.errors import UserMistake, allowed_names
 from harness.history.operation import Kind
-from harness.runner.triggers import EVENTS, Trigger, chain_of, conditions_of
 from harness.toml_reader import NotToml, parse_toml
 from harness.toml_writer import dumps
+from harness.triggers import EVENTS, Trigger, chain_of, conditions_of
 
 __all__ = [
     "ALL_NEMESES",
@@ -128,7 +128,7 @@ class OnEvent(
     tag_field="kind",
     tag="event",
 ):
-    """`delay_s` seconds after a trigger fired (see `harness.runner.triggers`)."""
+    """`delay_s` seconds after a trigger fired (see `harness.triggers`)."""
 
     delay_s: Seconds = 0.0
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from harness.errors import UserMistake
-from harness.formats.decoded import read_bytes
+from harness.text_files import read_bytes
 
 __all__ = ["BYTES_MAX", "DEPTH_MAX", "NotToml", "parse_toml", "read_toml", "read_toml_text"]
 

@@ -11,7 +11,7 @@ from types import ModuleType, TracebackType
 
 from cluster.systems.missing_library import with_remedy
 from harness.errors import UserMistake
-from harness.formats.decoded import read_bytes
+from harness.text_files import read_bytes
 
 __all__ = ["load_module", "missing_file", "mistake_in_file", "words_of"]
 

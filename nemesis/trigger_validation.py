@@ -9,8 +9,8 @@ from collections.abc import Sequence
 
 from cluster.reference.node.crash_points import ALL_POINTS, FAILURE_POINTS
 from harness.errors import UserMistake
-from harness.runner.triggers import ROLES, Trigger, chain_of
 from harness.scenario import THERE, FaultEntry, OnEvent
+from harness.triggers import ROLES, Trigger, chain_of
 from nemesis.fault_arguments import check_word
 
 __all__ = ["check_trigger", "points_to_watch"]

@@ -76,7 +76,7 @@ EDGES = {
     "cluster/worlds/tape.py": "random.Random, seeded: the one source of all draws",
     "commands/campaign/": "runs many seeds, in many processes, and says how long they took",
     "commands/cli/": "the command line",
-    "harness/formats/decoded.py": "a temporary copy of a compressed file",
+    "harness/text_files.py": "a temporary copy of a compressed file",
     "harness/records/night_folder.py": "a journal that is locked and synced",
     "commands/templates/": "files for users, with clients and servers of their own",
 }

@@ -39,8 +39,8 @@ from cluster.reference.machine.entries import encode_bootstrap_payload, encode_r
 from cluster.reference.node.requests import Request
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import World
+from harness.check.run_checker import Linearizability
 from harness.checkers.durability.acknowledged import logged_register
-from harness.checkers.linearizability import Linearizability
 from harness.checkers.raft.log_outcomes import outcomes_from_log
 from harness.checkers.registry.checker import RegistryModel
 from harness.checkers.registry.key_lifecycle import KeyLifecycle

@@ -16,8 +16,8 @@ import msgspec
 from cluster.reference.node.requests import Request
 from cluster.systems.system import System
 from cluster.worlds.world import Connection, Mailbox, World
+from harness.check.run_checker import Linearizability
 from harness.checkers.checker import Checker
-from harness.checkers.linearizability import Linearizability
 from harness.checkers.objects.set_full import SetFull
 from harness.checkers.raft.unexpected_exits import UnexpectedExits
 from harness.checkers.run.crash_facts import CrashFacts

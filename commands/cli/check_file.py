@@ -199,6 +199,7 @@ def _unknown_model(name: str, known: Iterable[str]) -> UserMistake:
 
 def _check_request(path: Path, wish: CheckOptions, judge: Judge) -> Question:
     """Return the request for one file. Raise UserMistake if its format is unknown, and OSError."""
+    from harness.check.models import CONVENTIONS
     from harness.check.operations import ANY_INITIAL
     from harness.check.request import Question
     from harness.formats.catalogue import detect, find_history
@@ -212,7 +213,7 @@ def _check_request(path: Path, wish: CheckOptions, judge: Judge) -> Question:
     return Question(
         path,
         format_name=name,
-        convention=judge.convention,
+        specs=CONVENTIONS[judge.convention],
         keyed=wish.independent,
         budget_s=wish.budget_s,
         consistency_models=wish.consistency_models,

@@ -122,10 +122,10 @@ def _convert(file: Path, values: dict[str, Any], out: BinaryIO) -> None:
 
 
 def _to_viewer(path: Path, name: str, values: dict[str, Any], out: BinaryIO) -> None:
-    from harness.check.models import JUDGES
+    from harness.check.models import CONVENTIONS, JUDGES
     from harness.formats.catalogue import FORMATS, load_columns
     from harness.formats.porcupine_viewer import write
-    from harness.history.conventions import CONVENTIONS, independent
+    from harness.history.conventions import independent
 
     if values["model"] is None:
         raise UserMistake(f"--to {VIEWER} needs --model, which defines how operations are read")

@@ -19,7 +19,15 @@ from typing import Any, Final
 import msgspec
 import numpy as np
 
-from harness.check.operations import ANY_INITIAL, IGNORED, READ, TRANSACTION, Effect
+from harness.check.operations import (
+    ANY_INITIAL,
+    IGNORED,
+    READ,
+    TRANSACTION,
+    Effect,
+    Specs,
+    is_compared,
+)
 from harness.checkers.linearizable.calls import NIL, Calls, Column, Kind
 from harness.checkers.linearizable.vectors import independent_keys
 from harness.history.answers import first_unfitting
@@ -45,7 +53,7 @@ Cut = Callable[[Any], list[Any] | None]
 
 def calls_of(
     columns: Columns,
-    convention: str,
+    specs: Specs,
     refused: Column | None = None,
     initial: Any = None,
     silent: Column | None = None,
@@ -56,9 +64,6 @@ def calls_of(
     `silent` are left out. `initial` is the value of registers before the first write, or
     `ANY_INITIAL`.
     """
-    from harness.check.models import CONVENTIONS, UNCOMPARED  # noqa: PLC0415 - models import this module
-
-    specs = CONVENTIONS[convention]
     effects = {f: spec.effect for f, spec in specs.items() if spec.effect is not None}
     ignored = [code for code, f in enumerate(columns.fs) if effects.get(f) is IGNORED]
     taken = (columns.type != FAIL) & ~np.isin(columns.f, ignored)
@@ -69,7 +74,7 @@ def calls_of(
     rows = np.flatnonzero(taken)
     unknown = initial is ANY_INITIAL
     initial = None if unknown else initial
-    encoder = _Encoder(columns, rows, initial, compared=convention not in UNCOMPARED)
+    encoder = _Encoder(columns, rows, initial, compared=is_compared(specs))
     joined = any(effect.joined for effect in effects.values())
     if joined and "append" in columns.fs:
         encoder.encode(effects, _string_cutter(columns, backwards=unknown))

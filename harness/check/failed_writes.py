@@ -14,6 +14,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from harness.check.encoding import EncodedCalls, calls_of
+from harness.check.operations import Specs
 from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
 from harness.checkers.linearizable.vectors import register_accesses
 from harness.history.columns import FAIL, INFO, Columns, Misfit
@@ -27,23 +28,24 @@ _SEEING: Final = (Kind.READ, Kind.CAS, Kind.REMOVE)
 
 
 class FailedWrites:
-    """The failed writes of a history; `convention` and `initial` are those of `calls_of`."""
+    """The failed writes of a history; `specs` and `initial` are those of `calls_of`."""
 
-    def __init__(self, columns: Columns, convention: str, initial: Any = None) -> None:
+    def __init__(self, columns: Columns, specs: Specs, initial: Any = None) -> None:
         self._columns = columns
-        self._convention = convention
+        self._specs = specs
         self._initial = initial
 
     @cached_property
     def _encoded(self) -> EncodedCalls | None:
         """All operations, the failed ones as if their outcome were unknown."""
         failed = self._columns.type == FAIL
-        if self._convention == "counter" or not failed.any():
+        is_counter = any(spec.effect and spec.effect.amount for spec in self._specs.values())
+        if is_counter or not failed.any():
             return None
         kinds = np.where(failed, INFO, self._columns.type).astype(np.int8)
         columns = replace(self._columns, type=kinds)
         try:
-            return calls_of(columns, self._convention, initial=self._initial)
+            return calls_of(columns, self._specs, initial=self._initial)
         except Misfit:  # nobody has looked at the values of failed operations so far
             return None
 

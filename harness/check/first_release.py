@@ -1,6 +1,7 @@
 """Public names of the first release that Reprise itself no longer uses.
 
 * ``MEANINGS`` and ``FORMS`` were tables of their own; now they are parts of the models.
+* `calls_of`, `linearizable`, `problem_with` and `Question` took a convention by its name.
 * `calls_by_key` splits a history, `REGISTER` and `APPEND` make `Steps` from the calls of one key,
   and `search` judges them, with `harness.checkers.linearizable`. That numbers values itself, so the
   fields of `Steps` with numbered values stay empty.
@@ -10,20 +11,22 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from operator import itemgetter
+from pathlib import Path
 from typing import Any
 
 import msgspec
 
-from harness.check.encoding import calls_of
+from harness.check import encoding, operations, request
+from harness.check.linearizable import linearizable as judge_columns
 from harness.check.models import CONVENTIONS
-from harness.checkers.checker import Valid
+from harness.checkers.checker import Valid, Verdict
 from harness.checkers.linearizable.calls import INFINITY
 from harness.checkers.linearizable.search import Budget
 from harness.checkers.linearizable.search import search as search_calls
 from harness.checkers.linearizable.sequential import MODELS as SEQUENTIAL
-from harness.history.columns import columns_of
+from harness.history.columns import Columns, columns_of
 from harness.history.operation import NEMESIS, Operation
-from harness.history.paired import other_ends
+from harness.history.paired import Paired, other_ends
 
 MEANINGS = {
     name: {f: spec.effect for f, spec in specs.items() if spec.effect is not None}
@@ -34,8 +37,38 @@ FORMS = {
     name: {f: (spec.invoked, spec.completed) for f, spec in specs.items()}
     for name, specs in CONVENTIONS.items()
 }
+UNCOMPARED = frozenset(
+    name for name, specs in CONVENTIONS.items() if not operations.is_compared(specs)
+)
 
 NOTHING = -1
+
+
+def calls_of(
+    columns: Columns, convention: str, refused: Any = None, initial: Any = None, silent: Any = None
+) -> encoding.EncodedCalls:
+    """See `harness.check.encoding.calls_of`."""
+    return encoding.calls_of(columns, CONVENTIONS[convention], refused, initial, silent)
+
+
+def linearizable(
+    columns: Columns, convention: str, model: str, budget: Budget, **more: Any
+) -> Verdict:
+    """See `harness.check.linearizable.linearizable`."""
+    return judge_columns(columns, CONVENTIONS[convention], model, budget, **more)
+
+
+def problem_with(one: Paired, convention: str, *, keyed: bool) -> tuple[bool, str]:
+    """See `harness.check.operations.problem_with`."""
+    return operations.problem_with(one, CONVENTIONS[convention], keyed=keyed)
+
+
+class Question(request.Question):
+    """See `harness.check.request.Question`."""
+
+    def __init__(self, path: Path, *, convention: str, **more: Any) -> None:
+        super().__init__(path, specs=CONVENTIONS[convention], **more)
+        self.convention = convention
 
 
 class Call(msgspec.Struct, frozen=True, gc=False):

@@ -16,7 +16,7 @@ import numpy as np
 
 from harness.check.encoding import EncodedCalls, calls_of
 from harness.check.failed_writes import FailedWrites
-from harness.check.operations import ANY_INITIAL
+from harness.check.operations import ANY_INITIAL, Specs
 from harness.check.stale_read import find_stale_read
 from harness.checkers.checker import Valid, Verdict, merge_valid
 from harness.checkers.evidence import EVIDENCE_MAX, finding
@@ -50,7 +50,7 @@ _PLAIN_STEPS_MAX: Final = 20_000
 
 def linearizable(
     columns: Columns,
-    convention: str,
+    specs: Specs,
     model: str,
     budget: Budget,
     *,
@@ -67,10 +67,10 @@ def linearizable(
     first write, or `ANY_INITIAL`. `completed` adds what a model knows beyond the columns.
     """
     judged = judge_from_any_start if initial is ANY_INITIAL else judge
-    encoded = completed(calls_of(columns, convention, initial=initial, silent=silent))
+    encoded = completed(calls_of(columns, specs, initial=initial, silent=silent))
     judgement = judged(encoded.calls, model, budget)
     if refused is not None and len(refused) and judgement.valid is not False:
-        encoded = calls_of(columns, convention, refused, initial, silent)
+        encoded = calls_of(columns, specs, refused, initial, silent)
         judgement = judged(encoded.calls, REFUSING, budget)
     definite = int((encoded.calls.returned < INFINITY).sum())
     facts = {
@@ -85,7 +85,7 @@ def linearizable(
         if initial is ANY_INITIAL and not judgement.whatever_before:
             what = f"no initial value fits; with the one that fits longest, {what}"
         found = finding(NAME, "I32", what, operations=[as_data(columns, row) for row in rows])
-        found = FailedWrites(columns, convention, initial).named_in(found, rows)
+        found = FailedWrites(columns, specs, initial).named_in(found, rows)
         return Verdict(valid=False, facts=facts, evidence=[found])
     if judgement.valid == "unknown" and definite:
         what = (
@@ -111,18 +111,15 @@ class _KeyResult(msgspec.Struct, frozen=True):
 
 
 class RunHistory:
-    """The operations of a run that `convention` knows, encoded once.
+    """The operations of a run that `specs` name, encoded once.
 
     Raises Misfit for a value that the model cannot express.
     """
 
-    def __init__(self, history: Sequence[Operation], convention: str, *, keyed: bool) -> None:
-        from harness.check.models import CONVENTIONS  # noqa: PLC0415 - models import this module
-
-        known = CONVENTIONS[convention]
-        positions = [at for at, operation in enumerate(history) if operation.f in known]
+    def __init__(self, history: Sequence[Operation], specs: Specs, *, keyed: bool) -> None:
+        positions = [at for at, operation in enumerate(history) if operation.f in specs]
         found = columns_of(
-            [history[at] for at in positions], independent(known) if keyed else known
+            [history[at] for at in positions], independent(specs) if keyed else specs
         )
         in_history = np.array([*positions, NEVER])
         self._columns = msgspec.structs.replace(
@@ -130,8 +127,8 @@ class RunHistory:
             called=in_history[found.called],
             returned=in_history[np.minimum(found.returned, len(positions))],
         )
-        self._encoded = calls_of(self._columns, convention)
-        self._failed = FailedWrites(self._columns, convention)
+        self._encoded = calls_of(self._columns, specs)
+        self._failed = FailedWrites(self._columns, specs)
         self._history = history
         self._keyed = keyed
 

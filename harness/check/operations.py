@@ -7,7 +7,7 @@ are in `harness.check.models`, with the forms and effects that only one model ne
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 import msgspec
@@ -38,6 +38,8 @@ __all__ = [
     "Effect",
     "Form",
     "OperationSpec",
+    "Specs",
+    "is_compared",
     "problem_with",
 ]
 
@@ -107,14 +109,21 @@ class OperationSpec(Roles, frozen=True, kw_only=True):
     effect: Effect | None = None
 
 
-def problem_with(one: Paired, convention: str, *, keyed: bool) -> tuple[bool, str]:
+Specs = Mapping[str, OperationSpec]
+"""The operations of a model, by f: one entry of `harness.check.models.CONVENTIONS`."""
+
+
+def is_compared(specs: Specs) -> bool:
+    """Return whether values are compared whole; those of transactions are split first."""
+    return all(spec.effect is not TRANSACTION for spec in specs.values())
+
+
+def problem_with(one: Paired, specs: Specs, *, keyed: bool) -> tuple[bool, str]:
     """Return whether the completion is at fault, not the invocation, and the problem or ``""``.
 
     With `keyed`, values are [key, value], which was checked before.
     """
-    from harness.check.models import CONVENTIONS  # noqa: PLC0415 - models import this module
-
-    spec = CONVENTIONS[convention].get(one.f, OperationSpec())
+    spec = specs.get(one.f, OperationSpec())
     if not spec.invoked.fits(_without_key(one.asked, keyed=keyed)):
         return False, f"has a value that is not {spec.invoked.words}"
     completed = one.ok or (spec.completed_always and one.told is not None)

@@ -16,8 +16,7 @@ import numpy as np
 import numpy.typing as npt
 from msgspec.structs import replace
 
-from harness.check.models import CONVENTIONS, UNCOMPARED
-from harness.check.operations import problem_with
+from harness.check.operations import Specs, is_compared, problem_with
 from harness.checkers.checker import Verdict
 from harness.formats.catalogue import FORMATS, events_located, load_columns, load_operations
 from harness.formats.source import Source
@@ -55,7 +54,7 @@ class Question:
         path: Path,
         *,
         format_name: str,
-        convention: str,
+        specs: Specs,
         keyed: bool,
         budget_s: float,
         consistency_models: Sequence[str] = (),
@@ -80,14 +79,13 @@ class Question:
         """Whether processes continue after info."""
         self.notes: list[str] = []
         """How the file had to be understood."""
-        self.convention = convention
-        known = CONVENTIONS[convention]
-        self._convention: Convention = independent(known) if self.keyed else known
+        self.specs = specs
+        self._convention: Convention = independent(specs) if self.keyed else specs
 
     @cached_property
     def columns(self) -> Columns:
         """The history in columns. Raises HistoryDamaged with the line."""
-        compared = self.convention not in UNCOMPARED
+        compared = is_compared(self.specs)
         found, source = load_columns(
             self.path, self.format_name, self._convention, compared=compared
         )
@@ -100,7 +98,7 @@ class Question:
         found = self._load(held_columns_of)
         with self.refusing():
             for one in paired(found):
-                in_completion, problem = problem_with(one, self.convention, keyed=self.keyed)
+                in_completion, problem = problem_with(one, self.specs, keyed=self.keyed)
                 if problem:
                     ended = in_completion and one.type != "info"
                     position = one.returned if ended else one.called

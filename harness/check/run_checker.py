@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from harness.checkers.checker import Run, Verdict
 
-__all__ = ["Knowledge", "LinearizableObject"]
+__all__ = ["Knowledge", "Linearizability", "LinearizableObject"]
 
 Knowledge = Callable[[Run], Mapping[int, bool]]
 """From a run to positions of invocations with unknown outcome: whether they took effect."""
@@ -43,10 +43,10 @@ class LinearizableObject:
     def check(self, run: Run) -> Verdict:
         """See `Checker`. Raises Misfit for a value that the model cannot express."""
         from harness.check.linearizable import RunHistory  # noqa: PLC0415 - loads numpy
-        from harness.check.models import JUDGES  # noqa: PLC0415 - loads numpy
+        from harness.check.models import CONVENTIONS, JUDGES  # noqa: PLC0415 - loads numpy
 
         model = JUDGES[self._model]
-        history = RunHistory(run.history, model.convention, keyed=self._keyed)
+        history = RunHistory(run.history, CONVENTIONS[model.convention], keyed=self._keyed)
         verdict = history.judge(model.sequential, self._steps_max)
         if self._knows is None:
             return verdict
@@ -59,3 +59,19 @@ class LinearizableObject:
                 evidence = [{**found, "what": note + found["what"]} for found in informed.evidence]
                 return replace(informed, facts=facts, evidence=evidence)
         return replace(verdict, facts=facts)
+
+
+class Linearizability(LinearizableObject):
+    """Judges every key of a ``register``, or of lists that are appended to (``append``).
+
+    `steps_max` limits the search for each key.
+    """
+
+    def __init__(
+        self,
+        model: str = "register",
+        steps_max: int = 1_000_000,
+        *,
+        knows: Knowledge | None = None,
+    ) -> None:
+        super().__init__(model, steps_max=steps_max, keyed=True, knows=knows)

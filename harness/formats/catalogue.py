@@ -31,12 +31,12 @@ from harness.formats import (
     porcupine_json,
     porcupine_kv,
 )
-from harness.formats.decoded import open_decoded
 from harness.formats.source import HEAD_BYTES, Source
 from harness.history.columns import Columns, Events, Misfit, columns, events_from, without_collector
 from harness.history.conventions import Convention
 from harness.history.journal import HistoryDamaged
 from harness.history.operation import Operation
+from harness.text_files import open_decoded
 
 __all__ = [
     "FORMATS",

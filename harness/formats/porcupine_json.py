@@ -28,9 +28,9 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from harness.formats.decoded import open_decoded
 from harness.formats.source import UNREADABLE, Source, reason_of
 from harness.history.operation import Kind, Operation
+from harness.text_files import open_decoded
 
 __all__ = ["OF_CLIENTS", "clients_of", "read", "report_around"]
 

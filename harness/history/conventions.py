@@ -9,7 +9,6 @@ use them, in `harness.check.models`.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from importlib import import_module
 from typing import Any
 
 import msgspec
@@ -32,13 +31,6 @@ class Roles(msgspec.Struct, frozen=True, kw_only=True):
 
 
 Convention = Mapping[str, Roles]
-
-
-def __getattr__(name: str) -> Any:
-    """Return a table of all models, which are not imported above because they import this."""
-    if name in {"CONVENTIONS", "UNCOMPARED"}:
-        return getattr(import_module("harness.check.models"), name)
-    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def independent(convention: Convention) -> Convention:

@@ -12,9 +12,12 @@ from typing import Any, Literal
 
 import msgspec
 
-__all__ = ["NEMESIS", "Kind", "Operation"]
+__all__ = ["NEMESIS", "WRONG_ANSWER", "Kind", "Operation"]
 
 NEMESIS = -1
+
+WRONG_ANSWER = "wrong answer: "
+"""How the error of an operation begins to which a node gave an answer that has no meaning."""
 
 Kind = Literal["invoke", "ok", "fail", "info"]
 

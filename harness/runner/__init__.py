@@ -1,1 +1,1 @@
-"""Run a test: the interpreter, its workers, and the triggers of faults."""
+"""Run a test: the interpreter, its workers, and the polling for triggers of faults."""

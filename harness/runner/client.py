@@ -16,16 +16,12 @@ from harness.history.operation import NEMESIS, Operation
 
 __all__ = [
     "NO_CLIENT",
-    "WRONG_ANSWER",
     "Client",
     "IdleNemesis",
     "Nemesis",
     "WrongAnswer",
     "completion_problems",
 ]
-
-WRONG_ANSWER = "wrong answer: "
-"""How the error of an operation begins to which a node gave an answer that has no meaning."""
 
 
 class WrongAnswer(Exception):

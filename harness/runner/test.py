@@ -32,8 +32,8 @@ from harness.generator import (
     time_limit,
 )
 from harness.runner.client import NO_CLIENT, Client, Nemesis
-from harness.runner.triggers import Trigger, trigger_event
 from harness.scenario import THERE, After, At, FaultEntry, InOrder, OnEvent
+from harness.triggers import Trigger, trigger_event
 
 __all__ = ["OVERTIME_NS", "Test", "Workload", "arrange", "exact_faults", "triggers_of"]
 

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from cluster.trace import Event
 from cluster.worlds.world import World
 from harness.history.operation import NEMESIS, Operation
-from harness.runner.triggers import Trigger, TriggerMatcher, trigger_event
+from harness.triggers import Trigger, TriggerMatcher, trigger_event
 
 __all__ = ["LOOK_NS", "TriggerPoller"]
 

@@ -13,8 +13,8 @@ from typing import Any, Protocol
 from cluster.worlds.world import Mailbox, World
 from harness.generator import Item, Sleep
 from harness.history.journal import Journal
-from harness.history.operation import NEMESIS, Operation
-from harness.runner.client import WRONG_ANSWER, Client, Nemesis, WrongAnswer, completion_problems
+from harness.history.operation import NEMESIS, WRONG_ANSWER, Operation
+from harness.runner.client import Client, Nemesis, WrongAnswer, completion_problems
 from harness.runner.test import Test
 
 __all__ = ["Workers"]

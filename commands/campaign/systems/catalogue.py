@@ -22,8 +22,8 @@ from cluster.systems.described import Description, described
 from cluster.systems.missing_library import with_remedy
 from cluster.systems.system import System
 from harness.errors import UserMistake, allowed_names
-from harness.formats.decoded import read_bytes
 from harness.scenario import OWN_SYSTEM
+from harness.text_files import read_bytes
 from harness.toml_reader import BYTES_MAX, read_toml, read_toml_text
 from harness.user_files import load_module, missing_file, words_of
 

@@ -47,10 +47,10 @@ from harness.errors import RunFailed, UserMistake
 from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret
 from harness.runner.test import triggers_of
-from harness.runner.triggers import chain_of
 from harness.scenario import OWN_SYSTEM, Scenario, dump_scenario
 from harness.store import RunFolder
 from harness.toml_reader import read_toml
+from harness.triggers import chain_of
 from harness.user_files import missing_file
 from workloads.catalogue import WORKLOADS
 from workloads.on_systems import ON_SYSTEMS, way_for

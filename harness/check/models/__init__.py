@@ -24,9 +24,9 @@ from harness.check.models import (
     write_order,
 )
 from harness.check.models.record import Judge
-from harness.check.operations import TRANSACTION, OperationSpec
+from harness.check.operations import OperationSpec
 
-__all__ = ["CONVENTIONS", "JUDGES", "UNCOMPARED", "Judge"]
+__all__ = ["CONVENTIONS", "JUDGES", "Judge"]
 
 _FAMILIES = (
     registers,
@@ -51,12 +51,3 @@ CONVENTIONS: Final[dict[str, dict[str, OperationSpec]]] = {
     name: specs for family in _FAMILIES for name, specs in family.CONVENTIONS.items()
 }
 """Name of a convention -> f -> its specification."""
-
-UNCOMPARED: Final = frozenset(
-    [
-        name
-        for name, specs in CONVENTIONS.items()
-        if any(spec.effect is TRANSACTION for spec in specs.values())
-    ]
-)
-"""Conventions whose values are split before they are compared."""

@@ -80,7 +80,7 @@ def linearizable_model(
         with request.refusing():
             return linearizable(
                 columns(request),
-                convention,
+                request.specs,
                 sequential,
                 Budget(steps_max=max(1, int(request.budget_s * STEPS_PER_S))),
                 refused=refused,

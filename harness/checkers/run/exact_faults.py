@@ -11,8 +11,8 @@ from collections.abc import Sequence
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
 from harness.history.operation import NEMESIS, Operation
-from harness.runner.triggers import Trigger, conditions_of
 from harness.scenario import THERE, After, At, FaultEntry, InOrder
+from harness.triggers import Trigger, conditions_of
 
 __all__ = ["ExactFaults"]
 

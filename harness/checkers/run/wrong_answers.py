@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding
-from harness.runner.client import WRONG_ANSWER
+from harness.history.operation import WRONG_ANSWER
 
 __all__ = ["WrongAnswers"]
 

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from harness.check.run_checker import Linearizability
 from harness.checkers.checker import Run
-from harness.checkers.linearizability import Linearizability
 from harness.history.operation import Operation
 from harness.history.paired import NEVER, paired
 

@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 
 from harness.check.encoding import calls_of
 from harness.check.linearizable import linearizable
+from harness.check.models import CONVENTIONS
 from harness.checkers.linearizable.search import Budget
 from harness.history.columns import NEVER, columns_of
-from harness.history.conventions import CONVENTIONS
 from harness.history.operation import Operation
 
 VALUES = st.integers(0, 2)
@@ -160,7 +160,9 @@ def test_refused_compare_and_sets_saw_something_else(history: list[Operation]) -
     failed = [place for place, one in enumerate(history) if one.type == "fail"]
     refused = np.flatnonzero(np.isin(columns.returned, failed))
 
-    verdict = linearizable(columns, "register", "cas-register", Budget(), refused=refused)
+    verdict = linearizable(
+        columns, CONVENTIONS["register"], "cas-register", Budget(), refused=refused
+    )
 
     assert verdict.valid in (has_order(history, register_fits), "unknown")
     assert verdict.valid != "unknown" or not any(one.type == "ok" for one in history)
@@ -172,9 +174,11 @@ def test_refused_compare_and_sets_saw_something_else(history: list[Operation]) -
 def test_accesses_of_several_registers_happen_at_once(history: list[Operation]) -> None:
     """Reads and writes of one operation are one step, from what the registers begin with."""
     columns = columns_of(history, CONVENTIONS["multi-register"])
-    assert len(calls_of(columns, "multi-register").rows) == len(columns)
+    assert len(calls_of(columns, CONVENTIONS["multi-register"]).rows) == len(columns)
 
-    verdict = linearizable(columns, "multi-register", "multi-register", Budget(), initial=0)
+    verdict = linearizable(
+        columns, CONVENTIONS["multi-register"], "multi-register", Budget(), initial=0
+    )
 
     assert verdict.valid in (has_order(history, many_fits), "unknown")
     assert verdict.valid != "unknown" or not any(one.type == "ok" for one in history)

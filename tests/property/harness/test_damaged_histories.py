@@ -8,8 +8,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from harness.check.models import CONVENTIONS
 from harness.formats.catalogue import FORMATS, detect, load_columns, load_operations
-from harness.history.conventions import CONVENTIONS, independent
+from harness.history.conventions import independent
 from harness.history.journal import HistoryDamaged
 
 GOLDEN = Path(__file__).parents[2] / "unit/formats/golden"

@@ -4,7 +4,7 @@ import pytest
 from checker_traces import history, invariants, only
 
 from harness.check.first_release import MODELS, calls_by_key, search
-from harness.checkers.linearizability import Linearizability
+from harness.check.run_checker import Linearizability
 
 
 def judged(*lines, model="register", steps_max=1_000_000):

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from harness.check.models import CONVENTIONS
 from harness.errors import UserMistake
 from harness.formats.catalogue import detect, load_columns, load_operations
-from harness.history.conventions import CONVENTIONS
 from harness.history.journal import HistoryDamaged
 
 OURS = '{"index":0,"process":0,"f":"read"}\n'

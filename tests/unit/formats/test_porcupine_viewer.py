@@ -5,9 +5,10 @@ from __future__ import annotations
 import io
 import json
 
+from harness.check.models import CONVENTIONS
 from harness.formats.porcupine_viewer import viewer_data, write
 from harness.history.columns import columns_of
-from harness.history.conventions import CONVENTIONS, independent
+from harness.history.conventions import independent
 from harness.history.operation import Operation
 
 

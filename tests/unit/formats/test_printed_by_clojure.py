@@ -2,10 +2,10 @@
 
 import pytest
 
+from harness.check.models import CONVENTIONS
 from harness.formats import edn_scanned
 from harness.formats.catalogue import detect, load_columns, load_operations
 from harness.formats.edn import read_form, write_form
-from harness.history.conventions import CONVENTIONS
 from harness.history.journal import HistoryDamaged
 from harness.history.values import Tagged, frozen
 

@@ -6,10 +6,11 @@ import numpy as np
 import pytest
 
 from harness.check.encoding import calls_of
+from harness.check.models import CONVENTIONS
 from harness.checkers.linearizable.calls import INFINITY, Kind
 from harness.checkers.linearizable.sequential import IMPOSSIBLE, MODELS, actions
 from harness.history.columns import Misfit, columns_of
-from harness.history.conventions import CONVENTIONS, independent
+from harness.history.conventions import independent
 from harness.history.operation import Operation
 
 
@@ -28,7 +29,7 @@ def made(convention, *lines, keyed=False):
 def last_state(convention, model, *lines):
     """The state behind all operations in their order, or IMPOSSIBLE."""
     state = MODELS[model].initial
-    for action in actions(calls_of(made(convention, *lines), convention).calls):
+    for action in actions(calls_of(made(convention, *lines), CONVENTIONS[convention]).calls):
         state = MODELS[model].step(state, action)
         if state is IMPOSSIBLE:
             break
@@ -98,7 +99,7 @@ def test_store_without_append_is_one_of_registers() -> None:
     """Where nobody appends, a get sees one value, and the empty string is what was there before."""
     lines = [("get", None, ""), ("put", "a", "a"), ("get", None, "a"), ("get", None, None)]
 
-    calls = calls_of(made("kv", *lines), "kv").calls
+    calls = calls_of(made("kv", *lines), CONVENTIONS["kv"]).calls
 
     assert calls.kind.tolist() == [Kind.READ, Kind.WRITE, Kind.READ, Kind.READ]
     assert [value == 0 for value in calls.value.tolist()] == [True, False, False, True]
@@ -109,7 +110,7 @@ def test_failed_operations_are_no_calls() -> None:
     """What failed never happened; what crashed never returned; every call knows its row."""
     lines = [("write", 1, "fail"), ("write", 2, "info"), ("read", None, 2)]
 
-    found = calls_of(made("register", *lines), "register")
+    found = calls_of(made("register", *lines), CONVENTIONS["register"])
 
     assert found.rows.tolist() == [1, 2]
     assert found.calls.kind.tolist() == [Kind.WRITE, Kind.READ]
@@ -120,7 +121,7 @@ def test_silent_rows_are_no_calls() -> None:
     """What says nothing is left out, and the others know their rows."""
     lines = [("read", None, None), ("write", 2, 2), ("read", None, 2)]
 
-    found = calls_of(made("register", *lines), "register", silent=np.array([0]))
+    found = calls_of(made("register", *lines), CONVENTIONS["register"], silent=np.array([0]))
 
     assert found.rows.tolist() == [1, 2]
 
@@ -129,8 +130,12 @@ def test_keys_are_kept_apart() -> None:
     """Each key has its code; without keys all calls have one."""
     lines = [("write", ["a", 1], ["a", 1]), ("write", ["b", 1], ["b", 1])]
 
-    assert calls_of(made("register", *lines, keyed=True), "register").calls.key.tolist() == [0, 1]
-    assert calls_of(made("register", ("write", 1, 1)), "register").calls.key.tolist() == [0]
+    assert calls_of(
+        made("register", *lines, keyed=True), CONVENTIONS["register"]
+    ).calls.key.tolist() == [0, 1]
+    assert calls_of(
+        made("register", ("write", 1, 1)), CONVENTIONS["register"]
+    ).calls.key.tolist() == [0]
 
 
 @pytest.mark.parametrize(
@@ -148,4 +153,4 @@ def test_keys_are_kept_apart() -> None:
 def test_what_no_model_can_express_is_refused(convention, lines, words) -> None:
     """A value that calls cannot hold is a Misfit, with the reason."""
     with pytest.raises(Misfit, match=words):
-        calls_of(made(convention, *lines), convention)
+        calls_of(made(convention, *lines), CONVENTIONS[convention])

@@ -7,6 +7,7 @@ import gc
 import numpy as np
 import pytest
 
+from harness.check.models import CONVENTIONS
 from harness.history.columns import (
     ABSENT,
     FAIL,
@@ -19,7 +20,7 @@ from harness.history.columns import (
     columns,
     events_from,
 )
-from harness.history.conventions import CONVENTIONS, independent
+from harness.history.conventions import independent
 from harness.history.operation import NEMESIS, Operation
 
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from harness.check.run_checker import Linearizability
 from harness.checkers.checker import Checker, Run
 from harness.checkers.durability.acknowledged import Durability
-from harness.checkers.linearizability import Linearizability
 from harness.checkers.objects.set_full import SetFull
 from harness.checkers.raft.invariants import RaftChecker
 from harness.checkers.raft.liveness import Liveness

@@ -10,8 +10,8 @@ from cluster.trace import Event, Fault, Halted, Passed, RoleChanged, Started, St
 from commands.campaign.run.simulation import simulate
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
-from harness.runner.triggers import Trigger, TriggerMatcher
 from harness.scenario import FaultEntry, OnEvent, Scenario
+from harness.triggers import Trigger, TriggerMatcher
 from nemesis.trigger_validation import check_trigger
 
 

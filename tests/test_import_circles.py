@@ -1,0 +1,23 @@
+"""No module of the source imports itself by way of others."""
+
+from __future__ import annotations
+
+import tomllib
+from graphlib import TopologicalSorter
+from pathlib import Path
+
+import grimp
+import pytest
+
+SETTINGS = tomllib.loads((Path(__file__).parents[1] / "pyproject.toml").read_text())
+
+
+@pytest.mark.slow
+def test_the_source_has_no_import_circle() -> None:
+    """All modules have an order, counting imports inside functions and those for type checkers."""
+    graph = grimp.build_graph(*SETTINGS["tool"]["importlinter"]["root_packages"], cache_dir=None)
+    imports = {module: graph.find_modules_directly_imported_by(module) for module in graph.modules}
+
+    order = list(TopologicalSorter(imports).static_order())  # its error names the circle
+
+    assert order.index("harness.errors") < order.index("harness.store")
