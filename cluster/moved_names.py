@@ -274,6 +274,7 @@ NAMES: Final = {
     "cluster.worlds.ssh.crew:open_keepers": "open_agents",
     "cluster.worlds.ssh.crew:why_not_links": "link_fault_obstacle",
     "cluster.worlds.ssh.guard:Guard": "Guard",
+    "cluster.worlds.ssh.keeping:HOME": "cluster.worlds.ssh.node_commands:HOME",
     "cluster.worlds.ssh.keeping:Keeping": "AgentCommands",
     "cluster.worlds.ssh.line:KeeperLine": "AgentClient",
     "cluster.worlds.ssh.messages:Ended": "NodeExit",

@@ -67,7 +67,7 @@ class Agent:
         }  # fmt: skip
         answer = self.ask("open", **order)
         assert not answer.failed
-        assert not self.ask("shut_door").failed
+        assert not self.ask("stop_listening").failed
         return answer.value
 
     def start(self, opened: dict) -> int:

@@ -62,8 +62,10 @@ async def _run() -> None:
     connection = await _connect()
     commands = AgentCommands(connection.send)
     system = SystemCommands(connection.send)
-    commands.acts |= system.acts
-    tasks: set[asyncio.Task[Any]] = {asyncio.create_task(commands.follow())}
+    commands.acts |= {f"system_{name}": command for name, command in system.acts.items()}
+    tasks: set[asyncio.Task[Any]] = {
+        asyncio.create_task(one.follow()) for one in (commands, system)
+    }
     serving = asyncio.create_task(_serve(connection, commands, tasks))
     lease = asyncio.create_task(_wait_for_silence(connection))
     try:

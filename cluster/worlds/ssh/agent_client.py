@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import tarfile
 import threading
 import time
 from collections.abc import Callable
@@ -32,6 +33,7 @@ from cluster.worlds.ssh.agent_messages import (
 from cluster.worlds.ssh.bundles import Bundles, HostPython, launch_script
 from cluster.worlds.ssh.clock_alignment import HostClock
 from cluster.worlds.ssh.connection import HostConnection
+from cluster.worlds.ssh.node_commands import DISK
 
 __all__ = ["AgentClient"]
 
@@ -40,6 +42,7 @@ _HEARTBEAT_S = 1.0
 _HEARTBEAT_TIMEOUT_S = 30.0
 _FIRST_READINGS = 8
 _CALL_TIMEOUT_S = 120.0
+_PACK_TIMEOUT_S = 600.0
 _ERROR_BYTES = 4096
 
 Hear = Callable[[FileChunk | NodeExit | ProgramEnd], None]
@@ -110,6 +113,19 @@ class AgentClient:
         with file.open("rb") as content:
             while data := content.read(_READ_BYTES):
                 self._send(FileChunk(name, data))
+
+    def finish(self, folder: Path, prefix: str = "") -> None:
+        """End the node, undo all changes of its host, and move its disk into `folder`. Blocks.
+
+        `prefix` is that of the node's commands. The caller appends the chunks of `DISK` in `folder`.
+        """
+        self.call(f"{prefix}close")
+        self.call(f"{prefix}pack", _PACK_TIMEOUT_S)
+        if (folder / DISK).exists():
+            with tarfile.open(folder / DISK) as archive:
+                archive.extractall(folder / "data", filter="data")
+            (folder / DISK).unlink()
+        self.call(f"{prefix}forget")
 
     def close(self) -> None:
         """Close the connection; the agent then ends its node. A second call does nothing."""

@@ -1,37 +1,29 @@
-"""The commands of the agent, for the one node on its host.
+"""The commands of the agent for a node of the reference cluster.
 
-For a new command add a method and a row in `acts`. They call the modules of the local world
-(`cluster.worlds.local.site`, `cluster.worlds.process.same_host`) and of `cluster.worlds.host`.
-Every change of the host is recorded before it is made; if the agent is killed, its guard undoes the
-changes (`cluster.worlds.host.guard`), or the next agent does.
+They call the modules of the local world (`cluster.worlds.local.site`,
+`cluster.worlds.process.same_host`) and of `cluster.worlds.host`.
 """
 
 from __future__ import annotations
 
 import asyncio
 import os
-import shutil
 import signal
 import socket
 import tarfile
 import time
-from collections.abc import Awaitable, Callable
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
-from zlib import crc32
 
 import msgspec
 
 from cluster.reference.node.process_config import ProcessConfig
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.host import sparse_files
 from cluster.worlds.host.control_group import ControlGroup
 from cluster.worlds.host.files import DirectoryTree
 from cluster.worlds.host.guard import Guard
 from cluster.worlds.host.limits import limit_open_files
-from cluster.worlds.host.repair_journal import ChangeLog, changes_directory, repair
-from cluster.worlds.local.cleanup import start_ticks
 from cluster.worlds.local.process import NodeProcess
 from cluster.worlds.local.site import LocalSite
 from cluster.worlds.process.data_directories import DataDirectories
@@ -44,80 +36,38 @@ from cluster.worlds.ssh.agent_messages import (
     NodeExit,
     OpenedNode,
     OpenOrder,
-    ToHarness,
 )
 from cluster.worlds.ssh.file_follower import FileFollower
-from cluster.worlds.ssh.local_links import LocalLinks
+from cluster.worlds.ssh.node_commands import DISK, NodeCommands, Send, opened, repair_host
 from cluster.worlds.world import DiskFault, FileDamage, Limits
 
-__all__ = ["DISK", "HOME", "AgentCommands", "boot", "make_folder", "remove_dead_runs"]
+__all__ = ["AgentCommands", "boot"]
 
-HOME = Path("~/.reprise").expanduser()
-"""Folder on the remote host, with ``bundles`` (programs) and ``runs`` (folders of nodes)."""
-DISK = "disk.tar.gz"
-"""File name under which a node's disk is transferred."""
-
-_AGENT_FILE = "keeper"
-"""File in a node's folder with the agent's process id.
-
-It has the name of the first release, whose leftovers are removed too.
-"""
-_FOLLOW_EVERY_S = 0.02
 _REACH_TIMEOUT_S = 3.0
-_PIECE_BYTES = 1 << 20
-
-Send = Callable[[ToHarness], Awaitable[None]]
 
 
-class AgentCommands:
-    """The commands for one node. Arguments and results can be encoded as MessagePack.
+class AgentCommands(NodeCommands):
+    """The commands for a node of the reference cluster, and those that examine the host."""
 
-    They raise WorldFailed and WorldMissing.
-    """
+    NAMES = (
+        *NodeCommands.NAMES,
+        *("examine", "reach", "read_clock", "stop_listening"),
+        *("dump", "lose_power", "signal", "start", "unpack"),
+        *("clock", "damage", "disk_fault", "disk_heal", "limit"),
+    )
 
     def __init__(self, send: Send) -> None:
-        """`send` sends a message to the harness."""
-        self._send = send
+        super().__init__(send)
         self._node = ""
-        self._folder = Path()
         self._site: LocalSite | None = None
         self._host: Host | None = None
         self._surroundings: DisksAndClocks | None = None
         self._directories: DataDirectories | None = None
         self._process: NodeProcess | None = None
         self._placeholder: asyncio.Server | None = None
-        self._changes: ChangeLog | None = None
-        self._links: LocalLinks | None = None
         self._group: ControlGroup | None = None
         self._guard: Guard | None = None
         self._mounted = False
-        self._followers: list[FileFollower] = []
-        self._sending = asyncio.Lock()
-        self._exit_tasks: set[asyncio.Task[None]] = set()
-        self.acts: dict[str, Callable[..., Awaitable[Any]]] = {
-            "clock": self.clock,
-            "close": self.close,
-            "cut_clients": self.cut_clients,
-            "damage": self.damage,
-            "disk_fault": self.disk_fault,
-            "disk_heal": self.disk_heal,
-            "drops": self.drops,
-            "dump": self.dump,
-            "examine": self.examine,
-            "forget": self.forget,
-            "limit": self.limit,
-            "links": self.links,
-            "lose_power": self.lose_power,
-            "open": self.open,
-            "pack": self.pack,
-            "reach": self.reach,
-            "read_clock": self.read_clock,
-            "shut_door": self.shut_door,
-            "signal": self.signal,
-            "start": self.start,
-            "unpack": self.unpack,
-        }
-        """Name of a command -> method."""
 
     # -- before and after a run --------------------------------------------------------------------
 
@@ -136,14 +86,10 @@ class AgentCommands:
     async def open(self, **order: Any) -> OpenedNode:
         """Undo what killed agents left, and make the node's folder and reserve its port."""
         wanted = msgspec.convert(order, OpenOrder)
-        repair(changes_directory())
-        remove_dead_runs()
+        repair_host()
+        changes = self._prepare(wanted.cluster, wanted.node, wanted.seed)
         self._node = wanted.node
-        self._folder = make_folder(f"{wanted.cluster}-{wanted.node}")
-        self._followers = [
-            FileFollower(self._folder / "node.log", lines=False),
-            FileFollower(self._folder / "trace.jsonl", lines=True),
-        ]
+        self._followers.append(FileFollower(self._folder / "trace.jsonl", lines=True))
         self._mounted = wanted.power_disk
         self._surroundings = DisksAndClocks(
             SameHostOptions(
@@ -153,19 +99,16 @@ class AgentCommands:
         listen = (_bindable(wanted.address), wanted.port)
         self._site = LocalSite(self._surroundings, listen=listen)
         folders = {wanted.node: self._folder}
-        label = f"{wanted.cluster}-{wanted.node}"
         try:
-            self._host = (await self._site.open(label, folders))[wanted.node]
+            self._host = (await self._site.open(self._folder.name, folders))[wanted.node]
         except OSError as error:
             raise WorldFailed(
                 f"cannot listen at port {wanted.port} of {wanted.address}: {error}"
             ) from error
         self._placeholder = await asyncio.start_server(_close_connection, *self._host.address)
         self._directories = DataDirectories(folders)
-        self._changes = ChangeLog(changes_directory(), label)
-        short = f"{crc32(label.encode()):08x}"
-        self._links = LocalLinks(wanted.node, short, self._changes, seed=wanted.seed)
-        self._group = ControlGroup(f"reprise_{short}", self._changes)
+        self._port = self._host.address[1]
+        self._group = ControlGroup(f"reprise_{self._rule_name}", changes)
         self._guard = Guard()
         return OpenedNode(home=str(self._folder), listen=self._host.address, pid=os.getpid())
 
@@ -177,7 +120,7 @@ class AgentCommands:
         problems = await asyncio.gather(*(_unreached(host, port) for host, port in addresses))
         return [problem for problem in problems if problem]
 
-    async def shut_door(self) -> None:
+    async def stop_listening(self) -> None:
         """Stop listening at the node's address.
 
         Connections are refused until the node listens there.
@@ -186,30 +129,24 @@ class AgentCommands:
             self._placeholder.close()
             self._placeholder = None
 
+    shut_door = stop_listening
+
     async def close(self) -> None:
         """End the node and undo all changes, even if a part fails. May be called in any state."""
-        await self.shut_door()
+        await self.stop_listening()
         with ExitStack() as steps:
             if self._site is not None:
                 steps.callback(self._site.close)
-            if self._changes is not None:
-                steps.callback(self._changes.close)
-            if self._links is not None:
-                steps.callback(self._links.close)
+            steps.callback(self._undo.close)
             self._mounted = False
         if self._guard is not None:
             self._guard.dismiss()
-
-    async def forget(self) -> None:
-        """Remove the node's folder; call `close` first."""
-        if self._host is not None:
-            await asyncio.to_thread(shutil.rmtree, self._folder)
 
     # -- the node ----------------------------------------------------------------------------------
 
     async def start(self, config: dict[str, Any]) -> int:
         """Start the node; return its process id."""
-        process = await self._opened_host.start(
+        process = await opened(self._host).start(
             msgspec.convert(config, ProcessConfig), self._on_exit
         )
         assert isinstance(process, NodeProcess)
@@ -223,101 +160,48 @@ class AgentCommands:
 
     async def lose_power(self) -> None:
         """See `Host`."""
-        await self._opened_host.lose_power()
+        await opened(self._host).lose_power()
 
     async def dump(self) -> dict[str, Any]:
         """See `Host`."""
-        return await self._opened_host.dump()
+        return await opened(self._host).dump()
 
     def _on_exit(self, exit_code: int, ended_ns: int) -> None:
-        task = asyncio.get_running_loop().create_task(self._send_exit(exit_code, ended_ns))
-        self._exit_tasks.add(task)
-        task.add_done_callback(self._exit_tasks.discard)
-
-    async def _send_exit(self, exit_code: int, ended_ns: int) -> None:
-        await self.tell_news()
-        await self._send(NodeExit(exit_code, ended_ns))
-
-    async def follow(self) -> None:
-        """Send log and trace of the node to the harness until this task is cancelled."""
-        while True:
-            await self.tell_news()
-            await asyncio.sleep(_FOLLOW_EVERY_S)
-
-    async def tell_news(self) -> None:
-        """Send what the node has written since the last call."""
-        async with self._sending:
-            for follower in self._followers:
-                for piece in follower.news():
-                    await self._send(piece)
+        self._report_exit(NodeExit(exit_code, ended_ns))
 
     # -- faults ------------------------------------------------------------------------------------
 
-    async def links(
-        self,
-        addresses: dict[str, str],
-        cut: list[tuple[str, str]],
-        faults: list[tuple[str, str, dict[str, Any]]],
-    ) -> None:
-        """Cut the links in `cut` and make those in `faults` bad; replaces earlier faults of links."""
-        assert self._links is not None
-        await asyncio.to_thread(self._links.apply_message, addresses, cut, faults)
-
-    async def drops(self) -> int:
-        """Return how many packets were dropped on links."""
-        assert self._links is not None
-        return await asyncio.to_thread(self._links.drops)
-
-    async def cut_clients(self, nodes: list[str], *, shut: bool) -> None:
-        """With `shut`, drop packets between the node's port and all addresses but `nodes`.
-
-        Without `shut`, undo that.
-        """
-        assert self._links is not None
-        await asyncio.to_thread(
-            self._links.cut_clients, nodes, self._opened_host.address[1], shut=shut
-        )
-
     async def clock(self, offset_ns: int, drift_ppm: int) -> None:
         """Set the error of the node's wall clock."""
-        self._opened_surroundings.clocks.set(self._node, offset_ns, drift_ppm)
+        opened(self._surroundings).clocks.set(self._node, offset_ns, drift_ppm)
 
     async def limit(self, **limits: Any) -> None:
         """Limit the running process: open files, and processor and memory if this user may."""
-        assert self._group is not None
         wanted = msgspec.convert(limits, Limits)
         if self._process is not None and self._process.exit_code is None:
             limit_open_files(self._process.pid, wanted.open_files)
-            await asyncio.to_thread(self._group.apply, self._process.pid, wanted)
+            await asyncio.to_thread(opened(self._group).apply, self._process.pid, wanted)
 
     async def damage(self, **damage: Any) -> dict[str, Any]:
         """Damage the node's disk in any way but a swap. The node must be down."""
-        assert self._directories is not None
         self._power_on()
         wanted = msgspec.convert(damage, FileDamage)
-        return await asyncio.to_thread(self._directories.damage, [self._node], wanted)
+        return await asyncio.to_thread(opened(self._directories).damage, [self._node], wanted)
 
     async def disk_fault(self, **fault: Any) -> None:
         """Add a fault of the mounted disk."""
-        self._opened_surroundings.disks.fault(self._node, msgspec.convert(fault, DiskFault))
+        opened(self._surroundings).disks.fault(self._node, msgspec.convert(fault, DiskFault))
 
     async def disk_heal(self) -> None:
         """Remove all faults of the mounted disk."""
-        self._opened_surroundings.disks.of(self._node).heal()
+        opened(self._surroundings).disks.of(self._node).heal()
 
     # -- transfer of the disk ----------------------------------------------------------------------
 
     async def pack(self) -> None:
-        """Send the node's disk as pieces of the file `DISK`. The node must be down."""
-        if not (self._folder / "data").exists():
-            return
+        """See `NodeCommands`."""
         self._power_on()
-        packed = self._folder / DISK
-        await asyncio.to_thread(sparse_files.pack, self._folder / "data", packed)
-        with packed.open("rb") as file:
-            while data := file.read(_PIECE_BYTES):
-                await self._send(FileChunk(DISK, data))
-        packed.unlink()
+        await super().pack()
 
     async def unpack(self) -> None:
         """Replace the node's disk by the received file `DISK`."""
@@ -325,26 +209,14 @@ class AgentCommands:
         await asyncio.to_thread(_unpack, self._folder / DISK, self._folder / "data")
 
     def take(self, piece: FileChunk) -> None:
-        """Append a received piece to the file `DISK`."""
+        """Append a received chunk to the file `DISK`."""
         if piece.name == DISK:
             with (self._folder / DISK).open("ab") as file:
                 file.write(piece.data)
 
     def _power_on(self) -> None:
         if self._mounted:
-            self._opened_surroundings.disks.of(self._node).power_on()
-
-    @property
-    def _opened_host(self) -> Host:
-        if self._host is None:
-            raise WorldFailed("the node was not opened on this host")
-        return self._host
-
-    @property
-    def _opened_surroundings(self) -> DisksAndClocks:
-        if self._surroundings is None:
-            raise WorldFailed("the node was not opened on this host")
-        return self._surroundings
+            opened(self._surroundings).disks.of(self._node).power_on()
 
 
 def boot() -> str:
@@ -382,25 +254,6 @@ async def _unreached(host: str, port: int) -> str:
         return f"{host}:{port} ({str(error) or 'no answer'})"
     writer.close()
     return ""
-
-
-def make_folder(label: str) -> Path:
-    """Make the folder of a node, with the process id of this agent in it."""
-    folder = HOME / "runs" / label
-    folder.mkdir(parents=True, mode=0o700)
-    (folder / _AGENT_FILE).write_text(f"{os.getpid()} {start_ticks(os.getpid())}")
-    return folder
-
-
-def remove_dead_runs() -> None:
-    """Remove the folders of killed agents.
-
-    They are kept until the next run, so that people can look at them.
-    """
-    for file in (HOME / "runs").glob(f"*/{_AGENT_FILE}"):
-        pid, started = map(int, file.read_text().split())
-        if start_ticks(pid) != started:
-            shutil.rmtree(file.parent)
 
 
 def _unpack(packed: Path, directory: Path) -> None:

@@ -11,9 +11,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
-from typing import Any
-
-import msgspec
 
 from cluster.worlds.host.links import Matrix
 from cluster.worlds.host.links_rates import has_netem, is_held, overtakable, shape, uses_netem
@@ -69,25 +66,6 @@ class LocalLinks:
         if sent != self._sent:
             self._apply_sent(addresses[self._node], sent)
             self._sent = sent
-
-    def apply_message(
-        self,
-        addresses: Mapping[str, str],
-        cut: Sequence[Sequence[str]],
-        faults: Sequence[tuple[str, str, dict[str, Any]]],
-    ) -> None:
-        """Do what `apply` does, with links and faults as they arrive in a message."""
-        bad = {
-            (source, target): msgspec.convert(fault, LinkFault) for source, target, fault in faults
-        }
-        self.apply(addresses, [(source, target) for source, target in cut], bad)
-
-    def cut_clients(self, nodes: Sequence[str], port: int, *, shut: bool) -> None:
-        """With `shut` call `shut_out`, else `let_in`."""
-        if shut:
-            self.shut_out(nodes, port)
-        else:
-            self.let_in()
 
     def shut_out(self, nodes: Sequence[str], port: int) -> None:
         """Drop packets between the node's `port` and all addresses but `nodes`."""

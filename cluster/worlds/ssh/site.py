@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import signal
 import socket
-import tarfile
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -24,7 +23,7 @@ from cluster.worlds.process.host import ExitCallback as OnExit
 from cluster.worlds.process.host import Host
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.ssh.agent_client import AgentClient
-from cluster.worlds.ssh.agent_commands import DISK, boot
+from cluster.worlds.ssh.agent_commands import boot
 from cluster.worlds.ssh.agent_messages import (
     FileChunk,
     HostAbilities,
@@ -41,13 +40,13 @@ from cluster.worlds.ssh.agent_pool import (
     open_agents,
 )
 from cluster.worlds.ssh.clock_alignment import HostClock, Translator
+from cluster.worlds.ssh.node_commands import DISK
 
 __all__ = ["SshHost", "SshProcess", "SshSite"]
 
 _LOG = "node.log"
 _TRACE = "trace.jsonl"
 _REACH_TIMEOUT_S = 3.0
-_PACK_TIMEOUT_S = 600.0
 
 
 class SshProcess:
@@ -168,19 +167,9 @@ class SshHost:
             return
         try:
             if not self._is_lost:
-                line.call("close")
-                line.call("pack", _PACK_TIMEOUT_S)
-                self._unpack()
-                line.call("forget")
+                line.finish(self._folder)
         finally:
             line.close()
-
-    def _unpack(self) -> None:
-        packed = self._folder / DISK
-        if packed.exists():
-            with tarfile.open(packed) as archive:
-                archive.extractall(self._folder / "data", filter="data")
-            packed.unlink()
 
     def _receive(self, message: FileChunk | NodeExit | ProgramEnd) -> None:
         assert self._translator is not None
@@ -292,7 +281,7 @@ class SshSite:
         try:
             on_each(open_node, list(hosts))
             _check_reach({node: host.address for node, host in hosts.items()}, agents)
-            on_each(lambda line: line.call("shut_door"), lines)
+            on_each(lambda line: line.call("stop_listening"), lines)
         except BaseException:
             for line in lines:
                 line.close()

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-import tarfile
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -21,17 +20,16 @@ from cluster.worlds.host.power_disk.messages import LostWork
 from cluster.worlds.host.power_disk.power_disk import NameRule
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.ssh.agent_client import AgentClient
-from cluster.worlds.ssh.agent_commands import DISK
 from cluster.worlds.ssh.agent_messages import FileChunk, NodeExit, ProgramEnd, SystemOrder
 from cluster.worlds.ssh.agent_pool import Listener, on_each, open_agents
 from cluster.worlds.ssh.clock_alignment import HostClock
+from cluster.worlds.ssh.node_commands import DISK
 from cluster.worlds.system.programs import portable
 from cluster.worlds.world import DiskCrash, DiskFault, Limits, LinkFault
 
 __all__ = ["RemoteHost", "RemoteHosts"]
 
 _INSTALL_TIMEOUT_S = 700.0
-_PACK_TIMEOUT_S = 600.0
 
 Ended = Callable[[int, int], None]
 
@@ -160,13 +158,7 @@ class RemoteHost:
             return
         try:
             if not self._lost:
-                agent.call("system_close")
-                agent.call("system_pack", _PACK_TIMEOUT_S)
-                packed = self._kept / DISK
-                if packed.exists():
-                    with tarfile.open(packed) as archive:
-                        archive.extractall(self._kept / "data", filter="data")
-                    packed.unlink()
+                agent.finish(self._kept, "system_")
         finally:
             agent.close()
 
@@ -261,7 +253,7 @@ class RemoteHost:
 
     async def disk_fault(self, fault: DiskFault) -> None:
         """See `SystemHost`."""
-        await self.agent.ask("system_fault", **msgspec.to_builtins(fault))
+        await self.agent.ask("system_disk_fault", **msgspec.to_builtins(fault))
 
     async def disk_heal(self) -> None:
         """See `SystemHost`."""
