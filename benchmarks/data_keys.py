@@ -26,7 +26,7 @@ from typing import Any
 
 from cluster.reference.client import NodeConnection
 from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.requests import Reply, Request
+from cluster.requests import Reply, Request
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 from harness.run_keys import KEK, wrapped_data_key
 

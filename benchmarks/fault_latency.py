@@ -30,7 +30,7 @@ import ssh_lab
 
 from cluster.reference.client import NodeConnection
 from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.requests import Request
+from cluster.requests import Request
 from cluster.worlds.docker.daemon import connect
 from cluster.worlds.docker.image import node_image
 from cluster.worlds.docker.world import DockerOptions, DockerWorld

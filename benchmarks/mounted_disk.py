@@ -21,7 +21,7 @@ from typing import Any
 
 from cluster.reference.encryption.identity import full_node_id
 from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.requests import Request
+from cluster.requests import Request
 from cluster.worlds.host.power_disk.power_disk import PowerDisk
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 

@@ -27,7 +27,6 @@ import msgspec
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))
 
-from cluster.reference.node.requests import Request  # noqa: E402 - needs the path
 from cluster.systems import etcd, mariadb, mongodb, postgresql, redis  # noqa: E402 - as above
 from cluster.systems.catalogue import SHIPPED  # noqa: E402 - as above
 from cluster.systems.system import Fail, Node, System  # noqa: E402 - as above
@@ -213,7 +212,7 @@ def _batches(recipe: Recipe) -> Iterator[range]:
 
 async def _ask(connection: Any, method: str, *arguments: Any) -> Any:
     """Call a method of the shipped client, as a run does."""
-    reply = await connection.call(Request(method, {"arguments": arguments}), WAIT_S * 10**9)
+    reply = await connection.invoke(method, arguments, WAIT_S * 10**9)
     if reply.status != "ok":
         raise ConnectionError(f"{method} at {connection.node}: {reply.code}: {reply.message}")
     return reply.value

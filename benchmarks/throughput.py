@@ -25,7 +25,7 @@ from rival_pysyncobj import PySyncObj
 
 from cluster.reference.client import NodeConnection
 from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.requests import Request
+from cluster.requests import Request
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 
 IN_FLIGHT = (1, 32)

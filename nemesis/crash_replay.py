@@ -25,7 +25,7 @@ from cluster.reference.node.crash_points import (
     KEY_POINTS,
     VERSION_POINTS,
 )
-from cluster.reference.node.requests import CrashOrder, Request
+from cluster.requests import CrashOrder, Request
 from cluster.worlds.world import World
 from harness.generator import SECOND_NS, Context, Generatorish, nemesis, once, stagger
 from harness.history.operation import Operation

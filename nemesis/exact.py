@@ -16,8 +16,8 @@ from typing import Annotated, Any, ClassVar, get_args
 import msgspec
 
 from cluster.reference.node.crash_points import UnknownCrashPoint, check_order
-from cluster.reference.node.requests import CrashOrder
 from cluster.reference.raft.peer import Role
+from cluster.requests import CrashOrder
 from cluster.worlds.world import World
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS

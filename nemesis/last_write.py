@@ -11,8 +11,8 @@ from contextlib import closing
 from itertools import count
 
 from cluster.reference.group_keys import key_in
-from cluster.reference.node.requests import Request
 from cluster.reference.raft.quorum import agreed_value
+from cluster.requests import Request
 from cluster.worlds.world import World, groups_of
 from harness.checkers.run.availability import LAST_WRITE, RECOVERY_LIMIT_NS
 from harness.history.operation import Operation

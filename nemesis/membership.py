@@ -24,8 +24,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, ClassVar, cast
 
-from cluster.reference.node.requests import Reply, Request
 from cluster.reference.raft.configuration import Configuration
+from cluster.requests import Reply, Request
 from cluster.worlds.world import SpareNodes, World, groups_of
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, ClassVar
 
-from cluster.reference.node.requests import Request
+from cluster.requests import Request
 from cluster.worlds.world import World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation

@@ -20,7 +20,7 @@ import msgspec
 
 from cluster.reference.machine.key_ranges import group_of
 from cluster.reference.machine.kv_requests import STALE, KvResponse, is_read_only, micro_operations
-from cluster.reference.node.requests import Reply, Request
+from cluster.requests import Reply, Request
 from cluster.worlds.world import Connection, World, groups_of
 from harness.history.operation import Operation
 from harness.runner.client import WrongAnswer

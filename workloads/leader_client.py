@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from cluster.reference.node.requests import Reply, Request
+from cluster.requests import Reply, Request
 from cluster.worlds.world import Connection, World
 
 __all__ = ["LeaderConnection"]

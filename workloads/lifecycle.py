@@ -36,7 +36,7 @@ from cluster.reference.encryption.payloads import (
 )
 from cluster.reference.group_keys import keys_over
 from cluster.reference.machine.entries import encode_bootstrap_payload, encode_rotation_payload
-from cluster.reference.node.requests import Request
+from cluster.requests import Request
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import World
 from harness.check.run_checker import Linearizability

@@ -9,13 +9,12 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
-from cluster.reference.node.requests import Request
 from cluster.systems.system import System
-from cluster.worlds.world import Connection, Mailbox, World
+from cluster.worlds.world import Mailbox, World
 from harness.check.run_checker import Linearizability
 from harness.checkers.checker import Checker
 from harness.checkers.objects.set_full import SetFull
@@ -41,6 +40,9 @@ from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.runner.timeouts import ClientTimeouts, RecoveryLimits, recovery_limits
 from workloads.drain import DrainedQueue, drain
+
+if TYPE_CHECKING:
+    from cluster.worlds.system.connection import SystemConnection
 
 __all__ = ["ANY_METHODS", "ON_SYSTEMS", "OnSystem", "SystemClient", "on_system", "way_for"]
 
@@ -77,14 +79,14 @@ class _Tried:
         self.refused: deque[Any] = deque(maxlen=REFUSED_READ)
 
 
-class SystemLine:
+class NodeCaller:
     """One process's connection to its node."""
 
     def __init__(self, world: World, node: str, timeouts: ClientTimeouts, tried: _Tried) -> None:
         self.node = node
         self.tried = tried
         self._world = world
-        self._connection = world.connect(node)
+        self._connection = self._connect()
         self._timeouts = timeouts
 
     async def ask(self, method: str, *arguments: Any, reads: bool = False) -> Any:
@@ -104,7 +106,7 @@ class SystemLine:
         ended: Mailbox[None] = self._world.mailbox()
 
         async def read(part: Sequence[str]) -> None:
-            connection = self._world.connect(self.node)
+            connection = self._connect()
             try:
                 for key in part:
                     if failed:
@@ -125,17 +127,21 @@ class SystemLine:
         return [found[key] for key in keys]
 
     async def _ask(
-        self, connection: Connection, method: str, arguments: Sequence[Any], *, reads: bool
+        self, connection: SystemConnection, method: str, arguments: Sequence[Any], *, reads: bool
     ) -> Any:
-        request = Request(method, {"arguments": arguments})
         began_ns = self._now_ns()
-        reply = await connection.call(request, self._timeouts.of_call(self.node, began_ns))
+        reply = await connection.invoke(
+            method, arguments, self._timeouts.of_call(self.node, began_ns)
+        )
         took_ns = self._now_ns() - began_ns
         self._timeouts.record(self.node, took_ns, succeeded=reply.status == "ok")
         if reply.status == "ok":
             return reply.value
         definite = reply.definite or reads
         raise _Unsuccessful("fail" if definite else "info", f"{reply.code}: {reply.message}")
+
+    def _connect(self) -> SystemConnection:
+        return cast("SystemConnection", self._world.connect(self.node))
 
     def _now_ns(self) -> int:
         """Return the time, which only the timeouts of final operations depend on."""
@@ -146,7 +152,7 @@ class SystemLine:
         self._connection.close()
 
 
-Carry = Callable[[SystemLine, Operation], Awaitable[Any]]
+Carry = Callable[[NodeCaller, Operation], Awaitable[Any]]
 """Carries out an operation and returns the value of its completion."""
 
 
@@ -154,41 +160,41 @@ class SystemClient:
     """Carries out operations by calls of a system's client. See `harness.runner.client.Client`."""
 
     def __init__(
-        self, carry: Carry, timeout_ns: int | ClientTimeouts, line: SystemLine | None = None
+        self, carry: Carry, timeout_ns: int | ClientTimeouts, caller: NodeCaller | None = None
     ) -> None:
         self._carry = carry
         self._timeouts = ClientTimeouts(timeout_ns) if isinstance(timeout_ns, int) else timeout_ns
-        self._line = line
+        self._caller = caller
         self._tried = _Tried()
 
     async def open(self, world: World, node: str, process: int) -> SystemClient:
         """See `Client`."""
-        line = SystemLine(world, node, self._timeouts, self._tried)
-        return SystemClient(self._carry, self._timeouts, line)
+        caller = NodeCaller(world, node, self._timeouts, self._tried)
+        return SystemClient(self._carry, self._timeouts, caller)
 
     async def invoke(self, operation: Operation) -> Operation:
         """See `Client`."""
-        assert self._line is not None, "open it first"
+        assert self._caller is not None, "open it first"
         try:
-            value = await self._carry(self._line, operation)
+            value = await self._carry(self._caller, operation)
         except _Unsuccessful as outcome:
-            return operation.completed(outcome.kind, error=str(outcome), node=self._line.node)
-        completed = operation.completed("ok", node=self._line.node)
+            return operation.completed(outcome.kind, error=str(outcome), node=self._caller.node)
+        completed = operation.completed("ok", node=self._caller.node)
         return msgspec.structs.replace(completed, value=value)
 
     def close(self) -> None:
         """See `Client`."""
-        if self._line is not None:
-            self._line.close()
+        if self._caller is not None:
+            self._caller.close()
 
 
-async def _register(line: SystemLine, operation: Operation) -> Any:
+async def _register(caller: NodeCaller, operation: Operation) -> Any:
     key, value = operation.value
     if operation.f == "read":
-        return [key, _as_written(await line.ask("read", key, reads=True), "read")]
+        return [key, _as_written(await caller.ask("read", key, reads=True), "read")]
     if operation.f == "write":
-        await line.ask("write", key, value)
-    elif await line.ask("cas", key, *value) is False:
+        await caller.ask("write", key, value)
+    elif await caller.ask("cas", key, *value) is False:
         raise _Unsuccessful("fail", "another value was found")
     return operation.value
 
@@ -203,55 +209,55 @@ def _as_written(value: Any, method: str) -> Any:
     )
 
 
-async def _set(line: SystemLine, operation: Operation) -> Any:
+async def _set(caller: NodeCaller, operation: Operation) -> Any:
     if operation.f == "add":
-        await line.ask("add", operation.value)
+        await caller.ask("add", operation.value)
         return operation.value
-    found = await line.ask("elements", reads=True) or []
+    found = await caller.ask("elements", reads=True) or []
     return [_as_written(element, "elements") for element in found]
 
 
-async def _set_of_keys(line: SystemLine, operation: Operation) -> Any:
+async def _set_of_keys(caller: NodeCaller, operation: Operation) -> Any:
     """Carry out an operation on a set whose elements are keys."""
     element = operation.value
     if operation.f == "add":
-        line.tried.sent[element] = None
+        caller.tried.sent[element] = None
         try:
-            await line.ask("write", f"e{element}", element)
+            await caller.ask("write", f"e{element}", element)
         except _Unsuccessful as outcome:
             if outcome.kind == "fail":
-                del line.tried.sent[element]
-                line.tried.refused.append(element)
+                del caller.tried.sent[element]
+                caller.tried.refused.append(element)
             raise
         return element
-    asked = [*line.tried.sent, *line.tried.refused]
-    seen = await line.read_all([f"e{element}" for element in asked])
+    asked = [*caller.tried.sent, *caller.tried.refused]
+    seen = await caller.read_all([f"e{element}" for element in asked])
     return [element for element, value in zip(asked, seen, strict=True) if value is not None]
 
 
-async def _append(line: SystemLine, operation: Operation) -> Any:
+async def _append(caller: NodeCaller, operation: Operation) -> Any:
     reads = all(f == "r" for f, _, _ in operation.value)
-    return [list(one) for one in await line.ask("txn", operation.value, reads=reads)]
+    return [list(one) for one in await caller.ask("txn", operation.value, reads=reads)]
 
 
-async def _counter(line: SystemLine, operation: Operation) -> Any:
+async def _counter(caller: NodeCaller, operation: Operation) -> Any:
     if operation.f == "add":
-        await line.ask("increment", operation.value)
+        await caller.ask("increment", operation.value)
         return operation.value
-    return await line.ask("count", reads=True) or 0
+    return await caller.ask("count", reads=True) or 0
 
 
-async def _queue(line: SystemLine, operation: Operation) -> Any:
+async def _queue(caller: NodeCaller, operation: Operation) -> Any:
     if operation.f == "enqueue":
-        await line.ask("enqueue", operation.value)
+        await caller.ask("enqueue", operation.value)
         return operation.value
-    return await line.ask("dequeue")
+    return await caller.ask("dequeue")
 
 
-async def _any(line: SystemLine, operation: Operation) -> Any:
+async def _any(caller: NodeCaller, operation: Operation) -> Any:
     """Carry out an operation of a user's workload: the method has its name, the value is given."""
     arguments = () if operation.value is None else (operation.value,)
-    result = await line.ask(operation.f, *arguments)
+    result = await caller.ask(operation.f, *arguments)
     return operation.value if result is None else result
 
 

@@ -26,7 +26,7 @@ from cluster.reference.encryption.payloads import Bootstrap, Registration
 from cluster.reference.group_keys import key_in
 from cluster.reference.machine.entries import encode_bootstrap_payload, encode_registration_payload
 from cluster.reference.machine.key_ranges import group_of
-from cluster.reference.node.requests import Reply, Request
+from cluster.requests import Reply, Request
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import World, groups_of
 from harness.checkers.durability.acknowledged import logged_register

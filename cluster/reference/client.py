@@ -25,7 +25,7 @@ from cluster.reference.node.frames import (
     frame,
 )
 from cluster.reference.node.process_config import Address
-from cluster.reference.node.requests import Reply, Request, refused, unknown
+from cluster.requests import Reply, Request, refused, unknown
 
 __all__ = ["NodeConnection"]
 

@@ -16,8 +16,8 @@ from collections.abc import Mapping, Sequence
 
 from cluster.reference.client import NodeConnection
 from cluster.reference.node.process_config import Address
-from cluster.reference.node.requests import Reply, Request
 from cluster.reference.node.start_node import CLUSTER, PORT, parse_addresses
+from cluster.requests import Reply, Request
 
 __all__ = ["main", "query_leader"]
 

@@ -16,7 +16,7 @@ from typing import Any, Generic, Literal, Protocol, TypeVar
 
 import msgspec
 
-from cluster.reference.node.requests import CrashOrder, Reply, Request
+from cluster.requests import CrashOrder, Reply, Request
 from cluster.trace import Event
 
 __all__ = [

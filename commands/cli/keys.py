@@ -163,8 +163,8 @@ def _told(reply: Any, done: str) -> int:
 
 
 def _ask(nodes: dict[str, tuple[str, int]], method: str, body: dict[str, Any]) -> Any:
-    from cluster.reference.node.requests import Request
     from cluster.reference.query_cli import query_leader
+    from cluster.requests import Request
 
     return asyncio.run(query_leader(nodes, Request(f"admin.{method}", body)))
 

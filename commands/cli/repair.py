@@ -76,8 +76,8 @@ def resync_sidecar(data_dir: Path, leader: dict[str, tuple[str, int]], yes: bool
     """Replace a lost, old or damaged keys.json by what the cluster knows."""
     from cluster.reference.encryption.identity import full_node_id
     from cluster.reference.node.repair import owner_of, plan_resync
-    from cluster.reference.node.requests import Request
     from cluster.reference.query_cli import query_leader
+    from cluster.requests import Request
 
     def plan(disk: Any) -> Any:
         caller = {"caller_full_node_id": full_node_id(owner_of(disk).node)}

@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Any
 
 from cluster.reference.client import NodeConnection
-from cluster.reference.node.requests import Request
 from cluster.reference.node.start_node import CLUSTER, PORT
+from cluster.requests import Request
 from reprise import Fail, Node, System
 
 CHECKOUT = Path(__file__).resolve().parents[2]

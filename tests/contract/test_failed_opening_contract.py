@@ -18,12 +18,12 @@ from cluster.reference.machine.components import Components
 from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.fatal_errors import REFUSALS
 from cluster.reference.node.node import Node
-from cluster.reference.node.requests import CrashOrder, Reply
 from cluster.reference.probe import SilentProbe
 from cluster.reference.raft.messages import Message
 from cluster.reference.storage.disk import DiskFault
 from cluster.reference.storage.real_disk import RealDisk
 from cluster.reference.storage.wal import LogDamaged, WriteAheadLog
+from cluster.requests import CrashOrder, Reply
 
 LATER_NS = 10_000_000_000
 

@@ -17,7 +17,7 @@ import ssh_lab
 from cluster.reference.machine.components import Components
 from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.crash_points import UnknownCrashPoint
-from cluster.reference.node.requests import CrashOrder, Reply, Request
+from cluster.requests import CrashOrder, Reply, Request
 from cluster.trace import Applied, Armed, HitPoint, Started, Stopped
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 from cluster.worlds.sim.world import SimOptions, SimWorld

@@ -16,7 +16,7 @@ import ssh_lab
 
 from cluster.reference.machine.components import Components
 from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.requests import Reply, Request
+from cluster.requests import Reply, Request
 from cluster.trace import Fault, RoleChanged
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.local.world import LocalOptions, LocalWorld

@@ -6,7 +6,7 @@ from typing import Any
 
 from cluster.reference.machine.components import Components
 from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.requests import Request
+from cluster.requests import Request
 from cluster.worlds.sim.world import SimOptions, SimWorld
 from cluster.worlds.tape import Tape
 from nemesis.targets import leader_of

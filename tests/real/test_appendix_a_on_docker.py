@@ -17,7 +17,7 @@ from appendix_a import fault_model
 from cluster.reference.encryption.identity import full_node_id
 from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.crash_points import CATALOGUE, FAILURE_POINTS
-from cluster.reference.node.requests import CrashOrder, Request
+from cluster.requests import CrashOrder, Request
 from commands.campaign.run.real_nodes import execute
 from harness.checkers.durability.disk_ledgers import LedgerChecker
 from harness.scenario import Scenario

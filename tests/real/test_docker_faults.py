@@ -13,7 +13,7 @@ import docker_lab
 import pytest
 
 from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.requests import Request
+from cluster.requests import Request
 from cluster.trace import Fault
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.world import FileDamage, Limits, LinkFault

@@ -15,7 +15,7 @@ import pytest
 
 import cluster
 from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.requests import CrashOrder, Request
+from cluster.requests import CrashOrder, Request
 from cluster.worlds.docker import container
 from cluster.worlds.docker.cleanup import RUN
 from cluster.worlds.docker.container import ContainerProcess

@@ -7,7 +7,7 @@ import signal
 import pytest
 from local_lab import MS, NODES, SECOND, Lab, in_lab
 
-from cluster.reference.node.requests import CrashOrder
+from cluster.requests import CrashOrder
 from cluster.trace import FalseClaim, Stopped
 from cluster.worlds.local.world import LocalOptions
 from cluster.worlds.world import DiskFault

@@ -11,9 +11,9 @@ import pytest
 from local_lab import SECOND, Lab, in_lab
 
 from cluster.reference.node.repair import EPOCHS_LEFT_OUT
-from cluster.reference.node.requests import Request
 from cluster.reference.node.start_node import parse_addresses
 from cluster.reference.query_cli import query_leader
+from cluster.requests import Request
 from commands.cli.keys import command as keys_command
 from commands.cli.repair import command
 from harness.errors import UserMistake

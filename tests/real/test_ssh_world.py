@@ -21,7 +21,7 @@ from plaintext import KEYS, files_of, late_values, readable
 
 import cluster
 from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.requests import Request
+from cluster.requests import Request
 from cluster.trace import Applied, Stopped
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.ssh import bundles, connection, site

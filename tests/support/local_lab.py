@@ -11,7 +11,7 @@ from cluster.reference.encryption.identity import full_node_id
 from cluster.reference.encryption.payloads import Registration
 from cluster.reference.machine.entries import encode_registration_payload
 from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.requests import Reply, Request
+from cluster.requests import Reply, Request
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 
 MS = 1_000_000

@@ -13,10 +13,10 @@ from cluster.reference.machine.components import Components
 from cluster.reference.machine.entries import encode_registration_payload
 from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.node import Node
-from cluster.reference.node.requests import CrashOrder, Reply, Request
 from cluster.reference.probe import Crash
 from cluster.reference.raft.messages import Message
 from cluster.reference.storage.sim_disk import SimDisk
+from cluster.requests import CrashOrder, Reply, Request
 from cluster.trace import Event
 
 MS = 1_000_000

@@ -11,9 +11,9 @@ from cluster.reference.bugs.bug import BugScenario, bug_of
 from cluster.reference.machine.outcome import Outcome
 from cluster.reference.node.queries import Query
 from cluster.reference.node.replica import Replica
-from cluster.reference.node.requests import ok
 from cluster.reference.raft.core import Raft
 from cluster.reference.raft.messages import Entry, Message
+from cluster.requests import ok
 
 __all__ = ["BUGS"]
 

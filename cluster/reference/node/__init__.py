@@ -4,7 +4,6 @@ process shell.
 `Node` gets time, disk, randomness, an outbox and an event sink from its caller, and never blocks.
 
 * `config`             configuration of a node;
-* `requests`           requests of clients, administrators and inspectors, and the replies;
 * `request_handlers`   what each kind of request does;
 * `crash_points`       the list of crash points, and the probe that strikes there;
 * `journal`            Raft's persistent state in the write-ahead log;

@@ -30,8 +30,8 @@ from cluster.reference.node.frames import (
     frame,
 )
 from cluster.reference.node.process_config import Address
-from cluster.reference.node.requests import Request
 from cluster.reference.raft.messages import Message
+from cluster.requests import Request
 
 __all__ = [
     "CLIENT_BUFFER_BYTES_MAX",

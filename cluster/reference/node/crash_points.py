@@ -16,8 +16,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol
 
-from cluster.reference.node.requests import CrashOrder
 from cluster.reference.storage.disk import Disk
+from cluster.requests import CrashOrder
 from cluster.trace import Event, FalseClaim, HitPoint, Passed
 
 __all__ = [

@@ -10,8 +10,8 @@ from cluster.reference.machine.entries import OPCODE_KV, body_of, opcode_of
 from cluster.reference.machine.kv_requests import KvMalformed, decode_kv
 from cluster.reference.node.group_state import GroupState
 from cluster.reference.node.outbox import Outbox
-from cluster.reference.node.requests import Reply, unknown
 from cluster.reference.raft.messages import Entry, ForwardedWrite
+from cluster.requests import Reply, unknown
 
 __all__ = ["FORWARDED_MAX", "FORWARDED_TIMEOUT_NS", "ForwardedWrites"]
 

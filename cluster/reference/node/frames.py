@@ -22,8 +22,8 @@ from typing import Literal, TypeVar
 import msgspec
 from crc32c import crc32c
 
-from cluster.reference.node.requests import Reply, Request
 from cluster.reference.raft.messages import Message
+from cluster.requests import Reply, Request
 
 __all__ = [
     "FRAME_BYTES_MAX",

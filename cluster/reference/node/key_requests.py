@@ -54,8 +54,8 @@ from cluster.reference.machine.sealed_rows import is_encrypted
 from cluster.reference.node.member_poll import MemberPoll
 from cluster.reference.node.queries import Query
 from cluster.reference.node.replica import Replica
-from cluster.reference.node.requests import Reply, ok, refused
 from cluster.reference.raft.errors import NotLeader, NotNow
+from cluster.requests import Reply, ok, refused
 
 __all__ = ["KEY_METHODS", "answer_key_request", "keys_as_data"]
 

@@ -35,12 +35,12 @@ from cluster.reference.node.key_file import key_source
 from cluster.reference.node.node import Node
 from cluster.reference.node.process_config import ConfigRefused, ProcessConfig, read_process_config
 from cluster.reference.node.replica import NodeHalted
-from cluster.reference.node.requests import CrashOrder
 from cluster.reference.node.server import Server
 from cluster.reference.node.start_rotation import rotate_once
 from cluster.reference.node.trace_file import TraceFile
 from cluster.reference.storage.mounted_disk import MountedDisk
 from cluster.reference.storage.real_disk import RealDisk
+from cluster.requests import CrashOrder
 
 __all__ = ["EXIT_CONFIG", "EXIT_MISTAKE", "EXIT_REFUSED", "main"]
 

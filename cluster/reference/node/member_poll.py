@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from cluster.reference.encryption.identity import full_node_id
-from cluster.reference.node.requests import Reply, refused
 from cluster.reference.raft.messages import Capability, CapabilityRequest
+from cluster.requests import Reply, refused
 
 __all__ = ["MemberPoll", "capability"]
 

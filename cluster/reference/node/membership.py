@@ -19,9 +19,9 @@ import msgspec
 
 from cluster.reference.node.group_state import GroupState
 from cluster.reference.node.peers import Peers, save_peers
-from cluster.reference.node.requests import Reply, ok, refused, unknown
 from cluster.reference.raft.configuration import Change, Configuration
 from cluster.reference.raft.core import Raft
+from cluster.requests import Reply, ok, refused, unknown
 
 __all__ = ["PendingTransfer", "configuration_as_data", "parse_change", "save_configuration"]
 

@@ -24,9 +24,9 @@ from cluster.reference.node.halted import NodeHalted
 from cluster.reference.node.key_guards import KeySource, open_keys
 from cluster.reference.node.replica import Outbox, Replica
 from cluster.reference.node.request_handlers import RequestHandlers
-from cluster.reference.node.requests import CrashOrder, Request
 from cluster.reference.raft.messages import Message
 from cluster.reference.storage.disk import Disk
+from cluster.requests import CrashOrder, Request
 from cluster.trace import Event
 
 __all__ = ["Node"]

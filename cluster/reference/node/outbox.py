@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from cluster.reference.node.requests import Reply
 from cluster.reference.raft.messages import Message
+from cluster.requests import Reply
 
 __all__ = ["Outbox"]
 

@@ -12,7 +12,7 @@ from typing import Annotated
 import msgspec
 
 from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.requests import CrashOrder
+from cluster.requests import CrashOrder
 
 __all__ = [
     "Address",

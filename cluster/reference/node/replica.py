@@ -40,7 +40,6 @@ from cluster.reference.node.membership import PendingTransfer, save_configuratio
 from cluster.reference.node.outbox import Outbox
 from cluster.reference.node.queries import Query
 from cluster.reference.node.recovery import RecoveredGroup, open_group
-from cluster.reference.node.requests import Reply, ok, refused, unknown
 from cluster.reference.node.snapshots import install_received, take_snapshot
 from cluster.reference.node.trace_events import TraceEmitter
 from cluster.reference.node.waiting_reads import WaitingReads
@@ -57,6 +56,7 @@ from cluster.reference.raft.messages import (
 from cluster.reference.raft.ready import Ready
 from cluster.reference.storage.disk import Disk
 from cluster.reference.storage.wal import LogFailed
+from cluster.requests import Reply, ok, refused, unknown
 
 __all__ = ["NodeHalted", "Outbox", "Replica"]
 

@@ -1,8 +1,46 @@
 """Handlers for requests of clients, administrators and inspectors, by kind of request.
 
-Checks permissions and turns exceptions into replies; the replica does the work. The public admin
-surface is closed at this stage (specification §6.2, head). To add a kind of request, add a method
-and its row in `RequestHandlers`, and describe it in `requests`.
+Checks permissions and turns exceptions into replies; the replica does the work. To add a kind of
+request, add a method and its row in `RequestHandlers`, and describe it here.
+
+Kinds of requests (`Request.kind`) and their `body`:
+
+========================  ==========================================================================
+``kv``                    ``client``, ``sequence``, ``op`` (put, delete, cas, append), ``key``,
+                          ``value``, ``expected``; with versions also ``ttl_ms``
+``get``                   ``key``; a linearizable read at any node; with ``stale`` a read of the
+                          node's own state, once its applied index has reached ``at_least``
+``txn``                   ``operations``, an atomic list of ``[op, key, value]`` (`MicroOperation`);
+                          ``client``, ``sequence``; with only ``r`` and ``compare`` it is a
+                          linearizable read at any node and needs no ``client`` and ``sequence``,
+                          but may have ``stale`` and ``at_least`` like ``get``; with versions also
+                          ``ttl_ms``, or ``at``, the timestamp to read at (0: now)
+``status``                nothing; returns role, term, leader, applied and commit index and
+                          configuration of the group, ``wall_ns`` (the wall clock) and ``stamp_ns``
+                          (a timestamp later than all earlier ones of this incarnation)
+``membership.change``     ``adds`` (learners), ``promotes``, ``removes``: lists of names, changed
+                          together; ``expected_index``, the required index of the present
+                          configuration
+``membership.transfer``   ``target``: the voter that is to lead
+``admin.<Method>``        the public methods that administer encryption (`key_requests`)
+``inspect.state``         nothing; returns the state of one group
+``inspect.register``      ``dek_id``, ``full_node_id``, ``local_epoch``; the leader checks it
+``inspect.propose_raw``   ``payload`` in hexadecimal; skips all checks
+``inspect.snapshot``      nothing; starts a local snapshot
+``crash.arm``             the fields of `CrashOrder`
+``crash.disarm``          nothing
+``link.cut``              the fields of `process_config.LinkCuts`; replaces earlier cuts
+``link.heal``             nothing
+``clock.rate``            ``drift_ppm``: how much faster the node's monotonic clock runs from now on
+========================  ==========================================================================
+
+The reply to ``kv`` and ``txn`` holds the ``result`` (`KvResponse`) and the log ``index`` at which
+it was computed; the reply to ``get`` holds ``index`` and ``value``. With versions, the reply to a
+transaction that only reads also holds its timestamp ``at``.
+
+A node refuses ``inspect.*`` and ``crash.*`` unless its configuration allows them. ``link.*`` and
+``clock.*`` need the same permission as ``crash.*``; the process shell (`server`) handles them, not
+the node.
 """
 
 from __future__ import annotations
@@ -33,8 +71,8 @@ from cluster.reference.node.member_poll import MemberPoll
 from cluster.reference.node.membership import configuration_as_data, parse_change
 from cluster.reference.node.queries import Query
 from cluster.reference.node.replica import Outbox, Replica
-from cluster.reference.node.requests import CrashOrder, Reply, Request, ok, refused
 from cluster.reference.raft.core import NotLeader, NotNow, TooManyInFlight
+from cluster.requests import CrashOrder, Reply, Request, ok, refused
 from cluster.trace import ReadAsked
 
 __all__ = ["RequestHandlers"]

@@ -31,8 +31,8 @@ from cluster.reference.node.frames import (
     frame,
 )
 from cluster.reference.node.process_config import ClockRate, LinkCuts, ProcessConfig
-from cluster.reference.node.requests import Reply, Request, ok, refused, unknown
 from cluster.reference.raft.messages import Message
+from cluster.requests import Reply, Request, ok, refused, unknown
 
 __all__ = ["ServedNode", "Server"]
 
@@ -296,7 +296,7 @@ class Server:
     # -- links and clock ---------------------------------------------------------------------------
 
     def _handle_in_shell(self, request: Request) -> Reply:
-        """Handle a request about links or the clock (see `cluster.reference.node.requests`)."""
+        """Handle a request about links or the clock (see `request_handlers`)."""
         if not self._config.node.crash_points:
             return refused("PermissionDenied", "this node was started without crash points")
         try:

@@ -15,7 +15,7 @@ from cluster.reference.client import NodeConnection
 from cluster.reference.encryption.aes_gcm import KEY_BYTES, NONCE_BYTES
 from cluster.reference.encryption.key_wrapping import wrap_key
 from cluster.reference.node.process_config import ProcessConfig
-from cluster.reference.node.requests import Request
+from cluster.requests import Request
 
 __all__ = ["rotate_once"]
 

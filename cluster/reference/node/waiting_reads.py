@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from cluster.reference.node.group_state import GroupState
 from cluster.reference.node.outbox import Outbox
 from cluster.reference.node.queries import Query
-from cluster.reference.node.requests import ok, refused, unknown
 from cluster.reference.node.trace_events import TraceEmitter
 from cluster.reference.raft.ready import ReadState
+from cluster.requests import ok, refused, unknown
 
 __all__ = ["READ_TIMEOUT_NS", "WaitingReads"]
 

@@ -21,7 +21,6 @@ from __future__ import annotations
 from typing import Protocol
 
 __all__ = [
-    "SECTOR_BYTES",
     "Disk",
     "DiskFault",
     "DiskFull",
@@ -30,8 +29,6 @@ __all__ = [
     "Lock",
     "LockHeld",
 ]
-
-SECTOR_BYTES = 512
 
 Lines = list[str]
 """An alias because `list` is a method of `Disk`."""

@@ -1,8 +1,7 @@
 """`MountedDisk`: a `Disk` on a file system that can simulate power losses.
 
 The file system is `cluster.worlds.host.power_disk`. It tracks itself what is durable, for all
-programs that use it. This module has its interface: extended attributes that mark a crash point and
-cut the power, and a hidden file that lists un-synced data.
+programs that use it. `cluster.mount_protocol` has its interface.
 """
 
 from __future__ import annotations
@@ -12,31 +11,13 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.mount_protocol import MARK, NO_DATA, POWER_OFF, UNSYNCED_FILE, UnsyncedWork
+from cluster.power_loss import Below
 from cluster.reference.storage.disk import Lines, Lock
-from cluster.reference.storage.power_loss import Below
 from cluster.reference.storage.real_disk import RealDisk
 from cluster.reference.storage.unsynced import Unsynced
 
-__all__ = ["MARK", "NO_DATA", "POWER_OFF", "UNSYNCED_FILE", "MountedDisk", "UnsyncedWork"]
-
-MARK = "user.reprise.point"
-"""Set on the mount point when a crash point is passed: its name, a space, and the entry in hand."""
-POWER_OFF = "user.reprise.power"
-"""Set on the mount point to cut the power; the value is the reason.
-
-All operations on the mount fail until the harness turns the power on.
-"""
-NO_DATA = "user.reprise.no_data"
-"""Set on a new file whose name counts as durable."""
-UNSYNCED_FILE = ".reprise-unsynced"
-"""A file at the mount point: `UnsyncedWork` as JSON, at the time when the file is opened."""
-
-
-class UnsyncedWork(msgspec.Struct, frozen=True):
-    """Un-synced data: (path, first byte, end) of files and (directory, name) of entries."""
-
-    files: list[tuple[str, int, int]]
-    entries: list[tuple[str, str]]
+__all__ = ["MountedDisk"]
 
 
 class MountedDisk(RealDisk):

@@ -14,8 +14,8 @@ import os
 from pathlib import Path
 from typing import NoReturn
 
+from cluster.power_loss import Below
 from cluster.reference.storage.disk import DiskFault, DiskFull, File, Lines, Lock, LockHeld
-from cluster.reference.storage.power_loss import Below
 from cluster.reference.storage.undo_file import (
     UNDO_DIRECTORY,
     DirectoryChange,

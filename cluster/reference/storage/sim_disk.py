@@ -18,8 +18,8 @@ from __future__ import annotations
 
 import errno
 
+from cluster.power_loss import Below, Change, change_entries, left_unsynced
 from cluster.reference.storage.disk import DiskFault, DiskFull, Lines, Lock, LockHeld
-from cluster.reference.storage.power_loss import Below, Change, change_entries, left_unsynced
 from cluster.reference.storage.sim_faults import DiskFaults
 from cluster.reference.storage.sim_tree import Directory, Inode, Node, copy_directory
 from cluster.reference.storage.unsynced import below_or_at, step_towards

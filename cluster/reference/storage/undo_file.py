@@ -27,7 +27,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from cluster.reference.storage.power_loss import (
+from cluster.power_loss import (
     Below,
     Change,
     Undo,

@@ -35,7 +35,8 @@ import weakref
 import apsw
 from crc32c import crc32c
 
-from cluster.reference.storage.disk import SECTOR_BYTES, Disk, File
+from cluster.power_loss import SECTOR_BYTES
+from cluster.reference.storage.disk import Disk, File
 
 __all__ = [
     "PAGE_BYTES",

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.reference.client import NodeConnection
-from cluster.reference.node.requests import Reply, Request, refused
+from cluster.requests import Reply, Request, refused
 
 __all__ = ["ContainerConnection"]
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from cluster.reference.client import NodeConnection
 from cluster.reference.node.replica import NodeHalted
-from cluster.reference.node.requests import CrashOrder
+from cluster.requests import CrashOrder
 from cluster.worlds.process.host import ProcessHandle
 
 __all__ = ["NodeRecord", "exit_cause", "log_tail"]

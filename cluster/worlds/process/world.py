@@ -27,7 +27,7 @@ from cluster.reference.client import NodeConnection
 from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.crash_points import check_order
 from cluster.reference.node.process_config import LinkCuts, ProcessConfig
-from cluster.reference.node.requests import CrashOrder, Reply, Request
+from cluster.requests import CrashOrder, Reply, Request
 from cluster.trace import Armed, Event, Fault, HitPoint, Stopped
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.process.host import Host, ProcessHandle, Site

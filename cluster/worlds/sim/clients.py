@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from cluster.reference.node.node import Node
-from cluster.reference.node.requests import Reply, Request, refused, unknown
+from cluster.requests import Reply, Request, refused, unknown
 from cluster.worlds.sim.kernel import Future, Kernel
 from cluster.worlds.sim.network import Network
 from cluster.worlds.sim.node_slot import NodeSlot

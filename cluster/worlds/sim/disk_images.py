@@ -1,7 +1,7 @@
 """Which disk contents a power loss may leave: every legal image of a disk snapshot, up to a limit.
 
 An image is the result of `SimDisk.power_loss` on a copy of the disk with one sequence of answers to
-its draws. The POSIX model is in `cluster.reference.storage.power_loss`; images that it cannot draw are not
+its draws. The POSIX model is in `cluster.power_loss`; images that it cannot draw are not
 listed here. Each unsynced sector, each unsynced directory change and each unsynced truncation is
 one *choice*, kept or lost. In addition, the last unsynced write of each file may be torn within a
 sector (`TEARS`) while everything else is kept.

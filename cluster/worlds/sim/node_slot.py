@@ -10,8 +10,8 @@ from typing import Any
 
 from cluster.reference.node.clock import NodeClock, WallClock
 from cluster.reference.node.node import Node
-from cluster.reference.node.requests import CrashOrder, Reply
 from cluster.reference.storage.sim_disk import SimDisk
+from cluster.requests import CrashOrder, Reply
 from cluster.worlds.sim.kernel import Future
 
 __all__ = ["NEVER_NS", "NodeSlot"]

@@ -11,9 +11,9 @@ from typing import Any, Protocol
 
 from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.replica import Outbox
-from cluster.reference.node.requests import Reply
 from cluster.reference.raft.messages import Message
 from cluster.reference.storage.sim_disk import SimDisk
+from cluster.requests import Reply
 from cluster.worlds.sim.node_slot import NodeSlot
 from cluster.worlds.sim.world import SimWorld
 

@@ -16,9 +16,9 @@ from cluster.reference.node.fatal_errors import REFUSALS
 from cluster.reference.node.key_guards import KeySource
 from cluster.reference.node.node import Node
 from cluster.reference.node.replica import NodeHalted
-from cluster.reference.node.requests import CrashOrder, Reply
 from cluster.reference.raft.messages import Message
 from cluster.reference.storage.sim_disk import SimDisk
+from cluster.requests import CrashOrder, Reply
 
 __all__ = ["RecoveryResult", "check_recovery"]
 

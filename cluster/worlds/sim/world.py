@@ -19,10 +19,10 @@ from cluster.reference.node.crash_points import check_order
 from cluster.reference.node.dump import dump_disk
 from cluster.reference.node.node import Node
 from cluster.reference.node.replica import Outbox
-from cluster.reference.node.requests import CrashOrder, Reply
 from cluster.reference.probe import Crash
 from cluster.reference.raft.messages import Message
 from cluster.reference.storage.sim_disk import SimDisk
+from cluster.requests import CrashOrder, Reply
 from cluster.trace import Armed, Event
 from cluster.worlds.damage import Damager, require_stopped
 from cluster.worlds.sim.clients import CLIENT, Clients, SimConnection

@@ -10,11 +10,11 @@ from __future__ import annotations
 import asyncio
 import inspect
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
-from cluster.reference.node.requests import Reply, Request, ok, refused, unknown
+from cluster.requests import Reply, Request, ok, refused, unknown
 from cluster.systems.system import Fail, Node, System
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import open_client
@@ -26,7 +26,7 @@ _DEFECTS = (AttributeError, ImportError, NameError, NotImplementedError, TypeErr
 
 
 class SystemConnection:
-    """A client's connection to one node. `Request.kind` is the method, ``arguments`` its arguments."""
+    """A client's connection to one node."""
 
     def __init__(self, system: System, node: Node, succeeded: Callable[[int], None]) -> None:
         """`succeeded` is called after each request that succeeded, with the CLOCK_MONOTONIC at which it
@@ -35,36 +35,38 @@ class SystemConnection:
         self.node = node.name
         self._succeeded = succeeded
         self._system = system
-        self._place = node
+        self._node = node
         self._client: Any = None
         self._thread = CallThread()
 
     async def call(self, request: Request, timeout_ns: int) -> Reply:
-        """See `cluster.worlds.world.Connection`. Raises what a defect in the client's code raises."""
-        if "arguments" not in request.body:
-            return refused("Unsupported", f"only our own nodes answer {request.kind}")
+        """Refuse: a system has only the methods of its client."""
+        return refused("Unsupported", f"only the reference cluster answers {request.kind}")
+
+    async def invoke(self, method: str, arguments: Sequence[Any], timeout_ns: int) -> Reply:
+        """Call a method of the client. Raises only what a defect in the client's code raises."""
         seconds = timeout_ns / 1e9
         if self._client is None:
             try:
                 async with asyncio.timeout(seconds):
-                    self._client = await open_client(self._thread, self._system, self._place)
+                    self._client = await open_client(self._thread, self._system, self._node)
             except Exception as error:  # noqa: BLE001 - a user's client may raise anything
                 self._raise_defect(error)
                 self._forget()
-                return refused("no client", _words(error))
-        method = getattr(self._client, request.kind)
+                return refused("no client", _one_line(error))
+        function = getattr(self._client, method)
         began_ns = time.monotonic_ns()
         try:
             async with asyncio.timeout(seconds):
-                value = await call(self._thread, method, *request.body["arguments"])
+                value = await call(self._thread, function, *arguments)
             self._succeeded(began_ns)
             return ok(value)
         except Fail as failure:
-            return refused("failed", _words(failure))
+            return refused("failed", _one_line(failure))
         except Exception as error:  # noqa: BLE001 - a user's client may raise anything
             self._forget()
             self._raise_defect(error)
-            return unknown(type(error).__name__, _words(error))
+            return unknown(type(error).__name__, _one_line(error))
 
     def close(self) -> None:
         """Close the client, if it has a method `close` or `aclose`."""
@@ -110,7 +112,7 @@ async def _close(close: Any) -> None:
             await close()
 
 
-def _words(error: BaseException) -> str:
+def _one_line(error: BaseException) -> str:
     """Return the error as one line."""
     text = " ".join(str(error).split())
     return text or type(error).__name__

@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 
 from cluster.ledger import LedgerPart, LedgerRecord
-from cluster.reference.node.requests import CrashOrder
+from cluster.requests import CrashOrder
 from cluster.systems.system import Node, System
 from cluster.trace import Event, Fault, Stopped, VersionStarted, WorkLost
 from cluster.worlds.damage import require_stopped

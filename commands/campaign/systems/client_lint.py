@@ -17,7 +17,6 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.node.requests import Request
 from cluster.systems.system import Node, System
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.isolated.hosts import IsolatedHosts
@@ -104,7 +103,7 @@ class _Caller:
         """Call a method, again if it fails: other nodes may need a moment. Raises ClientFails."""
         end_s = time.monotonic() + _ATTEMPTS_S
         for _ in range(_ATTEMPTS):
-            reply = await self._connection.call(_request(method, *arguments), _TIMEOUT_NS)
+            reply = await self._connection.invoke(method, arguments, _TIMEOUT_NS)
             if reply.status == "ok":
                 return reply.value
             if time.monotonic() > end_s:
@@ -353,7 +352,7 @@ class _Method:
             await self._connect(connection)
             self._cutter.arm(number, closes=closes, meanwhile=meanwhile)
             timeout_ns = round(self._system.timeout_s * 1e9)
-            reply = await connection.call(_request(self._method, *arguments), timeout_ns)
+            reply = await connection.invoke(self._method, arguments, timeout_ns)
             was_cut, asked_again = await self._cutter.disarm(), self._cutter.asked_again
         finally:
             connection.close()
@@ -386,7 +385,3 @@ async def _leader(system: System, nodes: Sequence[Node]) -> int:
     finally:
         thread.close()
     return next((place for place, node in enumerate(nodes) if node.name == name), 0)
-
-
-def _request(method: str, *arguments: Any) -> Request:
-    return Request(method, {"arguments": arguments})

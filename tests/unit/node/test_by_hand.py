@@ -11,7 +11,7 @@ import pytest
 from cluster.reference import query_cli
 from cluster.reference.node import start_node
 from cluster.reference.node.process_config import read_process_config
-from cluster.reference.node.requests import Reply, Request
+from cluster.requests import Reply, Request
 
 
 def test_each_start_of_a_directory_is_counted(tmp_path, monkeypatch):

@@ -17,7 +17,7 @@ from cluster.reference.node.frames import (
     decode_request_frame,
     frame,
 )
-from cluster.reference.node.requests import Request, ok
+from cluster.requests import Request, ok
 from cluster.worlds.local.ports import HeldPorts
 
 SECOND_NS = 1_000_000_000

@@ -20,10 +20,10 @@ from cluster.reference.encryption.sidecar import SIDECAR_NAME, ActiveKeys, Sidec
 from cluster.reference.machine.entries import encode_entry, encode_registration_payload
 from cluster.reference.node.crash_points import KEY_POINTS
 from cluster.reference.node.key_guards import check_own_registrations
-from cluster.reference.node.requests import CrashOrder
 from cluster.reference.probe import Crash, SilentProbe
 from cluster.reference.raft.messages import Entry
 from cluster.reference.storage.sim_disk import SimDisk
+from cluster.requests import CrashOrder
 from cluster.trace import EpochBegun, Halted, KeysStored
 from harness.run_keys import KEK, data_key, wrapped_data_key
 

@@ -25,8 +25,8 @@ from cluster.reference.node.frames import (
     decode_request_frame,
     frame,
 )
-from cluster.reference.node.requests import Reply, Request
 from cluster.reference.raft.messages import Append, Entry, VoteReply
+from cluster.requests import Reply, Request
 
 HELLO = Hello(version=1, kind="peer", cluster="c", node="n1", incarnation=2, to="n2")
 

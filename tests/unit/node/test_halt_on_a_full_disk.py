@@ -5,8 +5,8 @@ import pytest
 from node_lab import Lab
 
 from cluster.reference.node.replica import NodeHalted
-from cluster.reference.node.requests import CrashOrder
 from cluster.reference.storage.wal import LogFailed
+from cluster.requests import CrashOrder
 
 
 def test_a_full_disk_halts_although_the_halt_cannot_be_written_down(monkeypatch):

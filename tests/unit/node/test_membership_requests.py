@@ -5,8 +5,8 @@ from node_lab import MS, Lab
 
 from cluster.reference.node.dump import dump_disk
 from cluster.reference.node.membership import PendingTransfer
-from cluster.reference.node.requests import CrashOrder
 from cluster.reference.probe import Crash
+from cluster.requests import CrashOrder
 from cluster.trace import Reconfigured
 
 WITH_LEARNER = {"index": 2, "voters": ["n1"], "outgoing": [], "learners": ["n2"]}

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from node_lab import MS, Lab
 
-from cluster.reference.node.requests import CrashOrder
 from cluster.reference.probe import Crash
 from cluster.reference.raft.messages import Append, AppendReply, Entry, VoteReply, VoteRequest
+from cluster.requests import CrashOrder
 from cluster.trace import Applied, FalseClaim
 
 TRIO = ("n1", "n2", "n3")

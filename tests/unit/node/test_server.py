@@ -21,9 +21,9 @@ from cluster.reference.node.frames import (
     frame,
 )
 from cluster.reference.node.process_config import LinkCuts, ProcessConfig
-from cluster.reference.node.requests import Request, ok
 from cluster.reference.node.server import Server
 from cluster.reference.raft.messages import Heartbeat
+from cluster.requests import Request, ok
 from cluster.worlds.local.ports import HeldPorts
 
 SECOND_NS = 1_000_000_000

@@ -4,8 +4,8 @@ import pytest
 from node_lab import Lab
 
 from cluster.reference.node.node import Node
-from cluster.reference.node.requests import CrashOrder
 from cluster.reference.probe import Crash
+from cluster.requests import CrashOrder
 
 
 def snapshot_now(lab: Lab, node: Node) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.reference.node.requests import Reply, Request
+from cluster.requests import Reply
 from cluster.systems.system import Node
 from cluster.worlds.system.client_programs import _POOLS, end_clients, keep_errors
 from cluster.worlds.system.connection import SystemConnection
@@ -89,7 +89,7 @@ def connected(
 async def asked(connection: SystemConnection, method: str, *arguments: int) -> Reply:
     """Call a method; one that hangs gets 50 ms."""
     timeout_ns = SECOND_NS // 20 if method == "hang" else 20 * SECOND_NS
-    return await connection.call(Request(method, {"arguments": arguments}), timeout_ns)
+    return await connection.invoke(method, arguments, timeout_ns)
 
 
 def idle() -> bool:

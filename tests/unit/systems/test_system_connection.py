@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from cluster.reference.node.requests import Reply, Request
+from cluster.requests import Reply
 from cluster.systems.system import Fail, Node, System
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.connection import SystemConnection
@@ -83,7 +83,7 @@ def connected(
 def asked(connection: SystemConnection, method: str) -> Coroutine[Any, Any, Reply]:
     """Call a method without arguments; one that never answers gets 50 ms."""
     timeout_ns = SECOND_NS // 20 if method in ("blocks", "hangs") else 5 * SECOND_NS
-    return connection.call(Request(method, {"arguments": ()}), timeout_ns)
+    return connection.invoke(method, (), timeout_ns)
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.reference.node.requests import Reply, Request, ok, refused, unknown
+from cluster.requests import Reply, ok, refused, unknown
 from cluster.systems.redis import Client as RedisClient
 from cluster.systems.system import System
 from cluster.trace import Fault, Logged
@@ -36,9 +36,9 @@ class Connection:
         self.replies = replies
         self.calls: list[tuple[Any, ...]] = []
 
-    async def call(self, request: Request, _timeout_ns: int) -> Reply:
-        self.calls.append((request.kind, *request.body["arguments"]))
-        return self.replies[request.kind]
+    async def invoke(self, method: str, arguments: Any, _timeout_ns: int) -> Reply:
+        self.calls.append((method, *arguments))
+        return self.replies[method]
 
     def close(self) -> None:
         pass
@@ -177,9 +177,9 @@ class SlowWorld(WallTimeline):
         self.node = node
         return self
 
-    async def call(self, request: Request, _timeout_ns: int) -> Reply:
+    async def invoke(self, method: str, arguments: Any, _timeout_ns: int) -> Reply:
         await asyncio.sleep(0.001)
-        [key, *_] = request.body["arguments"]
+        [key, *_] = arguments
         return unknown("Reset", "gone") if key in self.lost else ok(1)
 
     def close(self) -> None:
@@ -194,7 +194,7 @@ def test_many_keys_are_read_over_several_connections(lost: tuple[str, ...], ende
 
     async def main() -> None:
         client = await SystemClient(way_for("set", KEY_VALUE).carry, 1).open(world, "n1", 0)
-        client._line.tried.sent.update(dict.fromkeys(range(400)))
+        client._caller.tried.sent.update(dict.fromkeys(range(400)))
         done.append(await client.invoke(Operation(f="read")))
 
     world.run(main())

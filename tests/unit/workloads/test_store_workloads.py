@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 from cluster.reference.bugs.catalogue import CATALOGUE
 from cluster.reference.machine.kv_requests import KvResponse
-from cluster.reference.node.requests import Reply, ok, refused, unknown
+from cluster.requests import Reply, ok, refused, unknown
 from cluster.worlds.tape import Stream
 from commands.campaign.run.simulation import simulate
 from commands.cli.run import command

@@ -2,7 +2,7 @@
 
 A daemon serves a directory (SOURCE) at a mount point (MOUNT) and keeps the earlier content of
 everything that is not yet synced. A power loss restores that, by the rules of
-`cluster.reference.storage.power_loss`, which the simulated disk follows too.
+`cluster.power_loss`, which the simulated disk follows too.
 
 =================  =================================================================================
 `unsynced_names`   pure: which changes of directories are not durable, and which of them survive

@@ -18,7 +18,7 @@ import stat
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from cluster.reference.storage.power_loss import Below, Undo
+from cluster.power_loss import Below, Undo
 from cluster.worlds.host.power_disk.spans import any_sectors, in_order
 from cluster.worlds.host.power_disk.sparse_file import undo_in_place
 from cluster.worlds.host.power_disk.unsynced_bytes import UnsyncedBytes

@@ -1,6 +1,6 @@
 """Requests and replies between harness and daemon of a mounted disk: JSON, one message a line.
 
-What programs on the mount can send to the daemon is in `cluster.reference.storage.mounted_disk`.
+What programs on the mount can send to the daemon is in `cluster.mount_protocol`.
 """
 
 from __future__ import annotations

@@ -28,7 +28,7 @@ from typing import Any, ParamSpec, TypeVar
 import mfusepy  # type: ignore[import-untyped]  # it has no types
 import msgspec
 
-from cluster.reference.storage.mounted_disk import (
+from cluster.mount_protocol import (
     MARK,
     NO_DATA,
     POWER_OFF,

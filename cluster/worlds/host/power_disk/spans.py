@@ -1,7 +1,7 @@
 """What a sync or a power loss leaves of a file's un-synced writes, as ranges of bytes. Pure.
 
 The cost depends on what was written, not on the size of the file. A *tear* draws what survives a
-power loss: `any_sectors` is the worst case of `cluster.reference.storage.power_loss`, and `in_order` stays
+power loss: `any_sectors` is the worst case of `cluster.power_loss`, and `in_order` stays
 within what ext4 leaves.
 """
 
@@ -10,8 +10,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
 
-from cluster.reference.storage.disk import SECTOR_BYTES
-from cluster.reference.storage.power_loss import Below, Undo, drawn_sectors
+from cluster.power_loss import SECTOR_BYTES, Below, Undo, drawn_sectors
 
 __all__ = ["PAGE_BYTES", "Span", "any_sectors", "in_order", "outside", "whole_pages"]
 

@@ -8,7 +8,7 @@ import os
 import stat
 from collections.abc import Sequence
 
-from cluster.reference.storage.power_loss import Undo
+from cluster.power_loss import Undo
 from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span, whole_pages
 
 __all__ = ["KEEP_SIZE", "PUNCH_HOLE", "punch", "undo_in_place", "undo_of"]

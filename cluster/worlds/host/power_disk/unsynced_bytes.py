@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from cluster.reference.storage.power_loss import Undo
+from cluster.power_loss import Undo
 from cluster.worlds.host.power_disk.spans import Span, outside, whole_pages
 
 __all__ = ["UnsyncedBytes"]

@@ -1,6 +1,6 @@
 """The un-synced changes of directories, and which of them survive a power loss.
 
-Pure; directories and files are inode numbers. The rules are those of `cluster.reference.storage.power_loss`,
+Pure; directories and files are inode numbers. The rules are those of `cluster.power_loss`,
 and two for what that model does not have:
 
 * A *link* is one name of one file, with a number that renames do not change. Two hard links of a
@@ -16,7 +16,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from cluster.reference.storage.power_loss import Below, change_entries
+from cluster.power_loss import Below, change_entries
 
 __all__ = ["Change", "Link", "Names", "UnsyncedNames"]
 

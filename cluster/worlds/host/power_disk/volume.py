@@ -19,7 +19,7 @@ import os
 import stat
 from collections.abc import Callable
 
-from cluster.reference.storage.power_loss import Below
+from cluster.power_loss import Below
 from cluster.worlds.host.power_disk.backing import Backing
 from cluster.worlds.host.power_disk.device import Device
 from cluster.worlds.host.power_disk.journal import Journal

@@ -14,7 +14,7 @@ from unittest.mock import Mock
 import pytest
 
 import cluster
-from cluster.reference.node.requests import Request
+from cluster.requests import Request
 from cluster.worlds.docker import daemon, system_hosts
 from cluster.worlds.docker.cleanup import is_dead, labels, this_harness
 from cluster.worlds.docker.client_connection import ContainerConnection

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.reference.storage.power_loss import surviving_content
+from cluster.power_loss import surviving_content
 from cluster.worlds.host.power_disk.unsynced_bytes import UnsyncedBytes
 
 FILE = 7

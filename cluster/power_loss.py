@@ -13,9 +13,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TypeVar
 
-from cluster.reference.storage.disk import SECTOR_BYTES
-
 __all__ = [
+    "SECTOR_BYTES",
     "Below",
     "Change",
     "Undo",
@@ -25,6 +24,8 @@ __all__ = [
     "surviving_content",
     "surviving_entries",
 ]
+
+SECTOR_BYTES = 512
 
 Below = Callable[[int], int]
 

@@ -1,0 +1,27 @@
+"""What a program can say to the mounted disk (`cluster.worlds.host.power_disk`), and ask it.
+
+Extended attributes mark a crash point and cut the power; a hidden file lists un-synced data.
+"""
+
+import msgspec
+
+__all__ = ["MARK", "NO_DATA", "POWER_OFF", "UNSYNCED_FILE", "UnsyncedWork"]
+
+MARK = "user.reprise.point"
+"""Set on the mount point when a crash point is passed: its name, a space, and the entry in hand."""
+POWER_OFF = "user.reprise.power"
+"""Set on the mount point to cut the power; the value is the reason.
+
+All operations on the mount fail until the harness turns the power on.
+"""
+NO_DATA = "user.reprise.no_data"
+"""Set on a new file whose name counts as durable."""
+UNSYNCED_FILE = ".reprise-unsynced"
+"""A file at the mount point: `UnsyncedWork` as JSON, at the time when the file is opened."""
+
+
+class UnsyncedWork(msgspec.Struct, frozen=True):
+    """Un-synced data: (path, first byte, end) of files and (directory, name) of entries."""
+
+    files: list[tuple[str, int, int]]
+    entries: list[tuple[str, str]]
