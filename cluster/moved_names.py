@@ -483,6 +483,7 @@ NAMES: Final = {
     "reports.shrink_page:Told": "RunEvent",
     "reports.shrink_page:told": "run_events",
     "reports.verdicts:reproduce": "reproduce_command",
+    "reports.verdicts:verdict_word": "harness.checkers.checker:verdict_word",
     "workloads.catalogue:Offer": "WorkloadEntry",
     "workloads.exact:spelled": "toml_value",
     "workloads.key_value:KeyValueLine": "KeyValueConnection",

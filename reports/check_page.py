@@ -12,10 +12,12 @@ from typing import Any, Final
 
 import msgspec
 
+from harness.checkers.checker import verdict_word
+from harness.checkers.invariant_names import name_of
+from harness.run_result import CheckResult
 from reports.facts import single_facts, tables
 from reports.page import environment
 from reports.svg import Bar, cycle, timeline
-from reports.verdicts import verdict_word
 
 __all__ = ["FINDINGS_MAX", "FindingOperations", "render_check"]
 
@@ -51,25 +53,20 @@ def render_check(
     `results` is the object that ``--json`` prints, `shown` belongs to its evidence, and `command`
     repeats the check.
     """
-    evidence = results["evidence"]
+    results = CheckResult.of(results)
+    evidence = results.evidence
     facts = {
         name: ", ".join(map(str, value)) or "none" if isinstance(value, list) else value
-        for name, value in results["facts"].items()
+        for name, value in results.facts.items()
     }
+    torn = f"ignored an incomplete last line: {results.torn[:60]!r}"
     context = {
-        "verdict": verdict_word(results["valid"]),
-        "title": f"{Path(results['file']).name} as {results['model']}",
+        "verdict": verdict_word(results.valid),
+        "title": f"{Path(results.file).name} as {results.model}",
         "headline": _headline(results),
         "about": _about(results),
         "command": command,
-        "notes": [
-            *results["notes"],
-            *(
-                [f"ignored an incomplete last line: {results['torn'][:60]!r}"]
-                if results["torn"]
-                else []
-            ),
-        ],
+        "notes": [*results.notes, torn] if results.torn else results.notes,
         "findings": [
             _finding(
                 number, found, shown[number - 1] if number <= len(shown) else FindingOperations()
@@ -85,29 +82,26 @@ def render_check(
     return environment().get_template("check.html").render(context)
 
 
-def _headline(results: Mapping[str, Any]) -> str:
+def _headline(results: CheckResult) -> str:
     """Return a sentence with the verdict, the model and the first finding."""
-    tested = f"{results['operations']:,} operations against the model: {results['words']}"
-    if results["valid"] is True:
+    tested = f"{results.operations:,} operations against the model: {results.words}"
+    if results.valid is True:
         return f"Checked {tested}. No violation found."
-    first = (
-        str(results["evidence"][0]["what"]).split("\n", 1)[0].rstrip(":.")
-        if results["evidence"]
-        else "no finding"
-    )
-    result = "Violation" if results["valid"] is False else "Inconclusive"
+    first = str(results.evidence[0]["what"]) if results.evidence else "no finding"
+    first = first.split("\n", 1)[0].rstrip(":.")
+    result = "Violation" if results.valid is False else "Inconclusive"
     return f"Checked {tested}. {result}: {first}."
 
 
-def _about(results: Mapping[str, Any]) -> list[tuple[str, str]]:
+def _about(results: CheckResult) -> list[tuple[str, str]]:
     """Return names and values for the list below the verdict."""
     return [
-        ("file", results["file"]),
-        ("format", results["format"]),
-        ("model", results["model"]),
-        ("operations", f"{results['operations']:,}"),
-        ("findings", f"{len(results['evidence']):,}"),
-        ("time", f"{results['wall_s']:.2f} s"),
+        ("file", results.file),
+        ("format", results.format),
+        ("model", results.model),
+        ("operations", f"{results.operations:,}"),
+        ("findings", f"{len(results.evidence):,}"),
+        ("time", f"{results.wall_s:.2f} s"),
     ]
 
 
@@ -121,7 +115,7 @@ def _finding(number: int, found: Mapping[str, Any], shown: FindingOperations) ->
     window = timeline(shown.bars)
     return _Finding(
         number=number,
-        name=str(found.get("invariant", "")),
+        name=name_of(str(found.get("invariant", ""))),
         lead=lead,
         sentences=sentences,
         pictures=[*pictures, *([window] if window else [])],

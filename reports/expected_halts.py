@@ -17,6 +17,7 @@ from harness.checkers.registry.reference_model import (
     Expectation,
     reference_registries,
 )
+from harness.run_result import RunResult
 
 __all__ = ["PlannedHalt", "planned_halts"]
 
@@ -46,7 +47,7 @@ class PlannedHalt(msgspec.Struct, frozen=True, kw_only=True):
 
 def planned_halts(results: Mapping[str, Any], trace: Sequence[Event]) -> list[PlannedHalt]:
     """Return the halts that the run planned and saw."""
-    poison = str((results.get("plan") or {}).get("poison") or "none").split("-", maxsplit=1)[0]
+    poison = str(RunResult.of(results).plan.get("poison") or "none").split("-", maxsplit=1)[0]
     if poison == "none":
         return []
     found = []

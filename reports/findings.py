@@ -14,6 +14,7 @@ import msgspec
 from cluster.reference.machine.kv_requests import KvRequest
 from cluster.trace import Applied, Event, ReadAnswered
 from harness.checkers.finding_order import FindingKind, alike, summary
+from harness.checkers.invariant_names import name_of, named_finding
 from harness.history.operation import NEMESIS, Operation
 from reports.operation_context import (
     answer_to,
@@ -47,7 +48,7 @@ _CYCLES: Final = 3
 _SHOWN_FIELDS: Final = frozenset(
     {"what", "summary", "checker", "invariant", "node", "group", "index", "crash_point", "epoch_entry",
      "epoch_row", "time_ns", "times", "alike", "operations", "contradicts", "failed_write", "rows", "rows_differing",
-     "state_hash", "expected_hash", "steps", "cycles", "dot", "svg"}
+     "state_hash", "expected_hash", "steps", "cycles", "dot", "svg", "durable_id"}
 )  # fmt: skip
 
 
@@ -152,7 +153,7 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         _event_line(event, found, at_ns, context.trace)
         for event in _story(found, named, at_ns, crashes, context)
     ]
-    what, *sentences = str(found.get("what", "no description")).split("\n")
+    what, *sentences = named_finding(str(found.get("what", "no description"))).split("\n")
     if found.get("summary"):
         what, sentences = summary(found), [what.split(";", 1)[0].rstrip(":")]
     unsynced = unsynced_sentence(crashes)
@@ -163,7 +164,7 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         sentences=[*sentences, unsynced] if unsynced else sentences,
         crashes=crash_sentence(crashes),
         checker=str(found.get("checker", "")),
-        invariant=str(found.get("invariant", "")),
+        invariant=name_of(str(found.get("invariant", ""))),
         node=str(found.get("node", "")),
         group=int(found.get("group") or 0),
         index=found.get("index") or None,

@@ -10,15 +10,15 @@ import tomllib
 from collections import Counter
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 
+from harness.checkers.checker import verdict_word
 from harness.checkers.finding_order import finding_kinds, summary
-from harness.run_result import RunResult
+from harness.run_result import CheckResult, RunResult
 from harness.store import NotARunFolder, RunFolder, Store
 from reports.page import ASSETS, environment
-from reports.verdicts import verdict_word
 from reports.wording import options_phrase, start_phrase, time_phrase
 
 __all__ = ["IndexRow", "index_rows", "render_index", "write_index"]
@@ -102,17 +102,17 @@ def _row(store: Store, folder: RunFolder) -> IndexRow:
     except NotARunFolder:
         results = RunResult.of(_planned(folder))
     return IndexRow(
-        verdict=verdict_word(results["valid"]) if "valid" in results else "unfinished",
-        workload=str(results.get("workload", "")),
-        world=str(results.get("world", "")),
+        verdict=_verdict(results),
+        workload=str(results.workload),
+        world=str(results.world),
         seed=str(results.get("seed", "")),
         duration=time_phrase(int(results.get("duration_ns", -1))),
         name=folder.test_name,
         started=folder.start_time,
         remark=_remark(results),
         link=str(folder.report.relative_to(store.root)) if folder.report.exists() else "",
-        version=str(results.get("environment", {}).get("code", "")),
-        options=options_phrase(results.get("system_options") or {}),
+        version=results.environment.get("code", ""),
+        options=options_phrase(results.system_options),
     )
 
 
@@ -124,20 +124,20 @@ def _is_check(results: Path) -> bool:
 
 def _check(store: Store, path: Path) -> IndexRow:
     """Return the row of a ``reprise check``."""
-    results = _read(path)
-    evidence = results.get("evidence") or [{}]
+    results = CheckResult.of(_read(path))
+    evidence = results.evidence or [{}]
     report = path.with_name("report.html")
     seconds = results.get("wall_s")
     return IndexRow(
         kind="check",
-        verdict=_VERDICTS.get(str(results.get("valid")), "unfinished"),
-        workload=str(results.get("model", "")),
+        verdict=_verdict(results),
+        workload=str(results.model),
         world="",
         seed="",
         duration=time_phrase(int(seconds * 1e9)) if isinstance(seconds, (int, float)) else "",
         name=path.parent.parent.name,
         started=path.parent.name,
-        remark=str(evidence[0].get("what", "") or results.get("file", "")),
+        remark=str(evidence[0].get("what", "") or results.file),
         link=str(report.relative_to(store.root)) if report.exists() else "",
     )
 
@@ -163,7 +163,9 @@ def _night(store: Store, path: Path) -> IndexRow:
     )
 
 
-_VERDICTS: Final = {"True": "valid", "False": "invalid", "unknown": "unknown"}
+def _verdict(results: RunResult | CheckResult) -> str:
+    finished = results.get("valid") in (True, False, "unknown")
+    return verdict_word(results.valid) if finished else "unfinished"
 
 
 def _read(path: Path) -> dict[str, Any]:
@@ -185,12 +187,10 @@ def _planned(folder: RunFolder) -> dict[str, Any]:
     return {name: scenario.get(name, "") for name in ("workload", "world", "seed", "bug")}
 
 
-def _remark(results: dict[str, Any]) -> str:
+def _remark(results: RunResult) -> str:
     """Return the first finding of a failed run, or its seeded bug."""
-    verdict = results.get("valid", True)
-    if verdict is not True:
-        checkers = results.get("checkers", {})
-        wanted = {name: one for name, one in checkers.items() if one.get("valid") == verdict}
+    if results.valid is not True:
+        wanted = {name: one for name, one in results.checkers.items() if one.valid == results.valid}
         if kinds := finding_kinds(wanted):
             return summary(kinds[0].first)
-    return f"bug {results['bug']}" if results.get("bug") else ""
+    return f"bug {results.bug}" if results.bug else ""

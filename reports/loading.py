@@ -6,9 +6,8 @@ results.json and damaged files raise `harness.store.NotARunFolder`.
 
 from __future__ import annotations
 
-from typing import Any
-
 from harness.records.coverage_files import coverage_file
+from harness.run_result import RunResult
 from harness.store import RunFolder
 from reports.page import ReportData
 
@@ -17,9 +16,8 @@ __all__ = ["read_run", "write_report"]
 
 def read_run(folder: RunFolder) -> ReportData:
     """Read a run. Raise NotARunFolder, and HistoryDamaged for a history that cannot be read."""
-    results: dict[str, Any] = {"started": folder.start_time, **folder.read_results()}
     return ReportData(
-        results=results,
+        results=RunResult.of({"started": folder.start_time, **folder.read_results()}),
         history=folder.read_history().operations if folder.history.exists() else (),
         trace=folder.read_trace() if folder.trace.exists() else (),
         scenario=folder.read_scenario(),

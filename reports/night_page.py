@@ -25,6 +25,8 @@ from harness.history.shown import printable
 from harness.records.night_folder import NightFolder, nights_of
 from harness.records.night_plan import NightPlan
 from harness.records.night_progress import RunLine
+from harness.run_result import RunResult
+from harness.store import write_atomically
 from harness.version import FORMAT
 from reports.night_summary import NightRow, NightView, Past, night_view, past_of, verdict_of
 from reports.page import ASSETS, environment
@@ -63,9 +65,7 @@ def write_pages(plan: NightPlan, night: NightFolder) -> None:
         night.index: render_night(view, night.path).encode(),
     }
     for path, content in pages.items():
-        temporary = path.with_name(f".{path.name}.part")
-        temporary.write_bytes(content)
-        temporary.replace(path)
+        write_atomically(path, content)
 
 
 def render_night(view: NightView, folder: Path) -> str:
@@ -115,7 +115,7 @@ def _shrink_command(run: RunLine) -> str:
     """Return the command that shrinks a run, or goes on doing so; an empty string if none does."""
     if run.valid is False and run.world == "sim":
         return portable_command(shlex.join([REPRISE, "shrink", str(Path(run.report).parent)]))
-    return shrink_command({"valid": run.valid, "command": run.command})
+    return shrink_command(RunResult(valid=run.valid, command=run.command))
 
 
 def _picture(run: RunLine) -> str:

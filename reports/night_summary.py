@@ -13,16 +13,16 @@ from typing import Any, Final
 
 import msgspec
 
+from harness.checkers.checker import verdict_word
 from harness.records.night_plan import NightPlan, Step
 from harness.records.night_progress import Outcome, Progress, RunLine, grade
+from reports.wording import counted
 
 __all__ = ["GRADES", "NightRow", "NightView", "Past", "night_view", "past_of", "verdict_of"]
 
 GRADES: Final = ("error", "failed", "unknown", "unfinished", "passed")
 """The possible results of an entry, in the order in which rows are shown."""
 PAST_SHOWN: Final = 14
-
-_WORDS: Final[dict[Any, str]] = {True: "valid", False: "invalid", "unknown": "unknown"}
 
 
 class NightRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -104,7 +104,7 @@ def past_of(results: Mapping[str, Any]) -> Past:
 
 def verdict_of(run: RunLine) -> str:
     """Return the verdict of a run as text."""
-    return _WORDS[run.valid]
+    return verdict_word(run.valid)
 
 
 def _row(step: Step, outcome: Outcome | None, past: Sequence[Past]) -> NightRow:
@@ -153,7 +153,7 @@ def _words(step: Step, outcome: Outcome | None) -> str:
     seeds = sum(run.seeds for run in outcome.runs)
     scope = ", ".join(run.world for run in outcome.runs)
     if step.kind == "search":
-        scope = f"{seeds:,} seed{'s'[: seeds != 1]}"
+        scope = counted(seeds, "seed")
     gaps = [
         f"; not exercised on {run.world}: {', '.join(run.not_exercised)}"
         for run in outcome.runs

@@ -16,9 +16,12 @@ import msgspec
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from cluster.trace import Event
+from harness.checkers.checker import verdict_word
 from harness.checkers.finding_order import finding_kinds
+from harness.checkers.invariant_names import named_cause
 from harness.history.journal import without_collector
 from harness.history.operation import Operation
+from harness.run_result import CheckerResult, RunResult
 from harness.verdict import STIMULI
 from reports.clocks import clock_series
 from reports.columns import columns, rows
@@ -29,7 +32,7 @@ from reports.findings import Card, Context, cards
 from reports.rates import rate_series
 from reports.replica_lanes import lanes
 from reports.totals import totals
-from reports.verdicts import headline, reproduce_command, shrink_command, stimuli, verdict_word
+from reports.verdicts import headline, reproduce_command, shrink_command, stimuli
 from reports.wording import options_phrase, start_phrase, time_phrase, versions_phrase
 
 __all__ = ["ReportData", "environment", "render"]
@@ -48,11 +51,15 @@ class ReportData(msgspec.Struct, frozen=True, kw_only=True):
     coverage.html is beside this one.
     """
 
-    results: Mapping[str, Any]
+    results: RunResult
     history: Sequence[Operation] = ()
     trace: Sequence[Event] = ()
     scenario: str = ""
     coverage: bool = False
+
+    def __post_init__(self) -> None:
+        """Accept `results` as a plain dict too."""
+        msgspec.structs.force_setattr(self, "results", RunResult.of(self.results))
 
 
 def render(data: ReportData) -> str:
@@ -62,20 +69,23 @@ def render(data: ReportData) -> str:
     results = data.results
     end_ns = _end_ns(data)
     nodes = _nodes(data)
-    kinds = finding_kinds(_judging(results))
-    checkers = results.get("checkers", {})
-    if results["valid"] is False:
-        kinds = [kind for kind in kinds if checkers[kind.first["checker"]]["valid"] is False]
+    # The page shows missing stimuli separately.
+    checkers = {name: one for name, one in results.checkers.items() if name != STIMULI}
+    kinds = finding_kinds(checkers)
+    if results.valid is False:
+        kinds = [kind for kind in kinds if checkers[kind.first["checker"]].valid is False]
     evidence = [found for kind in kinds for found in (kind.first, *kind.others)]
     found = cards(evidence, Context(history=data.history, trace=data.trace))
     planned = planned_halts(results, data.trace)
     needed = stimuli(results)
-    facts = results.get("facts", {})
     context = {
-        "verdict": verdict_word(results["valid"]),
-        "title": str(results.get("workload") or results.get("name") or "run"),
+        "verdict": verdict_word(results.valid),
+        "title": str(results.workload or results.name or "run"),
         "headline": headline(results, found, len(evidence), needed),
-        "search": _search(results),
+        "search": results.search,
+        "seed": results.seed,
+        "totals": totals(results.search) if results.search else [],
+        "seeds_max": SEEDS_MAX,
         "coverage": data.coverage,
         "planned": [halt.text for halt in planned],
         "about": _about(results, len(nodes), end_ns),
@@ -86,9 +96,9 @@ def render(data: ReportData) -> str:
         "cards_total": len(evidence),
         "kinds_total": len(kinds),
         "stimuli": needed,
-        "facts": single_facts(facts, without=(stimulus.fact for stimulus in needed)),
-        "tables": tables(facts),
-        "checkers": _checkers(results),
+        "facts": single_facts(results.facts, without=(stimulus.fact for stimulus in needed)),
+        "tables": tables(results.facts),
+        "checkers": _checkers(checkers),
         "events": f"{len(data.trace):,}",
         "style": _asset("report.css"),
         "script": "\n".join(_asset(name) for name in SCRIPTS),
@@ -100,7 +110,7 @@ def render(data: ReportData) -> str:
 @cache
 def environment() -> Environment:
     """Return the environment of all templates. It escapes values and rejects undefined names."""
-    return Environment(
+    templates = Environment(
         loader=FileSystemLoader(ASSETS),
         autoescape=True,
         undefined=StrictUndefined,
@@ -108,6 +118,9 @@ def environment() -> Environment:
         lstrip_blocks=True,
         keep_trailing_newline=True,
     )
+    templates.filters["named_cause"] = named_cause
+    templates.filters["verdict_word"] = verdict_word
+    return templates
 
 
 def _charts(
@@ -153,7 +166,7 @@ def _end_ns(data: ReportData) -> int:
     """Return the end of the run: as in the results, but not before its last event."""
     last_operation = max((operation.time_ns for operation in data.history), default=0)
     last_event = data.trace[-1].at_ns if data.trace else 0
-    return max(int(data.results.get("duration_ns") or 0), last_operation, last_event)
+    return max(data.results.duration_ns, last_operation, last_event)
 
 
 def _nodes(data: ReportData) -> list[str]:
@@ -165,65 +178,40 @@ def _nodes(data: ReportData) -> list[str]:
     return sorted(names, key=lambda name: (len(name), name))
 
 
-def _judging(results: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the checkers without the missing stimuli, which the page shows separately."""
-    return {name: one for name, one in results.get("checkers", {}).items() if name != STIMULI}
-
-
-def _search(results: Mapping[str, Any]) -> dict[str, Any] | None:
-    """Return what all seeds of the search showed, if this run is one of many."""
-    search = results.get("search")
-    if not search:
-        return None
-    failed = search["seeds_not_valid"]
-    return {
-        "seeds": search["seeds"],
-        "verdict": verdict_word(search["valid"]),
-        "failed": failed[:SEEDS_MAX],
-        "failed_total": len(failed),
-        "causes": search["causes"],
-        "totals": totals(search),
-        "seed": results.get("seed"),
-    }
-
-
-def _about(results: Mapping[str, Any], nodes: int, end_ns: int) -> list[tuple[str, str]]:
+def _about(results: RunResult, nodes: int, end_ns: int) -> list[tuple[str, str]]:
     """Return names and values for the list below the verdict."""
     pairs = [
-        ("workload", results.get("workload")),
-        ("system", results.get("system")),
-        ("options", options_phrase(results.get("system_options") or {})),
-        ("program", results.get("program")),
-        ("versions", versions_phrase(results.get("versions") or {})),
-        ("promise", results.get("promise")),
-        ("source of the promise", results.get("promise_source")),
-        ("rule of the disk", results.get("disk_rule")),
-        ("world", results.get("world")),
+        ("workload", results.workload),
+        ("system", results.system),
+        ("options", options_phrase(results.system_options)),
+        ("program", results.program),
+        ("versions", versions_phrase(results.versions)),
+        ("promise", results.promise),
+        ("source of the promise", results.promise_source),
+        ("rule of the disk", results.disk_rule),
+        ("world", results.world),
         ("seed", results.get("seed")),
         ("nodes", nodes or None),
         ("Raft groups", results.get("groups")),
         ("duration", time_phrase(end_ns) if end_ns else None),
-        ("bug", results.get("bug")),
-        ("compat", results.get("compat")),
-        ("fingerprint", results.get("fingerprint")),
-        ("started", start_phrase(str(results.get("started", "")))),
+        ("bug", results.bug),
+        ("compat", results.compat),
+        ("fingerprint", results.fingerprint),
+        ("started", start_phrase(str(results.started))),
     ]
     return [(name, str(value)) for name, value in pairs if value not in (None, "")]
 
 
-def _checkers(results: Mapping[str, Any]) -> list[tuple[str, str, int, str]]:
+def _checkers(checkers: Mapping[str, CheckerResult]) -> list[tuple[str, str, int, str]]:
     """Return name, verdict, number of findings and facts of each checker, failed ones first."""
     table = [
         (
             name,
-            verdict_word(checker.get("valid", "unknown")),
-            len(checker.get("evidence", ())),
-            ", ".join(
-                f"{fact.name} {fact.value}" for fact in single_facts(checker.get("facts", {}))
-            ),
+            verdict_word(checker.valid),
+            len(checker.evidence),
+            ", ".join(f"{fact.name} {fact.value}" for fact in single_facts(checker.facts)),
         )
-        for name, checker in results.get("checkers", {}).items()
-        if name != STIMULI
+        for name, checker in checkers.items()
     ]
     order = {"invalid": 0, "unknown": 1, "valid": 2}
     return sorted(table, key=lambda row: (order[row[1]], row[0]))

@@ -27,6 +27,7 @@ from cluster.trace import (
     Stopped,
     VersionStarted,
 )
+from harness.checkers.invariant_names import DURABLE_WRITES
 from reports.wording import event_phrase
 
 __all__ = ["APPLIED_POINTS_MAX", "Lane", "Mark", "Span", "lanes"]
@@ -219,7 +220,7 @@ class _Builder:
         elif isinstance(event, Halted):
             label = f"halt at {event.index}"
         elif isinstance(event, FalseClaim):
-            label = f"{event.durable_id} not durable"
+            label = f"{DURABLE_WRITES.get(event.durable_id, event.durable_id)} not durable"
         elif isinstance(event, VersionStarted):
             label = event.version
         elif isinstance(event, Stopped) and event.cause not in {"halt", "stop"}:

@@ -26,6 +26,7 @@ from cluster.trace import (
 )
 from harness.history.operation import NEMESIS, Operation
 from harness.records.shrunk import Shrunk, ShrunkFiles
+from harness.run_result import CheckerResult
 from reports.findings import Card, Context, cards
 from reports.loading import read_run
 from reports.page import ASSETS, ReportData, environment
@@ -74,7 +75,7 @@ def render_shrink_page(data: ReportData, shrunk: Shrunk) -> str:
             there=_events(sibling.there) if sibling else [],
             parted=time_phrase(sibling.parted_at_ns) if sibling else "",
             scenario=data.scenario.strip(),
-            command=portable_command(data.results.get("command", "")),
+            command=portable_command(data.results.command),
             style=(ASSETS / "report.css").read_text(encoding="utf-8"),
         )
     )
@@ -102,7 +103,7 @@ def run_events(history: Sequence[Operation], trace: Sequence[Event]) -> list[Run
 def _cards(data: ReportData, shrunk: Shrunk) -> list[Card]:
     """Return the first finding with the cause that the run was shrunk for."""
     cause = shrunk.cause
-    found = data.results.get("checkers", {}).get(cause.checker, {}).get("evidence", ())
+    found = data.results.checkers.get(cause.checker, CheckerResult()).evidence
     alike = [
         {"checker": cause.checker, **piece}
         for piece in found

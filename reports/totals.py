@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
+from harness.run_result import RunResult
 from reports.wording import fact_amount, fact_name
 
 __all__ = ["totals"]
@@ -65,13 +66,11 @@ USER_FACTS_MAX: Final = 10
 
 def totals(summary: Mapping[str, Any]) -> list[tuple[str, str]]:
     """Return amounts and what they count, for a run or the summary of a search."""
-    facts = summary.get("facts", {})
+    summary = RunResult.of(summary)
     other_system = "promise" in summary
     lines = []
-    facts = {
-        **facts,
-        **{f"faults/{name}": count for name, count in facts.get("faults", {}).items()},
-    }
+    faults = summary.facts.get("faults", {})
+    facts = summary.facts | {f"faults/{name}": count for name, count in faults.items()}
     for name, label in _SYSTEM_FACTS if other_system else _FACTS:
         optional = other_system or name in _IF_SEEN
         if name in facts and (facts[name] or not optional):
@@ -79,14 +78,13 @@ def totals(summary: Mapping[str, Any]) -> list[tuple[str, str]]:
             amount = sum(value.values()) if isinstance(value, Mapping) else value
             kinds = f" (at {len(value)} different points)" if isinstance(value, Mapping) else ""
             lines.append((f"{amount:,}", f"{label}{kinds}"))
-    return lines + _user_facts(summary.get("checkers", {}), facts)
+    return lines + _user_facts(summary)
 
 
-def _user_facts(
-    checkers: Mapping[str, Mapping[str, Any]], facts: Mapping[str, Any]
-) -> list[tuple[str, str]]:
-    """Return the numbers among `facts` that checkers of users reported, with their names."""
-    names = [name for one in checkers.values() if one.get("user_defined") for name in one["facts"]]
+def _user_facts(summary: RunResult) -> list[tuple[str, str]]:
+    """Return the numbers among the facts that checkers of users reported, with their names."""
+    facts = summary.facts
+    names = [name for one in summary.checkers.values() if one.user_defined for name in one.facts]
     numbers = [name for name in names if type(facts.get(name)) in (int, float)]
     lines = [(fact_amount(name, facts[name]), fact_name(name)) for name in numbers[:USER_FACTS_MAX]]
     if len(numbers) > USER_FACTS_MAX:

@@ -1,5 +1,6 @@
-"""The verdict of a run as text: its name, a summary sentence, the stimuli, and the command that
-repeats the run.
+"""The top of a run's report: its headline, the stimuli, and the commands that repeat and shrink it.
+
+The headline of a failed run is its first finding, in the words of the checker that made it.
 """
 
 from __future__ import annotations
@@ -10,37 +11,24 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from cluster.command_name import REPRISE
+from harness.run_result import RunResult
 from harness.verdict import OWN, Stimulus
 from reports.findings import Card
-from reports.wording import fact_name
+from reports.wording import counted, fact_name
 
-__all__ = [
-    "headline",
-    "portable_command",
-    "reproduce_command",
-    "shrink_command",
-    "stimuli",
-    "verdict_word",
-]
+__all__ = ["headline", "portable_command", "reproduce_command", "shrink_command", "stimuli"]
 
 _STORED_RUN: Final = re.compile(r"^/(?:.*/)?([^/]+/\d{8}T\d{6}[^/]*(?:/.*)?)$")
 """The absolute path of a run, or of a file in it: its folder is named after the start time."""
 
 _REPLAY, _SHRINK = f"{REPRISE} replay ", f"{REPRISE} shrink "
 
-_WORDS: Final[dict[Any, str]] = {True: "valid", False: "invalid", "unknown": "unknown"}
-
-
-def verdict_word(valid: Any) -> str:
-    """Return ``valid``, ``invalid`` or ``unknown``; any other value raises KeyError."""
-    return _WORDS[valid]
-
 
 def stimuli(results: Mapping[str, Any]) -> list[Stimulus]:
     """Return the stimuli in results.json, missing ones first."""
     found = [
         Stimulus(fact=one["fact"], needed=one["needed"], seen=one["seen"])
-        for one in results.get("stimuli", ())
+        for one in RunResult.of(results).stimuli
     ]
     return sorted(found, key=lambda stimulus: stimulus.met)
 
@@ -50,18 +38,19 @@ def headline(
 ) -> str:
     """Return the sentence below the verdict, which says why it was reached."""
     missing = [fact_name(stimulus.fact) for stimulus in needed if not stimulus.met]
-    checkers = results.get("checkers", {})
-    if results["valid"] is True:
+    results = RunResult.of(results)
+    checkers = results.checkers
+    if results.valid is True:
         own_checkers = [name for name in checkers if name not in OWN]
-        passed = f"{_counted(len(own_checkers), 'checker')} found no violation"
+        passed = f"{counted(len(own_checkers), 'checker')} found no violation"
         if needed:
             passed += (
-                f", and {_counted(len(needed), 'required stimulus', 'required stimuli')} occurred"
+                f", and {counted(len(needed), 'required stimulus', 'required stimuli')} occurred"
             )
-        gaps = "; ".join(results.get("not_exercised", ()))
+        gaps = "; ".join(results.not_exercised)
         return f"{passed}. Not exercised: {gaps}." if gaps else f"{passed}."
-    if results["valid"] is False:
-        failed = [name for name, checker in checkers.items() if checker.get("valid") is False]
+    if results.valid is False:
+        failed = [name for name, checker in checkers.items() if checker.valid is False]
         if not total:
             return f"Violation reported by {', '.join(failed) or 'a checker'}, without evidence."
         crashes = f"; {found[0].crashes}" if found[0].crashes else ""
@@ -88,18 +77,18 @@ def reproduce_command(results: Mapping[str, Any]) -> str:
 
     ``command`` in the results takes precedence.
     """
-    if results.get("command"):
-        return portable_command(str(results["command"]))
-    if not results.get("workload"):
+    results = RunResult.of(results)
+    if results.command:
+        return portable_command(str(results.command))
+    if not results.workload:
         return ""
-    words = [REPRISE, "run", str(results["workload"])]
-    nodes = results.get("nodes")
+    words = [REPRISE, "run", str(results.workload)]
     options = {
-        "--world": results.get("world"),
-        "--nodes": len(nodes) if isinstance(nodes, (list, tuple)) else None,
+        "--world": results.world,
+        "--nodes": len(results.nodes) if isinstance(results.get("nodes"), (list, tuple)) else None,
         "--seed": results.get("seed"),
-        "--bug": results.get("bug"),
-        "--compat": results.get("compat"),
+        "--bug": results.bug,
+        "--compat": results.compat,
     }
     for option, value in options.items():
         if value not in (None, ""):
@@ -107,15 +96,11 @@ def reproduce_command(results: Mapping[str, Any]) -> str:
     return shlex.join(words)
 
 
-def shrink_command(results: Mapping[str, Any]) -> str:
+def shrink_command(results: RunResult) -> str:
     """Return the command that shrinks a failing run; an empty string if it passed or cannot be
     replayed.
     """
     command = reproduce_command(results)
-    if results["valid"] is not False or not command.startswith(_REPLAY):
+    if results.valid is not False or not command.startswith(_REPLAY):
         return ""
     return _SHRINK + command.removeprefix(_REPLAY)
-
-
-def _counted(number: int, one: str, many: str = "") -> str:
-    return f"{number:,} {one if number == 1 else many or one + 's'}"

@@ -42,11 +42,13 @@ from cluster.trace import (
     VoteDecided,
     WorkLost,
 )
+from harness.checkers.invariant_names import DURABLE_WRITES
 
 __all__ = [
     "LINKS_MAX",
     "ROLES",
     "compact",
+    "counted",
     "duration_phrase",
     "event_phrase",
     "fact_amount",
@@ -203,7 +205,7 @@ def version_phrase(program: str) -> str:
     )
 
 
-def versions_phrase(versions: Mapping[str, Sequence[tuple[str, float]]]) -> str:
+def versions_phrase(versions: Mapping[str, Sequence[Sequence[Any]]]) -> str:
     """Return which node ran which version: ``n1, n2: 1.0, from 2.31 s on 1.1; n3: 1.0``."""
     nodes: dict[str, list[str]] = {}
     for node, started in versions.items():
@@ -377,9 +379,14 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     HitPoint: _hit,
     Passed: lambda event: f"passed {event.point} as {ROLES.get(event.role, event.role)}",
     FalseClaim: lambda event: (
-        f"reported {event.durable_id} as durable below {event.path}, but: {event.missing}"
+        f"reported {DURABLE_WRITES.get(event.durable_id, event.durable_id)} as durable below {event.path}, but: {event.missing}"
     ),
     Stopped: _stopped,
     Fault: _fault,
     WorkLost: _work_lost,
 }
+
+
+def counted(number: int, one: str, many: str = "") -> str:
+    """Return ``1 seed`` or ``1,200 seeds``; `many` is an irregular plural."""
+    return f"{number:,} {one if number == 1 else many or one + 's'}"

@@ -84,7 +84,9 @@ def linearizable(
         what = _counterexample(columns, rows, whatever_before=judgement.whatever_before)
         if initial is ANY_INITIAL and not judgement.whatever_before:
             what = f"no initial value fits; with the one that fits longest, {what}"
-        found = finding(NAME, "I32", what, operations=[as_data(columns, row) for row in rows])
+        found = finding(
+            NAME, "linearizability", what, operations=[as_data(columns, row) for row in rows]
+        )
         found = FailedWrites(columns, specs, initial).named_in(found, rows)
         return Verdict(valid=False, facts=facts, evidence=[found])
     if judgement.valid == "unknown" and definite:
@@ -94,7 +96,9 @@ def linearizable(
         )
         if initial is ANY_INITIAL and not judgement.of:
             what = f"gave up: a key can have begun with more than {STARTS_MAX} values"
-        return Verdict(valid="unknown", facts=facts, evidence=[finding(NAME, "I32", what)])
+        return Verdict(
+            valid="unknown", facts=facts, evidence=[finding(NAME, "linearizability", what)]
+        )
     if not definite and (silent is None or not len(silent)):
         return _nothing_judged(facts)
     return Verdict(valid=True, facts=facts)
@@ -215,7 +219,7 @@ class RunHistory:
         columns = self._columns
         operations = [as_data(columns, row) for row in sorted(result.rows)]
         if not self._keyed:
-            return finding(NAME, "I32", result.what, operations=operations)
+            return finding(NAME, "linearizability", result.what, operations=operations)
         for operation in operations:
             at = operation["returned"] if operation["type"] == "ok" else operation["called"]
             event = self._history[at]
@@ -227,7 +231,7 @@ class RunHistory:
             }
         name = columns.keys[key]
         fields = _contradiction(name, operations) if operations else {}
-        return finding(NAME, "I32", f"key {name}: {result.what}", key=name, **fields)
+        return finding(NAME, "linearizability", f"key {name}: {result.what}", key=name, **fields)
 
 
 def _contradiction(key: Any, operations: list[dict[str, Any]]) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from cluster.trace import Applied, Event, HitPoint, Started, Stopped
+from harness.checkers.invariant_names import CODES
 from harness.history.shown import short_lines
 
 __all__ = ["EVIDENCE_MAX", "LastCrash", "finding", "prioritise_findings"]
@@ -89,8 +90,12 @@ def prioritise_findings(evidence: list[dict[str, Any]]) -> list[dict[str, Any]]:
 def finding(
     checker: str, invariant: str, what: str, event: Event | None = None, **fields: Any
 ) -> dict[str, Any]:
-    """Return a finding; node, group, index, epochs and time come from `event` where it has them."""
-    found: dict[str, Any] = {"checker": checker, "invariant": invariant, "what": short_lines(what)}
+    """Return a finding; node, group, index, epochs and time come from `event` where it has them.
+
+    An `invariant` that has a code is stored by that (`harness.checkers.invariant_names`).
+    """
+    code = CODES.get(invariant, invariant)
+    found: dict[str, Any] = {"checker": checker, "invariant": code, "what": short_lines(what)}
     if event is not None:
         found["node"] = event.node
         found["group"] = event.group

@@ -14,6 +14,8 @@ from typing import Any, Final
 
 import msgspec
 
+from harness.checkers.invariant_names import named_finding
+
 __all__ = ["FindingKind", "alike", "finding_kinds", "summary"]
 
 _LATER: Final = 2**63
@@ -70,7 +72,7 @@ def alike(evidence: Iterable[Mapping[str, Any]]) -> list[FindingKind]:
 def summary(found: Mapping[str, Any]) -> str:
     """Return a finding in one sentence: its ``summary``, or the first line of what it says."""
     text = str(found.get("summary") or found.get("what") or "no description")
-    return text.split("\n", 1)[0].rstrip(":. ")
+    return named_finding(text.split("\n", 1)[0].rstrip(":. "))
 
 
 def _moment(found: Mapping[str, Any]) -> tuple[int, bool]:

@@ -13,7 +13,9 @@ from typing import Any, Protocol
 
 import msgspec
 
+from harness.checkers.checker import verdict_word
 from harness.records.failure_cause import main_cause
+from harness.run_result import RunResult
 
 __all__ = ["CAUSES_KEPT_MAX", "FailedRun", "Group", "cause_of", "grouped"]
 
@@ -50,17 +52,15 @@ class Group(msgspec.Struct, frozen=True):
 
 def cause_of(results: Mapping[str, Any]) -> str:
     """Return why a run with these results is not valid, "" if it is. Runs that fail alike have the
-    same text.
+    same text; `harness.checkers.invariant_names.named_cause` makes it readable.
     """
-    if results["valid"] is True:
+    run = RunResult.of(results)
+    if run.valid is True:
         return ""
-    cause = main_cause(results)
-    if cause is not None:
-        return cause.words
-    valid = results["valid"]
-    names = [name for name, verdict in results["checkers"].items() if verdict["valid"] == valid]
-    word = "invalid" if valid is False else "unknown"
-    return f"{', '.join(names)}: {word}"
+    if cause := main_cause(run):
+        return cause.stored
+    names = [name for name, checker in run.checkers.items() if checker.valid == run.valid]
+    return f"{', '.join(names)}: {verdict_word(run.valid)}"
 
 
 def grouped(briefs: Iterable[FailedRun]) -> list[Group]:

@@ -15,7 +15,9 @@ from typing import Any
 
 import msgspec
 
+from harness.checkers.invariant_names import named_cause
 from harness.history.operation import Operation
+from harness.run_result import RunResult
 
 __all__ = ["PRESUMED", "Cause", "causes_of", "fails_for", "main_cause"]
 
@@ -34,7 +36,12 @@ class Cause(msgspec.Struct, frozen=True):
 
     @property
     def words(self) -> str:
-        """The cause as text."""
+        """The cause as output and pages show it."""
+        return named_cause(self.stored)
+
+    @property
+    def stored(self) -> str:
+        """The cause as results store it, with the code of its invariant."""
         after = f", after {self.code_point}" if self.code_point else ""
         return f"{self.checker}: {self.anomaly}{after}"
 
@@ -48,9 +55,9 @@ def causes_of(results: Mapping[str, Any]) -> list[Cause]:
     """
     found = [
         (_when(piece), _cause(name, piece))
-        for name, checker in results["checkers"].items()
-        if checker["valid"] is False
-        for piece in checker["evidence"]
+        for name, checker in RunResult.of(results).checkers.items()
+        if checker.valid is False
+        for piece in checker.evidence
         if piece.get("invariant", "") not in _NO_ANOMALY
     ]
     found.sort(key=lambda entry: entry[0])

@@ -13,9 +13,10 @@ from typing import Any, Literal
 
 import msgspec
 
-from harness.checkers.checker import Valid
+from harness.checkers.checker import Valid, verdict_word
 from harness.checkers.finding_order import summary as summary_of
-from harness.records.night_plan import Expected, Step
+from harness.records.night_plan import Step
+from harness.run_result import Summary
 
 __all__ = [
     "ATTEMPTS_MAX",
@@ -45,8 +46,6 @@ GRADES: tuple[Grade, ...] = ("error", "failed", "unknown", "passed")
 """From worst to best. An error is worse than a failure: a harness that does not work hides all
 failures.
 """
-
-_WORDS: dict[Any, Expected] = {True: "valid", False: "invalid", "unknown": "unknown"}
 
 
 class RunLine(msgspec.Struct, frozen=True, kw_only=True):
@@ -163,20 +162,21 @@ def run_line(summary: dict[str, Any], latencies_ns: Sequence[int] = ()) -> RunLi
 
     `latencies_ns` are those of its successful operations, in ascending order.
     """
-    evidence = summary["evidence"]
+    summary = Summary.of(summary)
+    evidence = summary.evidence
     count = len(latencies_ns)
     return RunLine(
-        world=summary["world"],
-        workload=summary["workload"],
-        seed=summary["seed"],
-        seeds=summary.get("seeds", 1),
-        valid=summary["valid"],
-        wall_s=summary.get("wall_s", summary.get("duration_ns", 0) / 1e9),
+        world=summary.world,
+        workload=summary.workload,
+        seed=summary.seed,
+        seeds=summary.seeds,
+        valid=summary.valid,
+        wall_s=summary.wall_s if "wall_s" in summary else summary.duration_ns / 1e9,
         words=f"{evidence[0]['checker']}: {summary_of(evidence[0])}" if evidence else "",
-        report=summary["report"],
-        command=summary["command"],
-        interrupted=summary.get("interrupted", False),
-        not_exercised=tuple(summary.get("not_exercised", ())),
+        report=summary.report,
+        command=summary.command,
+        interrupted=summary.interrupted,
+        not_exercised=tuple(summary.not_exercised),
         operations=count,
         latency_ms=(
             latencies_ns[(count - 1) // 2] / 1e6,
@@ -199,7 +199,7 @@ def grade(step: Step, outcome: Outcome) -> Grade:
     """Return the grade of `step`: it passes if every run has the expected verdict."""
     if outcome.state in ("failed", "given-up"):
         return "error"
-    verdicts = [_WORDS[run.valid] for run in outcome.runs]
+    verdicts = [verdict_word(run.valid) for run in outcome.runs]
     grades: list[Grade] = [
         "passed" if verdict == step.expect else "unknown" if verdict == "unknown" else "failed"
         for verdict in verdicts

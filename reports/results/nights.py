@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
+from harness.checkers.checker import verdict_word
 from reports.results.run_data import needs_analysis
 
 if TYPE_CHECKING:
@@ -39,7 +40,6 @@ _PICTURES: Final = {
     "latency_p99_ms": "99 % of latencies below (ms)",
     "seeds_until_found": "seeds until a failure was found",
 }
-_VERDICTS: Final = {True: "valid", False: "invalid"}
 
 
 def load_nights(store: str | Path = "store", plan: str = "*") -> pd.DataFrame:
@@ -76,7 +76,7 @@ def _row(plan: str, started: str, entry: dict[str, Any], run: dict[str, Any]) ->
         entry["name"],
         entry["grade"],
         run["world"],
-        _VERDICTS.get(run["valid"], "unknown"),
+        verdict_word(run["valid"]),
         run["seeds"],
         run["seeds"] / run["wall_s"] if search and run["wall_s"] else None,
         run["seeds"] if search and run["valid"] is False else None,

@@ -8,11 +8,12 @@ from typing import Any, Final
 
 import msgspec
 
+from harness.checkers.checker import verdict_word
 from harness.history.operation import NEMESIS, Operation
+from harness.run_result import RunResult
 from reports.columns import rows
 from reports.facts import single_facts, tables
 from reports.results.run_data import Result
-from reports.verdicts import verdict_word
 from reports.wording import compact, duration_phrase, time_phrase
 
 __all__ = ["Comparison", "Line", "compare"]
@@ -80,10 +81,10 @@ def _facts(run: Result) -> dict[str, str]:
 def _verdicts(run: Result) -> dict[str, str]:
     if run.valid is None:
         return {"run": "unfinished"}
-    checkers = run.data.get("checkers", {})
+    checkers = RunResult.of(run.data).checkers
     return {
         "run": verdict_word(run.valid),
-        **{name: verdict_word(checker["valid"]) for name, checker in checkers.items()},
+        **{name: verdict_word(checker.valid) for name, checker in checkers.items()},
     }
 
 

@@ -1,5 +1,5 @@
-"""Checks that acknowledged operations survive (I22), that durable writes are on disk (I12), and
-that applied entries are in the store (I5).
+"""Checks that acknowledged operations survive, that durable writes are on disk, and
+that applied entries are in the store.
 
 * Did a node report data as durable before it was synced? The ledger of its disk reports this as
   `FalseClaim`, with the missing fsync.
@@ -202,9 +202,8 @@ class _TraceCheck:
             f"{event.node} reported entry {event.index} as durable ({event.durable_id}), but "
             f"{event.path} was not fsynced: {event.missing}"
         )
-        self._violation(
-            "I12", what, event, durable_id=event.durable_id, missing=event.missing, **epochs
-        )
+        fields = {"durable_id": event.durable_id, "missing": event.missing, **epochs}
+        self._violation("durable-means-fsynced", what, event, **fields)
 
     def _fault(self, event: Fault) -> None:
         """Drop the expectations for a disk whose files were damaged on purpose."""
@@ -223,7 +222,7 @@ class _TraceCheck:
         base = event.snapshot_index if event.restored else max(event.have, event.snapshot_index)
         if event.have > event.last_index and not damaged:
             what = f"{event.node} has applied index {event.have}, but its log ends at {event.last_index}"
-            self._violation("I5", what, event, index=event.have)
+            self._violation("store-matches-applied-index", what, event, index=event.have)
         model = self._models.get(event.group)
         needed = model.last_change(base) if model is not None else 0
         if needed > event.row_horizon and not damaged:
@@ -231,7 +230,7 @@ class _TraceCheck:
                 f"{event.node} has applied index {base}, but its store lacks the row change of entry "
                 f"{needed} (newest: {event.row_horizon})"
             )
-            self._violation("I5", what, event, index=needed)
+            self._violation("store-matches-applied-index", what, event, index=needed)
         store.start = base
         if event.restored:
             store.floor.clear()
@@ -246,7 +245,7 @@ class _TraceCheck:
                 f"entry {shrinking.commit} was committed, but {holders} still has it: "
                 f"{event.node} restarted with a log that ends at {event.last_index}"
             )
-            self._violation("I22", what, event, index=shrinking.commit)
+            self._violation("acknowledged-survives", what, event, index=shrinking.commit)
 
     def _members(self, group: int, index: int) -> Members:
         return members_at(self._run.trace, group, index, self._run.nodes)
@@ -271,7 +270,7 @@ class _TraceCheck:
                     f"{event.node} had {actual} before entry {event.index}, although the row of entry "
                     f"{expected_index} was durable there"
                 )
-                self._violation("I5", what, event)
+                self._violation("store-matches-applied-index", what, event)
         if event.row_writes and event.row_after == expected.after.row:
             store.floor[key] = max(expected.after.index, floor)
 
@@ -374,7 +373,7 @@ class _LostOperations:
         self.evidence.append(
             finding(
                 self._checker,
-                "I22",
+                "acknowledged-survives",
                 what,
                 time_ns=operation.time_ns,
                 operations=operations,

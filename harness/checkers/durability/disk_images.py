@@ -1,25 +1,9 @@
 """Checks whether a node recovers from a disk image that a crash may leave, with everything that was
 acknowledged.
 
-Checks for each image (invariants of the specification; L1 is "it starts"):
-
-* L1: the node starts. The fault model has no crash after which a correct node refuses to start. If
-  the log has an entry at which every replica must halt, the node may halt there again.
-* D5: the disk has the term and vote that the node sent to others, and the entries that it
-  acknowledged. An entry may be missing if a later term replaced it or one before it.
-* I26: a complete snapshot and a log without gaps after it cover the durable applied index.
-* I5: at durable applied index `a` the store has the state that every replica had at `a`. Registry
-  rows may be ahead of it by entries of the log, but never behind, and not older than a version that
-  was reported durable in this incarnation.
-* Recovery ends in a state that the cluster had at its applied index, and is idempotent: after a
-  kill or power loss right after recovery, the node reaches the same state again.
-
-With data keys, group 0 also has:
-
-* I5 for the row of the keystore, which may be ahead of the applied index as registry rows may.
-* I13: the sidecar on the disk has every epoch that the node has used, and keeps it in each recovery.
-  Otherwise the node would use one twice.
-* I7, I22: after each recovery the sidecar says what the log says, and is not behind the applied index.
+docs/exhaustive.md lists what must hold on each image. An acknowledged entry may be missing if a
+later term replaced it or one before it. Registry rows and the row of the keystore may be ahead of
+the applied index, but not older than a version that was reported durable in this incarnation.
 
 The campaign creates and boots the images, and the cluster dumps the stopped disk; no code of the
 node runs here.
@@ -121,7 +105,7 @@ class ImageChecker:
             found.append({**finding(self.name, invariant, text), **fields})
 
         if seen.first.refusal and not self._must_halt(seen.first):
-            report("L1", f"the node does not start: {seen.first.refusal}")
+            report("no-unexpected-failure", f"the node does not start: {seen.first.refusal}")
             return found
         unreadable = [
             f"{part}: {content['unreadable']}"
@@ -129,7 +113,8 @@ class ImageChecker:
             if isinstance(content, Mapping) and "unreadable" in content
         ]
         if unreadable:
-            report("I26", f"the node started on unreadable files: {'; '.join(unreadable)}")
+            what = f"the node started on unreadable files: {'; '.join(unreadable)}"
+            report("log-covers-applied-index", what)
             return found
         problems = [
             *_check_hard_state(promised, seen.dump["log"]),
@@ -146,16 +131,17 @@ class ImageChecker:
     def _check_store(
         self, promised: AcknowledgedState, seen: CheckedImage
     ) -> list[tuple[str, str]]:
-        """Check the store (I5)."""
+        """Check the store."""
         store = seen.dump["store"]
         applied = store["applied"]
         model = self._models.get(seen.group)
         rows = _decoded(store["rows"])
         if rows is None or model is None:
-            return [("I5", "a registry row or its key is malformed")] if rows is None else []
+            what = "a registry row or its key is malformed"
+            return [("store-matches-applied-index", what)] if rows is None else []
         until = max(_last_index(seen.dump["log"]), applied)
         problems = [
-            ("I5", what)
+            ("store-matches-applied-index", what)
             for key in dict.fromkeys([*model.versions, *rows])
             if (
                 what := _row_problem(
@@ -171,18 +157,18 @@ class ImageChecker:
         ahead = [one for one in model.keys.versions if applied < one.index <= until]
         if keys not in (now, *ahead) or keys.index < promised.keys:
             what = f"the keystore is {keys}; at the applied index the log made it {now}"
-            problems.append(("I5", what))
+            problems.append(("store-matches-applied-index", what))
         at_applied = keys == now and all(
             rows.get(key, b"") == model.row_at(key, applied).row for key in model.versions
         )
         known = self._hashes.get((seen.group, applied))
         if not problems and at_applied and known not in (None, store["state_hash"] or known):
             what = f"the store says applied {applied} and holds another state than the cluster had there"
-            problems.append(("I5", what))
+            problems.append(("store-matches-applied-index", what))
         return problems
 
     def _check_keys(self, promised: AcknowledgedState, seen: CheckedImage) -> list[tuple[str, str]]:
-        """Check the sidecar of a node with data keys (I7, I13, I22)."""
+        """Check the sidecar of a node with data keys."""
         if seen.group:
             return []
         problems = _check_epochs(promised.epochs, seen.epochs, "the disk")
@@ -196,11 +182,11 @@ class ImageChecker:
             found = KeyVersion(**{name: keys[name] for name in KeyVersion.__struct_fields__})
             if found != (expected := model.keys.at(found.index)):
                 what = f"{when} has the data keys {found}; the log says {expected}"
-                problems.append(("I7", what))
+                problems.append(("state-matches-log", what))
             needed = 0 if start.state["recovering"] else model.keys.at(start.state["applied"]).index
             if found.index < needed:
                 what = f"{when} lacks the change of data keys of entry {needed}"
-                problems.append(("I22", what))
+                problems.append(("acknowledged-survives", what))
         return problems
 
     def _must_halt(self, start: StartResult) -> bool:
@@ -215,7 +201,8 @@ class ImageChecker:
         """Check the state after the first recovery and after further ones."""
         if seen.first.refusal:
             halts = all(self._must_halt(again) for again in seen.again)
-            return [] if halts else [("L1", "it halts at first, but not after another crash")]
+            what = "it halts at first, but not after another crash"
+            return [] if halts else [("no-unexpected-failure", what)]
         state = seen.first.state
         known = self._hashes.get((seen.group, state["applied"]))
         problems: list[tuple[str, str]] = []
@@ -223,54 +210,58 @@ class ImageChecker:
             what = (
                 f"recovery reached another state at {state['applied']} than the cluster had there"
             )
-            problems.append(("I5", what))
+            problems.append(("store-matches-applied-index", what))
         for again in seen.again:
             if again.refusal:
                 what = f"it starts at first, but not after {again.how}: {again.refusal}"
-                problems.append(("L1", what))
+                problems.append(("no-unexpected-failure", what))
                 continue
             changed = [name for name in SAME_AFTERWARDS if state[name] != again.state[name]]
             if changed:
                 words = ", ".join(
                     f"{name} {state[name]} and {again.state[name]}" for name in changed
                 )
-                problems.append(("I5", f"recovery is not idempotent, after {again.how}: {words}"))
+                what = f"recovery is not idempotent, after {again.how}: {words}"
+                problems.append(("store-matches-applied-index", what))
         return problems
 
 
 def _check_hard_state(promised: AcknowledgedState, log: Mapping[str, Any]) -> list[tuple[str, str]]:
-    """Check term and vote (D5)."""
+    """Check term and vote."""
     if log["term"] < promised.term:
-        return [("D5", f"the disk has term {log['term']}, but the node sent term {promised.term}")]
+        what = f"the disk has term {log['term']}, but the node sent term {promised.term}"
+        return [("votes-and-log-survive", what)]
     if log["term"] == promised.vote_term and log["vote"] != promised.vote:
         voted = log["vote"] or "no vote"
         what = f"in term {promised.vote_term} it voted for {promised.vote}; the disk has {voted}"
-        return [("D5", what)]
+        return [("votes-and-log-survive", what)]
     return []
 
 
 def _check_log(promised: AcknowledgedState, log: Mapping[str, Any]) -> list[tuple[str, str]]:
-    """Check the log (D5)."""
+    """Check the log."""
     actual = {index: (term, crc) for index, term, crc in log["entries"]}
     base = max(log["snapshot_index"], promised.snapshot)
     if log["snapshot_index"] < promised.snapshot and min(actual, default=0) > promised.snapshot + 1:
-        return [("D5", f"the log begins at {min(actual)}, after snapshot {promised.snapshot}")]
+        what = f"the log begins at {min(actual)}, after snapshot {promised.snapshot}"
+        return [("votes-and-log-survive", what)]
     for index in range(base + 1, promised.up_to + 1):
         if index not in actual:
             what = (
                 f"entry {index} is missing; the node acknowledged everything up to {promised.up_to}"
             )
-            return [("D5", what)]
+            return [("votes-and-log-survive", what)]
         expected = promised.entries.get(index)
         if expected is not None and actual[index] != expected:
             if log["term"] > expected[0]:
                 return []  # A later term replaced it, and everything behind it with it.
-            return [("D5", f"entry {index} is not the one that the node acknowledged")]
+            what = f"entry {index} is not the one that the node acknowledged"
+            return [("votes-and-log-survive", what)]
     return []
 
 
 def _check_coverage(dump: Mapping[str, Any]) -> list[tuple[str, str]]:
-    """Check that snapshots and log cover the applied index (I26)."""
+    """Check that snapshots and log cover the applied index."""
     log, applied = dump["log"], dump["store"]["applied"]
     indexes = [entry[0] for entry in log["entries"]]
     usable = [snapshot["index"] for snapshot in dump["snapshots"] if snapshot["usable"]]
@@ -285,15 +276,18 @@ def _check_coverage(dump: Mapping[str, Any]) -> list[tuple[str, str]]:
         f"{usable or 'none'}; the log refers to snapshot {log['snapshot_index']} and has entries "
         f"{f'{indexes[0]} to {indexes[-1]}' if indexes else 'none'}"
     )
-    return [("I26", what)]
+    return [("log-covers-applied-index", what)]
 
 
 def _check_epochs(
     used: Mapping[int, int], noted: Mapping[str, Any], where: str
 ) -> list[tuple[str, str]]:
-    """Check that no epoch is forgotten (I13)."""
+    """Check that no epoch is forgotten."""
     return [
-        ("I13", f"{where} has epoch {found} of data key {key_id}; the node has used {epoch}")
+        (
+            "epochs-never-repeat",
+            f"{where} has epoch {found} of data key {key_id}; the node has used {epoch}",
+        )
         for key_id, epoch in used.items()
         if (found := noted.get(str(key_id), 0)) < epoch
     ]

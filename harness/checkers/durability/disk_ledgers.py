@@ -112,7 +112,7 @@ class LedgerChecker:
         self.broken.append(
             finding(
                 self._checker,
-                "I12",
+                "durable-means-fsynced",
                 what,
                 node=node,
                 group=int(group.removeprefix("g")),

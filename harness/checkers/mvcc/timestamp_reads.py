@@ -1,10 +1,10 @@
 """Checks reads at a timestamp against the versions in the committed log.
 
 * A read at timestamp t returns the newest version of each key that is not later than t, at every node
-  and however often it is repeated; nothing if that version is a tombstone or has expired (I17, I32).
+  and however often it is repeated; nothing if that version is a tombstone or has expired.
 * A read without a given timestamp sees every write that was acknowledged before it was invoked, and
-  is not older than an earlier read (I32).
-* Commit timestamps increase along the log and are not above the leased ceiling (I28).
+  is not older than an earlier read.
+* Commit timestamps increase along the log and are not above the leased ceiling.
 
 Operations: ``write`` [[[key, value] ...], ttl_ms]; ``read`` and ``read-past``, completed with
 [timestamp, [[key, value] ...]]. The verdict is unknown if the trace lacks a committed entry.
@@ -77,7 +77,13 @@ class _History:
     def __init__(self, checker: str, model: VersionModel, stamped: Mapping[int, Applied]) -> None:
         self.facts: Counter[str] = Counter()
         self.evidence = [
-            finding(checker, "I28", error.what, stamped.get(error.index), index=error.index)
+            finding(
+                checker,
+                "timestamps-increase",
+                error.what,
+                stamped.get(error.index),
+                index=error.index,
+            )
             for error in model.errors
         ]
         self._checker = checker
@@ -117,7 +123,7 @@ class _History:
                     f"{operation.node} read at {timestamp}, which misses what was acknowledged or read "
                     f"before, up to {needed}"
                 )
-                self._violation("I32", what, operation)
+                self._violation("linearizability", what, operation)
         for key, value in values:
             self._check_value(operation, key, value, timestamp)
 
@@ -130,7 +136,7 @@ class _History:
                 f"{operation.node} read {value!r} from {key} at {timestamp}; {source} committed up to "
                 f"then says {expected!r}"
             )
-            self._violation("I17", what, operation)
+            self._violation("reads-match-versions", what, operation)
         elif version is not None and value is None:
             deleted = version.value is None
             self.facts["deleted_values_read" if deleted else "expired_values_read"] += 1

@@ -213,4 +213,4 @@ class SetFull:
 
     def _finding(self, what: str, value: Any, *operations: Paired | None) -> dict[str, Any]:
         known = [operation for operation in operations if operation is not None]
-        return finding(self.name, "I22", what, element=value, **shown(*known))
+        return finding(self.name, "acknowledged-survives", what, element=value, **shown(*known))

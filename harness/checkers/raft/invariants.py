@@ -12,8 +12,7 @@ append, comparing the last entry is enough to compare the whole path.
 * The commit index of a node never decreases within one incarnation.
 * Votes, elections, commits and reads follow the rules in `decisions`, applying those in
   `apply_order`.
-* What a node reported as durable (its term, its committed entries) survives a restart
-  (specification I6, I12).
+* What a node reported as durable (its term, its committed entries) survives a restart.
 
 A node may crash after a write and before reporting it, so a missing event is no violation.
 

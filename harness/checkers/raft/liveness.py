@@ -1,4 +1,4 @@
-"""Checks that every running member catches up after the last fault was undone (L3).
+"""Checks that every running member catches up after the last fault was undone.
 
 Within the limit each member must have applied everything that was committed at the heal, or the
 first commit if there was none by then; `availability` only checks that some operation succeeds. A
@@ -129,7 +129,8 @@ class Liveness:
             f"it was at {state.applied.get(replica, 0)}, and no fault remained that held it back"
         )
         fields = {"node": node, "group": group, "index": goal, "time_ns": healed_ns}
-        return {**finding(self.name, "L3" if is_violation else "stimulus", what), **fields}
+        invariant = "cluster-recovers" if is_violation else "stimulus"
+        return {**finding(self.name, invariant, what), **fields}
 
 
 def _poisoned_at_ns(history: Sequence[Operation]) -> int:

@@ -1,4 +1,4 @@
-"""Checks replica agreement (I6) and snapshot fidelity (I25): equal applied index, equal state hash.
+"""Checks replica agreement and snapshot fidelity: equal applied index, equal state hash.
 
 Nodes report a state hash when they apply an entry, take or install a snapshot, and at the end of
 the run. Where hashes for one (group, index) differ, the state that most nodes had is taken as the
@@ -85,7 +85,7 @@ class Agreement:
                         f"{node} ends at entry {where[1]} with another state than {known[1][0]} had"
                     )
                     fields: dict[str, Any] = {"node": node, "group": where[0], "index": where[1]}
-                    evidence.append(finding(self.name, "I6", what, **fields))
+                    evidence.append(finding(self.name, "replicas-agree", what, **fields))
         return compared
 
     def _mismatch_findings(
@@ -158,8 +158,14 @@ def _reports(trace: Sequence[Event], corrupt: dict[tuple[str, int], None]) -> It
 
 
 _HASH_EVENTS: dict[type, tuple[str, str]] = {
-    Applied: ("I6", "has another state after entry {index}"),
-    SnapshotTaken: ("I25", "wrote a snapshot at entry {index} with another state"),
-    Installed: ("I25", "installed a snapshot at entry {index} with another state"),
+    Applied: ("replicas-agree", "has another state after entry {index}"),
+    SnapshotTaken: (
+        "snapshot-matches-state",
+        "wrote a snapshot at entry {index} with another state",
+    ),
+    Installed: (
+        "snapshot-matches-state",
+        "installed a snapshot at entry {index} with another state",
+    ),
 }
 """Event with a state hash -> the invariant that a mismatch violates, and the text of the finding."""

@@ -1,4 +1,4 @@
-"""Checks that no node is in a restart loop (L4): failing to start three times in a row at the same
+"""Checks that no node is in a restart loop: failing to start three times in a row at the same
 entry.
 
 A start fails if the node halts or exits with an error before it applied anything new, that is, at
@@ -98,7 +98,7 @@ class RestartLoop:
         what = f"{event.node} failed {loop.count} times in a row {where}{crashes.words(event.node)}"
         return finding(
             self.name,
-            "L4",
+            "no-restart-loop",
             what,
             event,
             group=group,

@@ -70,7 +70,9 @@ class UnexpectedExits:
                     facts["errors_unforced"] += 1
                     what = f"{node} ended with exit code {event.exit_code}{crashes.words(node, event)}: {event.message}"
                     point = crashes.of(node)
-                    evidence.append(finding(self.name, "L1", what, event, crash_point=point))
+                    evidence.append(
+                        finding(self.name, "no-unexpected-failure", what, event, crash_point=point)
+                    )
                 was_broken[node] = broken.get(node, False)
             crashes.observe(event)
         return Verdict(valid=not evidence, facts=facts, evidence=evidence[:EVIDENCE_MAX])

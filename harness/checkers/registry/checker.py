@@ -1,15 +1,7 @@
 """Compares every applied entry of every node with the reference model of the writer registry.
 
 For each `Applied` and `Halted` event the reference model says what must happen, given how far the
-store of that node was ahead of the log. Violations are named after the invariants of the
-specification (§9.2):
-
-* I1: replaying an equal epoch changes nothing. I2: a rollback halts. I3: an identity collision
-  halts.
-* I4: rows are monotone. I7: rows equal the model. I8: no encryption entry is skipped, and a halt is
-  final and repeats after a restart.
-* I9: no unexpected halt. I10: no decision while the store fails. I11: no poison through the public
-  API.
+store of that node was ahead of the log. docs/invariants.md states the rules.
 
 The model has the repaired behaviour, so a cluster with the original one, which halts on a replayed
 older registration (HZ-1), is invalid. With the option ``expect_halt`` (``rollback``, ``collision``,
@@ -53,7 +45,12 @@ from harness.checkers.registry.reference_model import (
 
 __all__ = ["RegistryModel"]
 
-_INVARIANT_OF_KIND = {"rollback": "I2", "collision": "I3", "kek": "I8", "malformed": "I8"}
+_INVARIANT_OF_KIND = {
+    "rollback": "rollback-halts",
+    "collision": "collision-halts",
+    "kek": "no-entry-skipped",
+    "malformed": "no-entry-skipped",
+}
 
 _FACTS = (
     "concurrent_registrations",
@@ -180,7 +177,7 @@ class _RunCheck:
                     f"{node} restarted with entry {index} committed, at which it had halted before, "
                     f"and did not halt again"
                 )
-                self._violation("I8", what, node=node, group=group, index=index)
+                self._violation("no-entry-skipped", what, node=node, group=group, index=index)
             replica.stopped(event)
 
     def _started(self, event: Started) -> None:
@@ -192,7 +189,7 @@ class _RunCheck:
                 f"{event.node} halted at entry {poisoned} and restarted with commit index "
                 f"{event.commit}, so it does not halt again while it starts"
             )
-            self._violation("I8", what, event, index=poisoned)
+            self._violation("no-entry-skipped", what, event, index=poisoned)
         replica.started(event)
 
     # -- applied entries ---------------------------------------------------------------------------
@@ -215,29 +212,29 @@ class _RunCheck:
                 f"{event.node} took decision {event.decision} at entry {event.index} although its store "
                 f"failed there ({error.point})"
             )
-            self._violation("I10", what, event)
+            self._violation("storage-fault-halts", what, event)
         if event.opcode in ENCRYPTION_OPCODES:
             self._check_decision(event, replica)
         replica.took(event)
 
     def _check_order(self, event: Applied, replica: ReplicaState) -> None:
-        """Check that entries are applied one after the other, none twice, none after a halt (I8)."""
+        """Check that entries are applied one after the other, none twice, none after a halt."""
         index, applied = event.index, replica.applied
         if replica.halted_at:
             what = f"{event.node} applied entry {index} after it had halted at {replica.halted_at}"
-            self._violation("I8", what, event)
+            self._violation("no-entry-skipped", what, event)
         elif (
             index == applied + 1 or applied < 0 or (index <= applied and event.decision == "lease")
         ):
             return
         elif index > applied:
             what = f"{event.node} skipped from entry {applied} to {index}"
-            self._violation("I8", what, event)
+            self._violation("no-entry-skipped", what, event)
         else:
             what = (
                 f"{event.node} applied entry {index} again although its store already had {applied}"
             )
-            self._violation("I27", what, event)
+            self._violation("entries-applied-once", what, event)
 
     def _check_decision(self, event: Applied, replica: ReplicaState) -> None:
         """Compare an applied encryption entry with the model: decision, row before, row after and
@@ -248,7 +245,7 @@ class _RunCheck:
         if expected is None:
             if model.halt is None:
                 what = f"{event.node} applied an uncommitted encryption entry at {event.index}"
-                self._violation("I7", what, event)
+                self._violation("state-matches-log", what, event)
             return
         if expected.decision == "halt":
             self._report_missing_halt(event, expected)
@@ -269,7 +266,7 @@ class _RunCheck:
                     f"({event.decision}, {event.row_writes} writes), where epoch {event.epoch_entry} over "
                     f"epoch {version.last_epoch} must change nothing"
                 )
-                self._violation("I1", what, event)
+                self._violation("replay-changes-nothing", what, event)
         elif event.decision != decision or event.row_after != expected.after.row:
             what = (
                 f"{event.node} decided {event.decision} at entry {event.index} "
@@ -277,7 +274,7 @@ class _RunCheck:
                 f"and left row {event.row_after.hex() or 'none'}; "
                 f"the model says {decision} and {expected.after.row.hex()}"
             )
-            self._violation("I7", what, event)
+            self._violation("state-matches-log", what, event)
 
     def _check_key_change(
         self, event: Applied, expected: Expectation, replica: ReplicaState
@@ -291,7 +288,7 @@ class _RunCheck:
                 f"{event.node} decided {event.decision} at entry {event.index}, a change of data keys; "
                 f"the model says {expected.decision}"
             )
-            self._violation("I7", what, event)
+            self._violation("state-matches-log", what, event)
 
     def _report_missing_halt(self, event: Applied, expected: Expectation) -> None:
         kind = HALT_KINDS[expected.error_class]
@@ -322,14 +319,14 @@ class _RunCheck:
             what = (
                 f"{event.node} decided {event.decision} at entry {event.index} over a corrupt row"
             )
-            self._violation("I10", what, event)
+            self._violation("storage-fault-halts", what, event)
             return None
         older = before in (b"", *model.rows_before(expected.key, event.index))
         what = (
             f"{event.node} had row {before.hex() or 'none'} for {self._writer_text(event)} before entry "
             f"{event.index}; the model says {expected.before.row.hex() or 'none'}"
         )
-        self._violation("I4" if older else "I7", what, event)
+        self._violation("rows-never-go-back" if older else "state-matches-log", what, event)
         return None
 
     # -- halts -------------------------------------------------------------------------------------
@@ -372,14 +369,14 @@ class _RunCheck:
     ) -> None:
         what = f"{event.node} halted unexpectedly at entry {event.index} ({event.error_class})"
         if expected is None:
-            self._violation("I9", what, event)
+            self._violation("no-unexpected-halt", what, event)
             return
         if expected.decision == "halt":
             what = (
                 f"{event.node} halted at entry {event.index} with {event.error_class}, "
                 f"where every replica must halt with {expected.error_class}"
             )
-            self._violation("I9", what, event)
+            self._violation("no-unexpected-halt", what, event)
             return
         equal_epoch = False
         if isinstance(event, Applied) and event.opcode != OPCODE_REGISTRATION:
@@ -392,7 +389,9 @@ class _RunCheck:
                 f"the registration of {self._writer_text(event)} at epoch {event.epoch_entry} over a row at "
                 f"epoch {event.epoch_row}; the model says no halt"
             )
-        self._violation("I1" if equal_epoch else "I9", what, event)
+        self._violation(
+            "replay-changes-nothing" if equal_epoch else "no-unexpected-halt", what, event
+        )
 
     def _check_expected_halts(self) -> str:
         """Compare the poison in the logs with the scenario; return the missing stimulus, or ``""``."""
@@ -412,11 +411,11 @@ class _RunCheck:
                 f"entry {poison.index} halts every replica ({kind}), and the scenario "
                 f"{'expects ' + expected if expected else 'does not expect a halt'}"
             )
-            self._violation("I11", what, **fields)
+            self._violation("requests-never-halt", what, **fields)
             return
         if not any(operation.f == "propose_raw" for operation in self._run.history):
             what = f"entry {poison.index} ({kind}) was accepted by the public API"
-            self._violation("I11", what, **fields)
+            self._violation("requests-never-halt", what, **fields)
         halted = [
             node
             for (node, halted_group), halt_kind in self._halted_replicas.items()
@@ -434,7 +433,7 @@ class _RunCheck:
     # -- the end of the run ------------------------------------------------------------------------
 
     def _check_final_state(self) -> None:
-        """Check that the final rows of each node are those of the model at its applied index (I7)."""
+        """Check that the final rows of each node are those of the model at its applied index."""
         corrupt = corrupt_replicas(self._run.trace)
         for node, groups in self._run.final_state.items():
             for state in groups.values():
@@ -454,7 +453,7 @@ class _RunCheck:
                         "group": state["group"],
                         "index": state["applied"],
                     }
-                    self._violation("I7", what, **fields)
+                    self._violation("state-matches-log", what, **fields)
 
     # -- findings ----------------------------------------------------------------------------------
 

@@ -1,16 +1,8 @@
 """Checks the data keys of a cluster: each node's own copy, its epochs, and what is encrypted.
 
-Invariants of the specification (§9.2):
-
-* I7: the sidecar of a node says what the log says up to that entry. I22: it is not behind the
-  applied index.
-* I13: no two processes use one epoch of a data key, so no nonce repeats.
-* I15: no value written after the storage cutover is stored in cleartext, in any group. Other groups
-  than 0 count from the moment at which their node has applied the cutover.
-* I16: every entry behind the raft cutover is encrypted with a data key of the log.
-* I24: epochs, cutovers and the set of keys of a node never go back.
-* L3: 15 s after the last fault, no leader refuses a valid change of keys, unless a member that must
-  agree does not run.
+docs/invariants.md states the rules. Other groups than 0 must encrypt values from the moment at which
+their node has applied the storage cutover. 15 s after the last fault, no leader may refuse a valid
+change of keys, unless a member that must agree does not run.
 
 The verdict is unknown if no epoch was begun, because then nothing was encrypted.
 """
@@ -163,14 +155,13 @@ class _RunCheck:
             for key_id, epoch in earlier.epochs:
                 if epochs.get(key_id, -1) < epoch:
                     now = epochs.get(key_id, "no such key")
-                    self._violation(
-                        "I24", f"{node} had epoch {epoch} of data key {key_id}, now {now}", event
-                    )
+                    what = f"{node} had epoch {epoch} of data key {key_id}, now {now}"
+                    self._violation("keys-never-go-back", what, event)
             if event.index < earlier.index:
                 what = (
                     f"the data keys of {node} went back from entry {earlier.index} to {event.index}"
                 )
-                self._violation("I24", what, event)
+                self._violation("keys-never-go-back", what, event)
         expected = self._model.at(event.index)
         for name in ("index", "storage", "raft", "storage_cutover", "raft_cutover"):
             found, wanted = getattr(event, name), getattr(expected, name)
@@ -179,7 +170,7 @@ class _RunCheck:
                     f"{node} stored {name} {found} with its data keys at entry {event.index}; "
                     f"the log says {wanted}"
                 )
-                self._violation("I7", what, event)
+                self._violation("state-matches-log", what, event)
                 return
 
     def _check_epoch(self, event: EpochBegun) -> None:
@@ -192,7 +183,7 @@ class _RunCheck:
                 f"epoch {event.epoch}, which {first.node} (start {first.incarnation}) has used: "
                 "nonces repeat"
             )
-            self._violation("I13", what, event)
+            self._violation("epochs-never-repeat", what, event)
 
     # -- the end -----------------------------------------------------------------------------------
 
@@ -202,7 +193,7 @@ class _RunCheck:
                 f"entry {index} and {len(self._log.unreadable) - 1} more behind the raft cutover at "
                 f"{self._log.raft_cutover} are not encrypted with a data key of the log"
             )
-            self._violation("I16", what, index=index)
+            self._violation("entries-encrypted", what, index=index)
 
     def _check_requests(self) -> None:
         """Check that leaders do not go on refusing a change after the last fault.
@@ -227,7 +218,7 @@ class _RunCheck:
                     f"{name} did not succeed within {RECOVERY_LIMIT_NS // SECOND_NS} s after the last "
                     f"fault ({len(failed)} tried): {failed[-1].error}"
                 )
-                self._violation("L3", what)
+                self._violation("cluster-recovers", what)
 
     def _awaits_member(self, error: str) -> bool:
         """Return whether a refusal names a member that does not run and so cannot agree."""
@@ -251,7 +242,7 @@ class _RunCheck:
                 f"{node} ends at entry {state['applied']} with the data keys of entry "
                 f"{keys['index']}, and lacks the change of entry {needed.index}"
             )
-            self._violation("I22", what, node=node, index=needed.index)
+            self._violation("acknowledged-survives", what, node=node, index=needed.index)
         if needed.storage_cutover:
             cutover = f"the storage cutover at entry {needed.storage_cutover}"
             self._check_cleartext(node, state, needed.storage_cutover, cutover)
@@ -274,7 +265,9 @@ class _RunCheck:
                 f"{node} stores {name!r} and {len(clear) - 1} more rows in cleartext, written after "
                 f"{cutover}"
             )
-            self._violation("I15", what, node=node, group=group, index=written[clear[0]])
+            self._violation(
+                "values-encrypted", what, node=node, group=group, index=written[clear[0]]
+            )
 
     def _violation(
         self, invariant: str, what: str, event: Any = None, *, node: str = "", **fields: Any

@@ -1,8 +1,8 @@
 """The reference model of the writer registry: the rows that the committed log must produce.
 
-An independent second implementation of the decision table (specification §3.2 steps R1-R6, §3.10
-rule 2). The checker compares the cluster with it, so it must stay simple and share no code with the
-cluster except the encoding of rows. It always models the repaired behaviour.
+An independent second implementation of the applier's decisions. The checker compares the cluster
+with it, so it must stay simple and share no code with the cluster except the encoding of rows. It
+always models the repaired behaviour.
 
 Entries are applied in log order, so every registration is *new* and the index guard is not needed;
 the checker uses the versions of a row to recognise a replay over a store that is ahead of the log.

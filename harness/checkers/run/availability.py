@@ -1,4 +1,4 @@
-"""Checks that an operation succeeds soon after the last fault was undone (L3), and that the cluster
+"""Checks that an operation succeeds soon after the last fault was undone, and that the cluster
 takes the write that ends the run (`nemesis.last_write`).
 
 The last action of the nemesis counts as "the heal", except that write and waiting for the cluster to
@@ -119,7 +119,9 @@ class Availability:
         seconds = self._limit_ns / _SECOND_NS
         what = f"no operation succeeded within {seconds:g} s after the last fault was undone ({tried} tried)"
         return Verdict(
-            valid=False, facts=facts, evidence=[finding(self.name, "L3", what, time_ns=healed_ns)]
+            valid=False,
+            facts=facts,
+            evidence=[finding(self.name, "cluster-recovers", what, time_ns=healed_ns)],
         )
 
     def _refusals(self, history: Sequence[Operation], healed_ns: int) -> list[dict[str, Any]]:
@@ -129,7 +131,7 @@ class Availability:
         return [
             finding(
                 self.name,
-                "L3",
+                "cluster-recovers",
                 f"after the last fault was undone, the cluster took no write for {seconds:g} s, "
                 f"although a quorum ran; {refusal['error']}",
                 group=refusal["group"],

@@ -19,5 +19,5 @@ class LivelockFound:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
-        found = finding(self.name, "L1", self._what, time_ns=self._at_ns)
+        found = finding(self.name, "no-unexpected-failure", self._what, time_ns=self._at_ns)
         return Verdict(valid=False, evidence=[found])

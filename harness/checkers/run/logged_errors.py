@@ -27,7 +27,7 @@ class LoggedErrors:
         lines = [event for event in run.trace if isinstance(event, Logged)]
         found = [event for event in lines if event.node not in broken]
         evidence = [
-            finding(self.name, "L1", f"{event.node} logged: {event.line}", event)
+            finding(self.name, "no-unexpected-failure", f"{event.node} logged: {event.line}", event)
             for event in found[:EVIDENCE_MAX]
         ]
         facts = {"logged_errors": len(found), "logged_errors_expected": len(lines) - len(found)}

@@ -38,7 +38,7 @@ class Rejoin:
         if any(one.f == "downgrade" for one in done):
             excused |= {*run.nodes}
         evidence = [
-            finding(self.name, "L3", what, node=node, time_ns=operation.time_ns)
+            finding(self.name, "cluster-recovers", what, node=node, time_ns=operation.time_ns)
             for operation, node, what in self._problems(done)
             if node not in excused
         ]
