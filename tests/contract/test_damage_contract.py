@@ -70,7 +70,7 @@ def simulated(_: Path) -> Subject:
 
 def real(folder: Path) -> Subject:
     root = folder / "data"
-    return Subject(lambda: RealDisk(root), DirectoryTree(root, folder / "shelf"))
+    return Subject(lambda: RealDisk(root), DirectoryTree(root, folder / "copies"))
 
 
 @pytest.fixture(params=[simulated, real], ids=["sim", "directory"])
@@ -88,7 +88,7 @@ def flipped_bits(before: dict[str, bytes], after: dict[str, bytes]) -> int:
 
 
 def test_a_flip_inverts_as_many_bits_and_says_which(subject: Subject) -> None:
-    """Exactly `count` distinct bits of the file meant differ, at the places that are told."""
+    """Exactly `count` distinct bits of the file meant differ, at the places that are reported."""
     done = subject.damage("flip", "g0/kv/a.db", count=5, seed=3)
 
     assert flipped_bits(FILES, subject.contents()) == 5
@@ -179,13 +179,13 @@ def test_damage_outlives_a_power_loss_of_a_simulated_disk() -> None:
 
 
 def test_damage_outlives_the_rolling_back_of_a_real_disk(tmp_path: Path) -> None:
-    """The undo log of a node of ours is dropped: what was written counts as written."""
+    """The undo log of a reference node is dropped: what was written counts as written."""
     root = tmp_path / "data"
     disk = RealDisk(root, undo_log=True)
     file = disk.open("a", create=True)
     file.write(0, b"un-synced")
     file.close()
-    Damager(DirectoryTree(root, tmp_path / "shelf")).damage(
+    Damager(DirectoryTree(root, tmp_path / "copies")).damage(
         FileDamage(kind="truncate", path="a", count=3)
     )
     RealDisk.recover_power_loss(root, None)
@@ -213,7 +213,7 @@ def test_a_copy_keeps_its_mode(tmp_path: Path) -> None:
     root.mkdir()
     (root / "key").write_text("secret")
     (root / "key").chmod(0o600)
-    damager = Damager(DirectoryTree(root, tmp_path / "shelf"))
+    damager = Damager(DirectoryTree(root, tmp_path / "copies"))
     for kind in ("keep", "wipe", "stale"):
         damager.damage(FileDamage(kind=kind))
 

@@ -1,4 +1,4 @@
-"""If opening a node fails at any point, nothing stays open (specification B-S3, I21).
+"""If opening a node fails at any point, nothing stays open.
 
 Goal: the same process can try again. Method: operation number n of a real disk fails with EIO, for
 every n until opening succeeds; open descriptors are counted by their targets.
@@ -153,7 +153,7 @@ def test_a_log_that_cannot_be_understood_is_closed(tmp_path):
 
 
 def test_a_snapshot_in_progress_is_closed_with_its_node(tmp_path):
-    """A node that is given up in the middle of a snapshot leaves no file open; the next life removes the rest."""
+    """A node that is abandoned in the middle of a snapshot leaves no file open; the next start removes the rest."""
     node = open_node(RealDisk(tmp_path), 1, snapshot_threshold=1)
     node.wake(LATER_NS)
     for _ in range(2):  # the store is read, then the first piece is written
