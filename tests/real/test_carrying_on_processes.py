@@ -1,4 +1,4 @@
-"""A failure goes from simulation to real processes and back: the same cause, by the order of things alone."""
+"""A failure goes from simulation to real processes and back: the same cause, by the order of events alone."""
 
 from __future__ import annotations
 
@@ -45,8 +45,10 @@ FAILING = Scenario(
 )
 
 
-def test_there_and_back(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """A double effect behind a crash point comes again on processes, and from their record again in simulation."""
+def test_a_failure_is_reproduced_on_processes_and_again_in_simulation(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """An entry that takes effect twice after a crash point has the same cause in both worlds."""
     store = str(tmp_path)
     found = run_seed(FAILING, Store(tmp_path), "20260101T000000.000Z")
 

@@ -1,4 +1,4 @@
-"""The cluster for people, as docs/containers.md describes it: up, put, get, a node killed, down."""
+"""The cluster of docker-compose.yml, as docs/containers.md describes it: up, put, get, a node killed, down."""
 
 from __future__ import annotations
 
@@ -37,8 +37,8 @@ def ask(node, *words):
 
 
 def test_five_nodes_come_up_and_answer(require):
-    """What one node was told, another answers, also after the first was killed and is back."""
-    require("compose", "starts five nodes for people")
+    """One node reads what was written at another, also after a kill and a restart."""
+    require("compose", "starts five nodes")
     docker_lab.image()
     try:
         compose("up", "-d")
@@ -50,4 +50,4 @@ def test_five_nodes_come_up_and_answer(require):
         assert ask("n1", "get", "colour")["value"]["value"] == "red"
         assert "127.0.0.1:17001" in compose("port", "n1", "7000")
     finally:
-        compose("down", "-v")
+        compose("down", "-v", "--timeout", "0")

@@ -1,6 +1,6 @@
 """Wall clocks, damaged files, limits and counts of dropped packets in containers.
 
-All tests share one world of three containers, because starting one is slow.
+One world of three containers has all these faults, because starting one is slow.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from typing import Any
 
 import docker_lab
 import pytest
+from real_examples import run_scenario
 
 from cluster.reference.node.config import NodeConfig
 from cluster.requests import Request
@@ -18,6 +19,7 @@ from cluster.trace import Fault
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.world import FileDamage, Limits, LinkFault
 from commands.campaign.run.world_abilities import CAPABILITIES
+from harness.scenario import Scenario
 from workloads.leader_client import LeaderConnection
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -44,18 +46,18 @@ async def clocks(world: Any) -> None:
 async def files(world: Any) -> None:
     with pytest.raises(WorldFailed, match="n1 is running"):
         await world.damage("n1", FileDamage(kind="wipe"))
-    line = LeaderConnection(world, "n1")
+    connection = LeaderConnection(world, "n1")
     for sequence in range(1, 21):
         body = {"client": "c", "sequence": sequence, "op": "put", "key": "k", "value": "v"}
-        while (await line.ask(Request("kv", body), 5 * SECOND)).status != "ok":
+        while (await connection.ask(Request("kv", body), 5 * SECOND)).status != "ok":
             await world.sleep(50 * MS)
-    line.close()
+    connection.close()
     await world.kill("n1")
     before = await world.disk_dump("n1")
     await world.damage("n1", FileDamage(kind="keep"))
     await world.damage("n1", FileDamage(kind="flip", path="g0/wal", count=300, seed=1))
     await world.start("n1")
-    assert await world.wait_exit("n1", 5 * SECOND) == 1
+    assert await world.wait_exit("n1", 30 * SECOND) == 1
     await world.damage("n1", FileDamage(kind="stale"))
     assert await world.disk_dump("n1") == before
     await world.start("n1")
@@ -91,8 +93,8 @@ async def links(world: Any) -> None:
     assert dropped["links"] > 0
 
 
-def test_containers_suffer_what_they_are_said_to(tmp_path: Path) -> None:
-    """Clocks jump, damaged logs are refused, limits hold in the next life too, and dropped packets are counted."""
+def test_every_fault_takes_effect_in_containers(tmp_path: Path) -> None:
+    """Clocks jump, damaged logs are refused, limits hold after a restart too, and dropped packets are counted."""
     config = NodeConfig(
         name="",
         peers=NODES,
@@ -114,3 +116,22 @@ def test_containers_suffer_what_they_are_said_to(tmp_path: Path) -> None:
             await world.down()
 
     world.run(main())
+
+
+def test_a_missing_fsync_is_found_in_containers(tmp_path: Path, require: Any) -> None:
+    """Nothing need be lost: the ledger of the disk shows that the node's claim is false."""
+    require("fuse", "mounts disks that lose power")
+    register = {"f": "register", "value": {"dek_id": 1, "writer": "n1", "epoch": 1}}
+    options = {"disk": "mounted", "durability": "data", "poison": "none", "operations": [register]}
+    scenario = Scenario(
+        workload="registry", nodes=1, nemesis=["none"], bug="B-S10", options=options
+    )
+
+    results = run_scenario(scenario, tmp_path, "docker", time_limit_s=60.0)[0].results
+
+    assert results["valid"] is False
+    assert {found["invariant"] for found in results["evidence"]} == {"I12"}
+    assert "not fsynced" in results["evidence"][0]["missing"]
+    found = results["checkers"]["durability"]["evidence"]
+    by_ledger = {one["crash_point"]: one for one in found if "record" in one["what"]}
+    assert "g0/store/db-wal: bytes" in by_ledger["reg.after_set"]["missing"]

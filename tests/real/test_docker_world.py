@@ -7,7 +7,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import docker_lab
@@ -77,8 +76,15 @@ def in_world(world, scenario):
     world.run(main())
 
 
+ENCRYPT = """
+from cluster.reference.encryption.aes_gcm import encrypt
+print(encrypt(bytes(32), bytes(12), b"").hex())
+"""
+"""Prints the tag of a known AES-256-GCM vector."""
+
+
 def test_a_node_may_do_nothing_but_write_its_folder(tmp_path, client):
-    """Not root, no capability, nothing to gain, no harness inside, and a disk that is the run's folder alone."""
+    """It is not root, has no capability and gains none; its image has the cipher but not the harness."""
     world = docker_lab.world(tmp_path / "run", config("n1"))
     seen = {}
 
@@ -87,6 +93,7 @@ def test_a_node_may_do_nothing_but_write_its_folder(tmp_path, client):
         status = Path(f"/proc/{container.attrs['State']['Pid']}/status").read_text()
         seen.update(line.split(":\t", 1) for line in status.splitlines() if ":\t" in line)
         seen["harness"] = container.exec_run(["python", "-c", "import harness"])
+        seen["tag"] = container.exec_run(["python", "-c", ENCRYPT])
         seen["write"] = container.exec_run(["touch", "/opt/reprise/x"])
 
     async def scenario():
@@ -98,6 +105,7 @@ def test_a_node_may_do_nothing_but_write_its_folder(tmp_path, client):
     assert {int(seen[name], 16) for name in ("CapEff", "CapPrm", "CapBnd")} == {0}
     assert seen["NoNewPrivs"] == "1"
     assert b"No module named 'harness'" in seen["harness"].output
+    assert seen["tag"].output.strip() == b"530f8afbc74536b9a963b4f1c4cb738b"
     assert b"Read-only" in seen["write"].output
     node = tmp_path / "run" / "nodes" / "n1"
     assert {path.name for path in node.iterdir()} >= {
@@ -112,7 +120,7 @@ def test_a_node_may_do_nothing_but_write_its_folder(tmp_path, client):
 
 @pytest.mark.parametrize(("kernel_says", "code"), [(None, 78), (-9, -9)])
 def test_a_signal_to_a_process_that_has_just_ended_is_no_failure(monkeypatch, kernel_says, code):
-    """Between the end of a node and the news of it a signal finds nobody; the exit code comes all the same, from the kernel or the daemon."""
+    """A signal may come before the exit is noticed; the exit code still comes from the kernel or the daemon."""
     monkeypatch.setattr(container, "exit_code_of", lambda _descriptor: kernel_says)
 
     class Ended:
@@ -127,18 +135,18 @@ def test_a_signal_to_a_process_that_has_just_ended_is_no_failure(monkeypatch, ke
     process = subprocess.Popen(["sleep", "60"])
 
     async def signal_too_late():
-        life = ContainerProcess(Ended(process.pid), lambda *_: None)
+        handle = ContainerProcess(Ended(process.pid), lambda *_: None)
         process.kill()
         process.wait()
-        await life.signal(signal.SIGCONT)
-        assert await life.wait(5) == code
+        await handle.signal(signal.SIGCONT)
+        assert await handle.wait(5) == code
 
     asyncio.run(signal_too_late())
 
 
 @pytest.mark.parametrize(("script", "code"), [("exit 78", 78), ("kill -9 $$", -9), ("true", 0)])
-def test_the_kernel_tells_how_a_stranger_ended(script, code):
-    """Nothing before its parent has asked; then the code or the signal, where the kernel can tell at all."""
+def test_the_kernel_reports_the_exit_code_of_another_process(script, code):
+    """There is none before its parent has waited for it; then the code or the signal, if the kernel supports that."""
     process = subprocess.Popen(["sh", "-c", script])
     descriptor = os.pidfd_open(process.pid)
     before = exit_code_of(descriptor)
@@ -157,12 +165,12 @@ def test_clients_are_cut_off_and_peers_are_not(tmp_path):
     world = docker_lab.world(tmp_path / "run", config(*nodes))
 
     async def scenario():
-        line = world.connect("n1")
-        assert (await line.call(Request("status", {}), SECOND)).status == "ok"
+        connection = world.connect("n1")
+        assert (await connection.call(Request("status", {}), 10 * SECOND)).status == "ok"
         await world.cut_clients(["n1"])
-        assert (await line.call(Request("status", {}), 200 * MS)).status == "unknown"
+        assert (await connection.call(Request("status", {}), 200 * MS)).status == "unknown"
         while True:
-            reply = await world.connect("n2").call(Request("status", {}), SECOND)
+            reply = await world.connect("n2").call(Request("status", {}), 10 * SECOND)
             if reply.value["leader"]:
                 break
             await world.sleep(20 * MS)
@@ -205,13 +213,13 @@ def test_a_mounted_disk_loses_power_under_a_container(tmp_path, require):
         before = (await world.inspect("n1"))["last_index"]
         await world.arm("n1", CrashOrder(point="wal.after_write_before_fsync", action="power"))
         assert await put(3) == "unknown"
-        assert await world.wait_exit("n1", 5 * SECOND) == -signal.SIGKILL
+        assert await world.wait_exit("n1", 30 * SECOND) == -signal.SIGKILL
         assert await last_index() == before
         await world.start("n1")
         assert await put(4) == "ok"
         await world.disk_fault("n1", DiskFault(kind="eio"))
         assert await put(5) == "unknown"
-        assert await world.wait_exit("n1", 5 * SECOND) == 1
+        assert await world.wait_exit("n1", 30 * SECOND) == 1
 
     in_world(world, scenario)
     data = tmp_path / "run" / "nodes" / "n1" / "data"
@@ -220,7 +228,7 @@ def test_a_mounted_disk_loses_power_under_a_container(tmp_path, require):
     assert list(data.iterdir())
 
 
-def test_two_worlds_live_side_by_side(tmp_path, client):
+def test_two_worlds_run_side_by_side(tmp_path, client):
     """A world that starts leaves another one of a living harness alone: subnets, names and cuts are its own."""
     first = docker_lab.world(tmp_path / "first", config("n1"))
     second = docker_lab.world(tmp_path / "second", config("n1"))
@@ -234,7 +242,7 @@ def test_two_worlds_live_side_by_side(tmp_path, client):
             assert len(left_of(client, first._cluster)) == 2
         finally:
             await second.down()
-        assert (await first.connect("n1").call(Request("status", {}), SECOND)).status == "ok"
+        assert (await first.connect("n1").call(Request("status", {}), 10 * SECOND)).status == "ok"
 
     in_world(first, scenario)
 
@@ -276,70 +284,30 @@ world.run(main())
 """
 
 
-@pytest.fixture
-def harness(tmp_path, client):
-    """A harness in a process of its own with two nodes up and a cut: the process, its run, and its rules' label."""
-    process = subprocess.Popen(
+def test_ctrl_c_leaves_nothing(tmp_path, client):
+    """Ctrl-C, which hits a whole process group, takes containers, network and cut down."""
+    with subprocess.Popen(
         [sys.executable, "-c", HARNESS, str(tmp_path / "run")],
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
         text=True,
         env={**os.environ, "PYTHONPATH": f"{ROOT}:{ROOT}/tests/support"},
         start_new_session=True,
-    )
-    run, label = process.stdout.readline().split()
-    yield process, run, label
-    process.kill()
-    process.communicate()
-
-
-def test_what_a_killed_harness_left_is_removed_at_the_next_start_and_nothing_else(
-    tmp_path, client, harness
-):
-    """Containers, network and cut outlive a harness that was killed; the next start ends them, and no stranger's container."""
-    process, run, label = harness
-    stranger = client.containers.create(docker_lab.image(), labels={"somebody": "else"})
-    try:
-        assert len(left_of(client, run)) == 3
-        assert f"reprise_{label}" in tables()
-        process.kill()
-        process.wait()
-        world = docker_lab.world(tmp_path / "next", config("n1"))
-
-        async def scenario():
-            assert left_of(client, run) == []
-
-        in_world(world, scenario)
-        assert f"reprise_{label}" not in tables()
-        stranger.reload()
-    finally:
-        stranger.remove()
-
-
-def test_ctrl_c_leaves_nothing(client, harness):
-    """Ctrl-C, which hits a whole process group, takes containers, network and cut down."""
-    process, run, label = harness
-    os.killpg(process.pid, signal.SIGINT)
-    process.wait(20)
+    ) as process:
+        try:
+            run, label = process.stdout.readline().split()
+            assert len(left_of(client, run)) == 3
+            assert f"reprise_{label}" in tables()
+        finally:
+            os.killpg(process.pid, signal.SIGINT)
 
     assert left_of(client, run) == []
     assert f"reprise_{label}" not in tables()
 
 
 def test_an_image_that_is_up_to_date_is_not_built_again(client):
-    """The second asking finds the image by the hash of what went into it, says nothing and takes no time."""
-    said = []
-    began_s = time.monotonic()
-    tag = node_image(client, "", said.append)
+    """The image is found by the hash of its inputs, and no step of a build is reported."""
+    steps = []
+    tag = node_image(client, "", steps.append)
 
-    assert (tag, said) == (docker_lab.image(), [])
-    assert time.monotonic() - began_s < 1
-
-
-def test_a_node_in_a_container_can_encrypt(client):
-    """The node image holds the cipher, and it gives the tag of the known AES-256-GCM vector."""
-    program = "from cluster.reference.encryption.aes_gcm import encrypt; print(encrypt(bytes(32), bytes(12), b'').hex())"
-    sealed = client.containers.run(
-        docker_lab.image(), ["python", "-c", program], network_mode="none", remove=True
-    )
-    assert sealed.decode().strip() == "530f8afbc74536b9a963b4f1c4cb738b"
+    assert (tag, steps) == (docker_lab.image(), [])

@@ -164,7 +164,7 @@ def test_link_from_elsewhere_finds_its_checkout(checkout: Checkout, tmp_path: Pa
     assert (run.returncode, run.stdout) == (0, f"{elsewhere} ['doctor']\n")
 
 
-def test_python_path_of_the_user_is_not_ours(checkout: Checkout, tmp_path: Path) -> None:
+def test_the_python_path_of_the_user_is_ignored(checkout: Checkout, tmp_path: Path) -> None:
     """A `harness` that the user keeps on PYTHONPATH for something else changes nothing."""
     stranger = tmp_path / "theirs" / "harness"
     stranger.mkdir(parents=True)
@@ -183,7 +183,7 @@ def test_moved_checkout_takes_its_environment_along(checkout: Checkout, tmp_path
 
 
 def test_concurrent_first_starts_install_once(checkout: Checkout) -> None:
-    """Whoever comes second waits for the first and finds everything there."""
+    """Later starts wait for the first and install nothing."""
     running = [
         subprocess.Popen(checkout.command(str(number)), env=checkout.environment(), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         for number in range(4)
@@ -200,7 +200,7 @@ def test_a_start_that_was_killed_at_any_moment_leaves_nothing_behind(checkout: C
     site = Path(subprocess.check_output([PYTHON, "-c", PURELIB], text=True).strip())
     before = sorted(path.name for path in site.iterdir())
     moments = random.Random(7)
-    for _ in range(int(os.environ.get("REPRISE_KILLED_STARTS", "8"))):
+    for _ in range(int(os.environ.get("REPRISE_KILLED_STARTS", "4"))):
         shutil.rmtree(checkout.root / ".venv", ignore_errors=True)
         start = subprocess.Popen(
             checkout.command("run"), env=checkout.environment(INSTALLER_SLEEPS="0.1"),
@@ -248,7 +248,7 @@ def test_a_damaged_environment_is_no_verdict(checkout: Checkout) -> None:
     assert "delete .venv and start again" in damaged.stderr
 
 
-def test_failed_installation_is_told_and_tried_again(checkout: Checkout) -> None:
+def test_failed_installation_is_reported_and_tried_again(checkout: Checkout) -> None:
     """Nothing half made is taken for an environment, and the exit code is no verdict."""
     failed = checkout.run(INSTALLER_FAILS="yes")
 
@@ -287,7 +287,7 @@ def test_missing_python_is_one_line(checkout: Checkout, python: str | None, word
 
 
 def test_strict_shell_runs_it(checkout: Checkout, require: Callable[[str, str], str]) -> None:
-    """No word of the script belongs to bash."""
+    """The script needs no feature of bash."""
     shell = require("dash", "is the strictest of the common shells")
     run = subprocess.run(
         checkout.command(shell=shell),

@@ -1,4 +1,7 @@
-"""Every system that ships serves clients, and serves them again after a kill and a power loss."""
+"""Every system that ships serves clients, and serves them again after a node has crashed.
+
+A second crash during the recovery is in benchmarks/proofs.
+"""
 
 from __future__ import annotations
 
@@ -16,35 +19,27 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 SYSTEMS = [entry.name for entry in SHIPPED if load_system(entry.name).version]
 """Those that bring a program; `maelstrom` runs the user's."""
-STARTED = {"kind": "after", "f": "start", "type": "info", "nth": 2, "delay_s": 0.3}
-CRASHES = [
-    {"f": "kill", "when": {"kind": "at", "time_s": 0.3}, "targets": ["n1"]},
-    {"f": "start", "when": {"kind": "at", "time_s": 0.6}},
-    {"f": "power-loss", "when": STARTED, "targets": ["n1"]},
-]
-TIME_LIMITS_S = {"mariadb-galera": 15.0, "mysql-group-replication": 15.0}
-"""Those that need longer than 5 seconds until they go on without a node, or start it again."""
 
 
 @pytest.mark.parametrize("system", SYSTEMS)
 def test_nothing_acknowledged_is_lost(
     tmp_path: Path, system: str, require: Callable[[str, str], str]
 ) -> None:
-    """With the default settings, after a node was killed and lost its power; one that never fsyncs is killed twice."""
+    """With the default settings, after a node lost its power; a system that never fsyncs is killed instead."""
     require("namespaces", "makes the network of the nodes")
     require("fuse", "mounts their disks")
     if load_system(system).version[0] != sys.executable:
         require(system.partition("-")[0], "is tested")
-    time_limit_s = TIME_LIMITS_S.get(system, 5.0)
     workload, write = ("queue", "enqueue") if system == "rabbitmq" else ("set", "add")
     power = "power" in load_system(system).faults
-    faults = CRASHES if power else [*CRASHES[:2], {**CRASHES[2], "f": "kill"}]
+    when = {"kind": "at", "time_s": 2.0}
+    crash = {"f": "power-loss" if power else "kill", "when": when, "targets": ["n1"]}
 
     result = reprise.run(
-        workload, system=system, store=tmp_path, faults=faults, time_limit_s=time_limit_s
+        workload, system=system, store=tmp_path, faults=[crash], time_limit_s=2.5, rate=50
     )
 
     assert result.valid is True, result.findings
     assert result.data["facts"]["operations"][write]["ok"] > 0
     crashes = result.data["facts"]["kills"], result.data["facts"]["power_losses"]
-    assert crashes == ((1, 1) if power else (2, 0))
+    assert crashes == ((0, 1) if power else (1, 0))

@@ -222,7 +222,7 @@ def test_what_a_killed_harness_left_is_repaired(lab: NamespaceLab, tmp_path: Pat
     assert killed.returncode == -9
     assert rules_of(lab) != before
     assert lab.passes("n1", "n2") == 0
-    deadline = time.monotonic() + 5
+    deadline = time.monotonic() + 30
     while not lab.passes("n2", "n3"):
         assert time.monotonic() < deadline, "the daemon outlived its harness"
 
@@ -237,7 +237,9 @@ def test_what_a_killed_harness_left_is_repaired(lab: NamespaceLab, tmp_path: Pat
     assert lab.passes("n1", "n2") == 3
 
 
-def test_a_daemon_that_died_is_told_and_still_cleaned_up(lab: NamespaceLab, tmp_path: Path) -> None:
+def test_a_daemon_that_exited_is_reported_and_still_cleaned_up(
+    lab: NamespaceLab, tmp_path: Path
+) -> None:
     """Traffic flows past a dead daemon, so the fault did not happen: the world fails, and everything is undone all the same."""
     before = rules_of(lab)
     changes = ChangeLog(tmp_path, "run")
@@ -255,7 +257,7 @@ def test_a_daemon_that_died_is_told_and_still_cleaned_up(lab: NamespaceLab, tmp_
     assert rules_of(lab) == before
 
 
-def test_no_device_of_our_own_is_ever_shaped(lab: NamespaceLab, tmp_path: Path) -> None:
+def test_no_device_of_the_machine_is_ever_shaped(lab: NamespaceLab, tmp_path: Path) -> None:
     """A node that is down has no namespace: bandwidth waits until it comes back, and the machine's own device is left alone."""
     changes = ChangeLog(tmp_path, "run")
     places = {

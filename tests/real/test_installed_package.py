@@ -38,7 +38,7 @@ def run(*command: object, folder: Path) -> str:
 
 @pytest.fixture(scope="module")
 def installation(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A virtual environment with the wheel, a stranger named `cluster`, and the dependencies of the tests."""
+    """A virtual environment with the wheel, another package named `cluster`, and the dependencies of the tests."""
     folder = tmp_path_factory.mktemp("installation")
     run(*PIP, "wheel", "--no-deps", "--wheel-dir", folder, ROOT, folder=folder)
     venv.create(folder / "venv", with_pip=False)
@@ -55,7 +55,18 @@ def installation(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_the_command_runs_beside_a_package_of_the_same_name(installation: Path) -> None:
     """The installed command runs simulated nodes and real ones, from any folder."""
     program = installation / "venv" / "bin" / "reprise"
-    command = [program, "run", "set", "--nemesis", "none", "--time-limit", "2", "--world"]
+    command = [
+        program,
+        "run",
+        "set",
+        "--nemesis",
+        "none",
+        "--nodes",
+        "3",
+        "--time-limit",
+        "2",
+        "--world",
+    ]
 
     assert "VALID" in run(*command, "sim", folder=installation)
     assert "VALID" in run(*command, "local", folder=installation)
@@ -88,7 +99,7 @@ def test_an_ordinary_user_finds_lost_writes_outside_a_checkout(
         "--system",
         "redis",
         "-o",
-        "appendfsync=everysec",
+        "appendfsync=no",
         "--nemesis",
         "power",
         "--time-limit",
@@ -119,10 +130,10 @@ def test_the_api_is_imported_from_the_package(installation: Path) -> None:
 
 def test_two_packages_named_cluster_in_one_process_are_explained(installation: Path) -> None:
     """The error names the other package and says what to do."""
-    said = run(installation / "venv" / "bin" / "python", "-c", BOTH, folder=installation)
+    output = run(installation / "venv" / "bin" / "python", "-c", BOTH, folder=installation)
 
-    assert "this process has imported" in said
-    assert "use separate processes" in said
+    assert "this process has imported" in output
+    assert "use separate processes" in output
 
 
 def test_removing_it_leaves_the_other_package(installation: Path) -> None:

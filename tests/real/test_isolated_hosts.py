@@ -52,10 +52,10 @@ def serve(host: IsolatedHost, ends: list[int]) -> None:
     host.start(command, ended=lambda code, _: ends.append(code))
 
 
-def heard(host: IsolatedHost) -> str:
-    """What the server says, or ``""`` if it says nothing for 0.3 s or refuses."""
+def heard(host: IsolatedHost, timeout_s: float = 10) -> str:
+    """What the server sends, or ``""`` if it is silent for so long or refuses."""
     try:
-        with socket.create_connection((host.address, PORT), timeout=0.3) as connection:
+        with socket.create_connection((host.address, PORT), timeout=timeout_s) as connection:
             return connection.recv(64).decode()
     except OSError:
         return ""
@@ -63,7 +63,7 @@ def heard(host: IsolatedHost) -> str:
 
 def until(done: Callable[[], bool]) -> None:
     """Wait for another process."""
-    deadline = time.monotonic() + 10
+    deadline = time.monotonic() + 60
     while not done():
         assert time.monotonic() < deadline
         time.sleep(0.01)
@@ -88,13 +88,13 @@ def test_nodes_are_reached_cut_off_stopped_and_killed(tmp_path: Path) -> None:
             beat = first.data / "beat"
 
             hosts.network.cut_clients(["n1"])
-            assert (heard(first), heard(second)) == ("", "n2")
+            assert (heard(first, 0.3), heard(second)) == ("", "n2")
             hosts.network.heal()
             assert heard(first) == "n1"
 
             await first.pause()
             stopped = beat.read_text()
-            assert (heard(first), heard(second)) == ("", "n2")
+            assert (heard(first, 0.3), heard(second)) == ("", "n2")
             assert beat.read_text() == stopped
             await first.resume()
             assert heard(first) == "n1"
@@ -102,7 +102,7 @@ def test_nodes_are_reached_cut_off_stopped_and_killed(tmp_path: Path) -> None:
             await first.kill()
             stopped = beat.read_text()
             assert ends == [-9]
-            assert (heard(first), heard(second)) == ("", "n2")
+            assert (heard(first, 0.3), heard(second)) == ("", "n2")
             assert beat.read_text() == stopped
             assert await first.wait() == -9
 
@@ -111,7 +111,7 @@ def test_nodes_are_reached_cut_off_stopped_and_killed(tmp_path: Path) -> None:
 
 
 def test_a_step_of_preparation_that_fails_shows_its_output(tmp_path: Path) -> None:
-    """The error names host, command and exit code, and ends with what the program said; missing programs and slow ones too."""
+    """The error names host, command and exit code, and ends with the program's output; missing programs and slow ones too."""
 
     async def run() -> None:
         async with opened(tmp_path, "n1") as hosts:
@@ -225,7 +225,7 @@ def test_a_program_is_killed_at_an_operation(
             ends: list[int] = []
             host.arm(crash)
             host.start([sys.executable, "-c", APPENDER], ended=lambda code, _: ends.append(code))
-            assert await host.wait(10) == -9
+            assert await host.wait(60) == -9
             assert ends == [-9]
             assert [struck.crash for struck in host.struck] == [crash]
             assert {path.name: path.read_text() for path in host.data.iterdir()} == files
@@ -277,9 +277,9 @@ def test_limits_hold_for_running_and_for_new_programs(tmp_path: Path) -> None:
             grow = "import time; time.sleep(0.3)\nwhile True: b'x' * (1 << 28)"
             host.start([sys.executable, "-c", grow], ended=lambda *_: None)
             await host.limit(Limits(memory_bytes=64 << 20, open_files=99))
-            assert await host.wait(10) == -9
+            assert await host.wait(60) == -9
             host.start(["sh", "-c", "ulimit -n > files"], ended=lambda *_: None)
-            assert await host.wait(10) == 0
+            assert await host.wait(60) == 0
             assert (host.data / "files").read_text() == "99\n"
 
     asyncio.run(run())
@@ -320,7 +320,7 @@ def test_nothing_outlives_a_killed_harness(tmp_path: Path, prefix: list[str]) ->
     network = killed.stdout.strip()
     assert network.startswith("net:[")
 
-    deadline = time.monotonic() + 10
+    deadline = time.monotonic() + 60
     while left := leftovers(tmp_path, network):
         assert time.monotonic() < deadline, left
         time.sleep(0.02)

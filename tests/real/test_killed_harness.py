@@ -1,27 +1,28 @@
-"""``kill -9`` of the harness in the middle of a run with every fault active: the next command repairs the machine, and says so.
+"""``kill -9`` of the harness while every fault is active: the next command repairs the machine, and says so.
 
-Goal: no container, network, rule, queue, mount, process or file of the dead run outlives the next start, and its user reads what was
-undone. Method: a harness in a process of its own breaks three containers in every way at once and is killed; then somebody runs
-something else in containers.
+A harness in a process of its own injects all faults into two containers and is killed; then another run starts in
+containers. Both keep their journals in a folder of the test, so that no other run repairs them first.
 """
 
 from __future__ import annotations
 
-import importlib.util
 import os
 import subprocess
 import sys
+import time
+from contextlib import closing
 from pathlib import Path
 
 import docker_lab
 import pytest
 
 import cluster
+from benchmarks.soak_machine import machine
+from cluster.worlds.docker.daemon import connect
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(cluster.__file__).parent.parent
-MACHINE = ROOT / "benchmarks" / "soak_machine.py"
 
 HARNESS = """
 import sys
@@ -30,7 +31,7 @@ import docker_lab
 from cluster.reference.node.config import NodeConfig
 from cluster.worlds.world import DiskFault, Limits, LinkFault
 
-nodes = ("n1", "n2", "n3")
+nodes = ("n1", "n2")
 config = NodeConfig(name="", peers=nodes, inspection=True, crash_points=True)
 world = docker_lab.world(Path(sys.argv[1]), config, power_disk=True, wall_clocks=True)
 
@@ -40,67 +41,64 @@ async def main():
     await world.set_realtime("n1", 3_600_000_000_000, 0)
     await world.clock_rate("n2", 100_000)
     await world.disk_fault("n2", DiskFault(kind="slow", extra_ns=1_000_000))
-    await world.limit_disk("n3", 1_000_000)
+    await world.limit_disk("n2", 1_000_000)
     await world.cut([("n1", "n2")])
-    await world.degrade([("n2", "n3")], LinkFault(delay_ns=5_000_000, loss=0.1))
+    await world.degrade([("n2", "n1")], LinkFault(delay_ns=5_000_000, loss=0.1))
     await world.cut_clients(["n1"])
-    await world.pause("n3")
-    print("broken", flush=True)
+    await world.pause("n2")
+    print(world._cluster, world._docker.label, flush=True)
     await world.sleep(60_000_000_000)
 
 world.run(main())
 """
 
 
-def machine():
-    spec = importlib.util.spec_from_file_location("soak_machine", MACHINE)
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module
-
-
 def test_the_next_command_undoes_what_a_killed_harness_left_and_says_it(tmp_path, require):
-    """Afterwards the machine holds nothing that it did not hold before; every kind of thing undone is told in a line."""
+    """No container, network, rule, mount, process or file is left; a container of somebody else is."""
     require("fuse", "mounts disks that lose power")
-    docker_lab.image()
-    soak = machine()
-    before = soak.machine()
-    harness = subprocess.Popen(
+    image = docker_lab.image()
+    environment = {
+        **os.environ,
+        "PYTHONPATH": f"{ROOT}:{ROOT}/tests/support",
+        "TMPDIR": str(tmp_path),
+    }
+    with subprocess.Popen(
         [sys.executable, "-c", HARNESS, str(tmp_path / "run")],
         stdout=subprocess.PIPE,
         text=True,
-        env={**os.environ, "PYTHONPATH": f"{ROOT}:{ROOT}/tests/support"},
+        env=environment,
         start_new_session=True,
-    )
-    assert harness.stdout.readline() == "broken\n"
-    harness.kill()
-    harness.communicate()
-    kinds = {thing.split(" ")[0] for thing in soak.machine() - before}
-    assert kinds >= {"container", "file", "network", "nft"}
+    ) as harness:
+        marks = [*harness.stdout.readline().split(), str(tmp_path)]
+        harness.kill()
+    assert len(marks) == 3
 
-    words = [
-        "run",
-        "registry",
-        "--world",
-        "docker",
-        "--nodes",
-        "3",
-        "--time-limit",
-        "2",
-        "--nemesis",
-        "none",
-    ]
-    store = ["--store", str(tmp_path / "store"), "-o", "poison=none"]
-    following = subprocess.run(
-        [sys.executable, "-m", "commands.cli", *words, *store],
-        capture_output=True,
-        text=True,
-        cwd=ROOT,
-        check=False,
-    )
-    told = following.stdout + following.stderr
+    def left():
+        journals = tmp_path / f"reprise-{os.getuid()}"
+        files = [*journals.rglob("*.json"), *journals.glob(f"*{harness.pid}.*")]
+        ours = [thing for thing in machine() if any(mark in thing for mark in marks)]
+        return [*ours, *[f"file {path}" for path in files]]
 
-    assert following.returncode == 0, told
-    assert soak.left(before) == []
+    assert {thing.split(" ")[0] for thing in left()} >= {"container", "file", "network", "nft"}
+    words = "run set --world docker --nodes 1 --time-limit 1 --nemesis none --store"
+    with closing(connect()) as client:
+        other = client.containers.create(image, labels={"somebody": "else"})
+        try:
+            following = subprocess.run(
+                [sys.executable, "-m", "commands.cli", *words.split(), str(tmp_path / "store")],
+                capture_output=True,
+                text=True,
+                env=environment,
+                check=False,
+            )
+        finally:
+            other.remove()  # raises if it is gone
+
+    output = following.stdout + following.stderr
+    assert following.returncode == 0, output
     for what in ("n1", "reprise-run-", "nft-table", "kernel-file"):
-        assert what in told, told
+        assert what in output, output
+    deadline = time.monotonic() + 60
+    while found := left():
+        assert time.monotonic() < deadline, found
+        time.sleep(0.2)

@@ -1,4 +1,4 @@
-"""Without numba the same searches run as plain Python: another process, in which it cannot be imported, judges and compares."""
+"""Without numba the same searches run as plain Python: another process, in which it cannot be imported, checks and compares."""
 
 import os
 import subprocess

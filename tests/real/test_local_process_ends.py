@@ -57,9 +57,9 @@ class Place:
         )
 
     def end(self) -> tuple[int, str]:
-        """Start a node that will not live; its exit code and its last line."""
+        """Start a node that exits by itself; return its exit code and its last line."""
         process = self.start()
-        _, stderr = process.communicate(timeout=10)
+        _, stderr = process.communicate(timeout=60)
         return process.returncode, stderr.strip().rpartition("\n")[2]
 
     def stop_after_start(self) -> int:
@@ -67,11 +67,11 @@ class Place:
         process = self.start()
         assert "serving on" in process.stderr.readline()
         process.send_signal(signal.SIGTERM)
-        process.communicate(timeout=10)
+        process.communicate(timeout=60)
         return process.returncode
 
     def nothing_is_left(self) -> bool:
-        """Whether the port can be bound by a stranger and the lock be taken."""
+        """Whether the port can be bound again and the lock be taken."""
         address = self.ports.addresses["n1"]
         self.ports.release()
         socket.create_server(address).close()
@@ -132,7 +132,7 @@ def test_a_data_directory_in_use_is_one_clear_line(place):
 
 
 def test_a_failure_of_the_second_group_leaves_nothing_of_the_first(place, capfd):
-    """With a damaged second group no port, lock or file stays taken, so a retry in the same process meets the same damage (B-S3)."""
+    """With a damaged second group no port, lock or file stays taken, so a retry in the same process meets the same damage."""
     node = place(groups=2)
     assert node.stop_after_start() == 0
     segment = next((node.data / "g1" / "wal").iterdir())
@@ -160,7 +160,7 @@ def test_a_failure_of_the_second_group_leaves_nothing_of_the_first(place, capfd)
     ],
 )
 def test_a_wrong_configuration_ends_with_2(place, changes, words):
-    """A configuration that cannot be is refused before the disk is touched."""
+    """An impossible configuration is refused before the disk is touched."""
     node = place(**changes)
     code, line = node.end()
 
@@ -176,7 +176,7 @@ def test_a_missing_configuration_ends_with_2(tmp_path, capsys):
 
 
 def test_a_mistake_in_the_program_is_shown_whole(place):
-    """An exception that nobody foresaw ends the node with 70 and its traceback."""
+    """An unexpected exception ends the node with 70 and its traceback."""
     node = place(parts=("broken_parts", "broken"))
     code, line = node.end()
 
@@ -222,7 +222,7 @@ def harness(tmp_path):
     process.communicate()
 
 
-def gone(pids, seconds=5.0):
+def gone(pids, seconds=30.0):
     """Whether all these processes are gone, waiting for the kernel a little."""
     end = time.monotonic() + seconds
     while any(Path(f"/proc/{pid}").exists() for pid in pids):
@@ -247,7 +247,7 @@ def test_a_killed_harness_leaves_no_process(tmp_path, harness):
         [sys.executable, "-c", HARNESS.replace("60 * SECOND", "0"), str(tmp_path / "again")],
         stdout=subprocess.DEVNULL,
         env={**os.environ, "PYTHONPATH": f"{ROOT}:{SUPPORT}", "TMPDIR": str(tmp_path)},
-        timeout=20,
+        timeout=60,
         check=True,
     )
     assert again.returncode == 0
@@ -258,7 +258,7 @@ def test_ctrl_c_takes_everything_down(tmp_path, harness):
     """Ctrl-C, which hits a whole process group, reaches the harness only; it stops its nodes cleanly."""
     process, pids = harness
     os.killpg(process.pid, signal.SIGINT)
-    process.wait(10)
+    process.wait(60)
     log = (tmp_path / "run" / "nodes" / "n1" / "node.log").read_text()
 
     assert gone(pids, seconds=0.5)
@@ -295,10 +295,10 @@ def test_the_port_of_a_node_that_is_down_is_held_and_refuses():
     address = ports.addresses["n1"]
     with pytest.raises(ConnectionRefusedError):
         socket.create_connection(address, timeout=1)
-    stranger = socket.socket()
+    other = socket.socket()
     with pytest.raises(OSError, match="in use"):
-        stranger.bind(address)
-    stranger.close()
+        other.bind(address)
+    other.close()
     with socket.create_server(address):
         socket.create_connection(address, timeout=1).close()
     ports.release()

@@ -1,4 +1,4 @@
-"""A cluster of real processes: what survives kills, power losses, crash points, pauses and cuts."""
+"""A cluster of real processes: crash points, halts and cuts. What all worlds share is in tests/contract."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from local_lab import MS, NODES, SECOND, Lab, in_lab
 
 from cluster.reference.node.crash_points import UnknownCrashPoint
 from cluster.reference.node.process_config import LinkCuts, read_process_config
-from cluster.requests import CrashOrder
-from cluster.trace import Applied, Armed, FalseClaim, Fault, HitPoint, Started, Stopped
+from cluster.reference.node.requests import CrashOrder
+from cluster.trace import Applied, Armed, FalseClaim, HitPoint, Stopped
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 
 def test_three_nodes_elect_and_serve(tmp_path):
-    """A fresh cluster elects a leader, applies what it is told, and every node reads it."""
+    """A fresh cluster elects a leader, applies a put, and every node reads it."""
 
     async def scenario(lab: Lab) -> None:
         leader = await lab.leader()
@@ -40,62 +40,16 @@ def test_three_nodes_elect_and_serve(tmp_path):
     }
 
 
-def test_killed_nodes_keep_what_they_acknowledged(tmp_path):
-    """After all nodes were killed and started again, every acknowledged put is there, replayed where need be."""
-
-    async def scenario(lab: Lab) -> None:
-        leader = await lab.leader()
-        for number in range(20):
-            assert (await lab.put(leader, f"k{number}", number)).status == "ok"
-        for node in NODES:
-            await lab.kill(node)
-            assert not lab.running(node)
-            assert await lab.wait_exit(node, SECOND) == -signal.SIGKILL
-        for node in NODES:
-            await lab.start(node)
-        for number in range(20):
-            assert await lab.get(f"k{number}") == number
-
-    lab = Lab(tmp_path / "run")
-    in_lab(lab, scenario)
-    kills = [event for event in lab.trace() if isinstance(event, Stopped) and event.cause == "kill"]
-
-    assert len(NODES) == len(kills)
-    assert {1, 2} == {event.incarnation for event in lab.trace() if isinstance(event, Started)}
-
-
-def test_nodes_that_lost_power_keep_what_they_acknowledged(tmp_path):
-    """Everything not fsynced is gone, and no acknowledged put with it; a node that is down may lose power too."""
-
-    async def scenario(lab: Lab) -> None:
-        leader = await lab.leader()
-        for number in range(20):
-            assert (await lab.put(leader, f"k{number}", number)).status == "ok"
-        for node in NODES:
-            await lab.power_loss(node)
-        await lab.power_loss(leader)
-        for node in NODES:
-            await lab.start(node)
-        for number in range(20):
-            assert await lab.get(f"k{number}") == number
-
-    lab = Lab(tmp_path / "run")
-    in_lab(lab, scenario)
-    causes = [event.cause for event in lab.trace() if isinstance(event, Stopped)]
-
-    assert causes.count("power") == len(NODES)
-
-
 @pytest.mark.parametrize("action", ["kill", "power"])
 def test_an_armed_crash_point_ends_the_node_there(tmp_path, action):
-    """The point strikes where it is named: the row is durable, the proposer hears nothing definite, the replay is a no-op."""
+    """The point strikes where it is named: the row is durable, the outcome is unknown, the replay is a no-op."""
 
     async def scenario(lab: Lab) -> None:
         leader = await lab.leader()
         await lab.arm(leader, CrashOrder(point="reg.after_set", action=action))
         reply = await lab.register(leader, 7)
         assert reply.status == "unknown"
-        assert await lab.wait_exit(leader, 5 * SECOND) == -signal.SIGKILL
+        assert await lab.wait_exit(leader, 30 * SECOND) == -signal.SIGKILL
         await lab.start(leader)
         await lab.get("anything")
         state = await lab.inspect(leader)
@@ -123,14 +77,14 @@ def test_an_armed_crash_point_ends_the_node_there(tmp_path, action):
 
 @pytest.mark.parametrize(("action", "survives"), [("kill", True), ("power", False)])
 def test_a_power_loss_takes_what_was_not_fsynced_and_a_kill_does_not(tmp_path, action, survives):
-    """At a point between write and fsync of the log, the entry in hand outlives a kill and not a power loss."""
+    """At a point between write and fsync of the log, the new entry survives a kill and not a power loss."""
 
     async def scenario(lab: Lab) -> None:
         assert (await lab.put(await lab.leader(), "a", 1)).status == "ok"
         before = (await lab.inspect("n1"))["last_index"]
         await lab.arm("n1", CrashOrder(point="wal.after_write_before_fsync", action=action))
         assert (await lab.put("n1", "a", 2)).status == "unknown"
-        assert await lab.wait_exit("n1", 5 * SECOND) == -signal.SIGKILL
+        assert await lab.wait_exit("n1", 30 * SECOND) == -signal.SIGKILL
         log = (await lab.disk_dump("n1"))["groups"]["0"]["log"]
         assert (log["entries"][-1][0] > before) == survives, log
 
@@ -141,36 +95,20 @@ def test_a_power_loss_takes_what_was_not_fsynced_and_a_kill_does_not(tmp_path, a
     in_lab(lab, scenario)
 
 
-def test_what_was_answered_before_a_crash_point_has_left(tmp_path):
-    """A node that dies right after it told the proposer has told him."""
+def test_a_reply_before_a_crash_point_reaches_the_client(tmp_path):
+    """The reply is sent before the node exits."""
 
     async def scenario(lab: Lab) -> None:
         leader = await lab.leader()
         await lab.arm(leader, CrashOrder(point="eng.after_resolve", action="power"))
         assert (await lab.put(leader, "a", 1)).status == "ok"
-        assert await lab.wait_exit(leader, 5 * SECOND) == -signal.SIGKILL
+        assert await lab.wait_exit(leader, 30 * SECOND) == -signal.SIGKILL
 
     in_lab(Lab(tmp_path / "run"), scenario)
 
 
-def test_a_stalled_node_goes_on(tmp_path):
-    """A stall holds the answer back for its time, and the node is the same process afterwards."""
-
-    async def scenario(lab: Lab) -> None:
-        leader = await lab.leader()
-        await lab.arm(
-            leader, CrashOrder(point="eng.before_apply", action="stall", stall_ns=300 * MS)
-        )
-        began_ns = lab.now_ns()
-        assert (await lab.put(leader, "a", 1)).status == "ok"
-        assert lab.now_ns() - began_ns >= 300 * MS
-        assert lab.running(leader)
-
-    in_lab(Lab(tmp_path / "run", election_timeout_ns=SECOND), scenario)
-
-
 def test_a_crash_point_armed_on_a_dead_node_strikes_at_its_next_start(tmp_path):
-    """Orders for a node that is down hold from its next start on, recovery included, and only for that life."""
+    """Orders for a node that is down hold from its next start on, recovery included, and only for that process."""
 
     async def scenario(lab: Lab) -> None:
         leader = await lab.leader()
@@ -180,7 +118,7 @@ def test_a_crash_point_armed_on_a_dead_node_strikes_at_its_next_start(tmp_path):
         assert (await lab.put(leader, "a", 2)).status == "ok"
         await lab.arm(node, CrashOrder(point="eng.before_apply"))
         await lab.start(node)
-        assert await lab.wait_exit(node, 5 * SECOND) == -signal.SIGKILL
+        assert await lab.wait_exit(node, 30 * SECOND) == -signal.SIGKILL
         await lab.start(node)
         await lab.sleep(100 * MS)
         assert lab.running(node)
@@ -195,7 +133,7 @@ def test_a_crash_point_armed_on_a_dead_node_strikes_at_its_next_start(tmp_path):
     in_lab(Lab(tmp_path / "run"), scenario)
 
 
-def test_a_rollback_halts_twice_with_the_same_last_words(tmp_path):
+def test_a_rollback_halts_twice_with_the_same_message(tmp_path):
     """A committed rollback ends every node with 78 and one JSON line, and again at the next start."""
 
     async def scenario(lab: Lab) -> None:
@@ -205,9 +143,9 @@ def test_a_rollback_halts_twice_with_the_same_last_words(tmp_path):
         assert (refusal.status, refusal.code) == ("refused", "FailedPrecondition")
         assert (await lab.register(leader, 3, raw=True)).status == "unknown"
         for node in NODES:
-            assert await lab.wait_exit(node, 5 * SECOND) == 78, node
+            assert await lab.wait_exit(node, 30 * SECOND) == 78, node
         await lab.start(leader)
-        assert await lab.wait_exit(leader, 5 * SECOND) == 78
+        assert await lab.wait_exit(leader, 30 * SECOND) == 78
 
     lab = Lab(tmp_path / "run")
     in_lab(lab, scenario)
@@ -216,30 +154,6 @@ def test_a_rollback_halts_twice_with_the_same_last_words(tmp_path):
     assert len(NODES) + 1 == len(halts)
     assert len({event.message for event in halts}) == 1
     assert '"error_class":"LocalEpochRollback"' in halts[0].message.replace(" ", "")
-
-
-def test_a_cut_off_leader_is_replaced_and_comes_back(tmp_path):
-    """A leader that hears and reaches nobody is replaced; healed, it follows and has everything."""
-
-    async def scenario(lab: Lab) -> None:
-        old = await lab.leader()
-        others = tuple(node for node in NODES if node != old)
-        await lab.cut([(old, node) for node in others] + [(node, old) for node in others])
-        new = await lab.leader(others)
-        assert (await lab.put(new, "a", 1)).status == "ok"
-        state = await lab.inspect(old)
-        assert state is not None
-        assert state["commit"] < (await lab.inspect(new))["commit"]
-        await lab.kill(others[0])
-        await lab.start(others[0])
-        await lab.heal()
-        while (await lab.inspect(old))["applied"] < (await lab.inspect(new))["applied"]:
-            await lab.sleep(10 * MS)
-
-    lab = Lab(tmp_path / "run")
-    in_lab(lab, scenario)
-
-    assert [event.action for event in lab.trace() if isinstance(event, Fault)] == ["cut", "heal"]
 
 
 def test_a_cut_holds_for_a_node_that_starts_in_it(tmp_path):
@@ -252,8 +166,8 @@ def test_a_cut_holds_for_a_node_that_starts_in_it(tmp_path):
         await lab.kill(node)
         await lab.cut([(other, node) for other in others] + [(node, other) for other in others])
         await lab.start(node)
-        told = read_process_config(str(tmp_path / "run" / "nodes" / node / "config.json"))
-        assert told.cuts == LinkCuts(to=tuple(others), sender=tuple(others))
+        config = read_process_config(str(tmp_path / "run" / "nodes" / node / "config.json"))
+        assert config.cuts == LinkCuts(to=tuple(others), sender=tuple(others))
         assert (await lab.put(leader, "a", 1)).status == "ok"
         await lab.sleep(150 * MS)
         state = await lab.inspect(node)
@@ -284,21 +198,6 @@ def test_a_paused_node_answers_after_it_was_resumed(tmp_path):
         await lab.resume(node)
         while (await lab.inspect(node))["applied"] < (await lab.inspect(leader))["applied"]:
             await lab.sleep(10 * MS)
-
-    in_lab(Lab(tmp_path / "run"), scenario)
-
-
-def test_a_stopped_disk_can_be_read(tmp_path):
-    """The dump of a dead node's disk shows its log and store without recovering them."""
-
-    async def scenario(lab: Lab) -> None:
-        leader = await lab.leader()
-        assert (await lab.register(leader, 7)).status == "ok"
-        await lab.kill(leader)
-        dump = await lab.disk_dump(leader)
-        group = dump["groups"]["0"]
-        assert set(group) >= {"log", "snapshots", "store"}
-        assert "unreadable" not in group["store"]
 
     in_lab(Lab(tmp_path / "run"), scenario)
 

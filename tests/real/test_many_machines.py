@@ -26,7 +26,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
-PATIENCE_S = 120.0
+TIMEOUT_S = 120.0
 """How long anything may take on a busy machine."""
 
 
@@ -58,7 +58,7 @@ class Machines:
             )
         self._stack.callback(process.wait)
         self._stack.callback(process.kill)
-        end_s = time.monotonic() + PATIENCE_S
+        end_s = time.monotonic() + TIMEOUT_S
         while ready not in log.read_text():
             assert process.poll() is None, log.read_text()
             assert time.monotonic() < end_s, log.read_text()
@@ -125,14 +125,14 @@ def test_a_killed_worker_loses_no_seed_and_other_code_gets_none(
     search = (*search, "--json", "--store", str(tmp_path))
     with reprise(tmp_path, *search, "--scheduler", machines.address) as far:
         assert far.stderr is not None
-        told = []
-        while not told or not told[-1].startswith("searching set"):
-            told.append(far.stderr.readline())
+        printed = []
+        while not printed or not printed[-1].startswith("searching set"):
+            printed.append(far.stderr.readline())
         killed.kill()
-        found, rest = far.communicate(timeout=PATIENCE_S)
+        found, rest = far.communicate(timeout=TIMEOUT_S)
 
     assert without_times(json.loads(found.splitlines()[-1])) == without_times(here(*search))
-    lines = [line for line in "".join([*told, rest]).splitlines() if "searching" not in line]
+    lines = [line for line in "".join([*printed, rest]).splitlines() if "searching" not in line]
     assert len(lines) == 1, lines
     assert "is not used: its code is" in lines[0]
 
@@ -147,31 +147,31 @@ def test_a_night_uses_the_workers_and_is_refused_by_other_code(
     with reprise(
         tmp_path, "nightly", str(plan), "--json", "--scheduler", machines.address
     ) as night:
-        told, _ = night.communicate(timeout=PATIENCE_S)
+        printed, _ = night.communicate(timeout=TIMEOUT_S)
 
-    [entry] = json.loads(told.splitlines()[-1])["entries"]
+    [entry] = json.loads(printed.splitlines()[-1])["entries"]
     assert (entry["grade"], entry["runs"]) == ("error", [])
     assert entry["words"].startswith(f"no worker of {machines.address} can be used: its code is ")
 
 
-@pytest.mark.parametrize("asked", [signal.SIGINT, signal.SIGKILL])
-def test_an_embedded_cluster_ends_with_its_search(tmp_path: Path, asked: signal.Signals) -> None:
-    """Ctrl-C reaches the workers too: the search still tells what it has, and nothing else."""
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+def test_an_embedded_cluster_ends_with_its_search(tmp_path: Path, number: signal.Signals) -> None:
+    """Ctrl-C reaches the workers too: the search still prints its results, and nothing else."""
     search = ("search", "set", "--budget", "1h", "--scheduler", "local", "--jobs", "2")
     with reprise(tmp_path, *search) as command:
         assert command.stdout is not None
         assert command.stderr is not None
         try:
             assert command.stderr.readline().startswith("searching set")
-            os.killpg(command.pid, signal.SIGINT) if asked == signal.SIGINT else command.kill()
-            ready, _, _ = select.select([command.stdout], [], [], PATIENCE_S)
+            os.killpg(command.pid, signal.SIGINT) if number == signal.SIGINT else command.kill()
+            ready, _, _ = select.select([command.stdout], [], [], TIMEOUT_S)
             assert ready, "somebody still holds the pipe"
-            output, errors = command.communicate(timeout=PATIENCE_S)
+            output, errors = command.communicate(timeout=TIMEOUT_S)
         finally:
             with suppress(ProcessLookupError):
                 os.killpg(command.pid, signal.SIGKILL)
 
-    if asked == signal.SIGINT:
+    if number == signal.SIGINT:
         assert command.returncode == Exit.INTERRUPTED
         assert output.splitlines()[0].endswith("; interrupted")
         assert all(line.startswith("searching set") for line in errors.splitlines()), errors

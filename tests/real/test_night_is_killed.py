@@ -1,4 +1,7 @@
-"""A short night, killed in the middle again and again, comes to its end all the same."""
+"""A short night that is killed again and again still comes to its end.
+
+It is started as ``./reprise`` starts it: by the path of a file, which its processes import again.
+"""
 
 from __future__ import annotations
 
@@ -18,32 +21,33 @@ from commands.cli.exit_codes import Exit
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
-PATIENCE_S = 120.0
+TIMEOUT_S = 120.0
 """How long anything may take on a busy machine."""
 
 PLAN = """
 name = "short"
-shrink = "10s"
+shrink = "2s"
 
 [[entries]]
 name = "seeds"
 search = "set"
-budget = "6s"
+budget = "2s"
 
 [[entries]]
 name = "processes"
 run = "set"
 worlds = ["sim", "local"]
-budget = "90s"
-scenario = { time_limit_s = 3.0, nodes = 3, nemesis = ["kill"] }
+budget = "10m"
+scenario = { time_limit_s = 3.0, nodes = 3, nemesis = ["none"] }
 
 [[entries]]
 name = "made to fail"
 run = "{examples}/a1-equal-epoch-replay.toml"
-budget = "60s"
+budget = "10m"
 scenario = { bug = "B-S1" }
 """
 EXAMPLES = Path(__file__).parents[2] / "examples"
+MAIN = EXAMPLES.parent / "commands" / "cli" / "__main__.py"
 
 
 def night(folder: Path) -> subprocess.Popen[bytes]:
@@ -51,7 +55,7 @@ def night(folder: Path) -> subprocess.Popen[bytes]:
     plan = folder / "plan.toml"
     plan.write_text(PLAN.replace("{examples}", str(EXAMPLES)), encoding="utf-8")
     return subprocess.Popen(
-        [sys.executable, "-P", "-m", "commands.cli", "nightly", str(plan), "--store", "store", "--json"],
+        [sys.executable, "-P", MAIN, "nightly", str(plan), "--store", "store", "--json"],
         cwd=folder,
         env={**os.environ, "PYTHONPATH": str(EXAMPLES.parent)},
         stdout=subprocess.PIPE,
@@ -60,8 +64,8 @@ def night(folder: Path) -> subprocess.Popen[bytes]:
 
 
 def wait_until(happened: Callable[[], bool], what: str) -> None:
-    """Look again and again; a night is ended at what it has done, not at a time."""
-    end_s = time.monotonic() + PATIENCE_S
+    """Poll: a night is killed when it has done something, not at a time."""
+    end_s = time.monotonic() + TIMEOUT_S
     while not happened():
         assert time.monotonic() < end_s, f"never happened: {what}"
         select.select([], [], [], 0.02)
@@ -74,7 +78,7 @@ def test_a_night_killed_twice_and_interrupted_once_goes_on_where_it_stopped(tmp_
     def seeds() -> int:
         return sum(path.read_bytes().count(b"\n") for path in steps.glob("*/steps/0/seeds-*"))
 
-    for happened, what, asked in (
+    for happened, what, number in (
         (lambda: seeds() > 0, "a seed", signal.SIGKILL),
         (lambda: any(steps.glob("*/steps/1/run-0.json")), "a simulated run", signal.SIGKILL),
         (lambda: any((tmp_path / "store").glob("set/*/nodes/n3/trace.jsonl")), "nodes", signal.SIGTERM),
@@ -83,14 +87,14 @@ def test_a_night_killed_twice_and_interrupted_once_goes_on_where_it_stopped(tmp_
             try:
                 wait_until(happened, what)
             finally:
-                killed.send_signal(asked)
-            assert killed.wait(PATIENCE_S) == (
-                -signal.SIGKILL if asked == signal.SIGKILL else Exit.INTERRUPTED
+                killed.send_signal(number)
+            assert killed.wait(TIMEOUT_S) == (
+                -signal.SIGKILL if number == signal.SIGKILL else Exit.INTERRUPTED
             )
     with night(tmp_path) as last:
-        told, _ = last.communicate(timeout=PATIENCE_S)
+        output, _ = last.communicate(timeout=TIMEOUT_S)
 
-    results = json.loads(told.splitlines()[-1])
+    results = json.loads(output.splitlines()[-1])
     assert last.returncode == Exit.INVALID
     assert results["ended"]
     assert results["counts"] == {"failed": 1, "passed": 2}

@@ -66,7 +66,7 @@ def run(*words, **options):
 # -- what programs see --------------------------------------------------------------------------------
 
 
-def test_a_file_without_a_name_is_used_on(disk):
+def test_an_unlinked_file_stays_usable(disk):
     """An unlinked open file is read, written, cut and asked about; it has no links, and no trace is left of it."""
     write(disk.mount / "a", b"hello")
     descriptor = os.open(disk.mount / "a", os.O_RDWR)
@@ -240,14 +240,14 @@ def test_another_user_works_here(require, tmp_path):
     try:
         with PowerDisk(tmp_path / "source", folder / "mount", owner=(NOBODY, NOBODY)) as disk:
             (disk.mount / "roots").write_bytes(b"")
-            told = run("sh", "-c", script, "sh", disk.mount, user=NOBODY, group=NOBODY)
+            reported = run("sh", "-c", script, "sh", disk.mount, user=NOBODY, group=NOBODY)
             before = (disk.mount / "mine").read_bytes()
             disk.power_loss()
             left = {path.name: path.read_bytes() for path in disk.mount.iterdir()}
     finally:
         shutil.rmtree(folder)
 
-    assert told.split() == [str(NOBODY), "refused"]
+    assert reported.split() == [str(NOBODY), "refused"]
     assert before == b"safelost"
     assert left == {"mine": b"safe", "roots": b""}
 
@@ -256,7 +256,7 @@ def test_another_user_works_here(require, tmp_path):
 
 
 def commits(disk, journal, synchronous, seed, count=10**6):
-    """Let sqlite3 commit `count` times or until it is killed, take the power; the last commit told of, the last one left."""
+    """Let sqlite3 commit `count` times or until it is killed, cut the power; return the last commit acknowledged and the last one left."""
     code = (
         "import sqlite3, sys; db = sqlite3.connect(sys.argv[1], isolation_level=None)\n"
         f"db.execute('pragma journal_mode={journal}'); db.execute('pragma synchronous={synchronous}')\n"
@@ -266,31 +266,31 @@ def commits(disk, journal, synchronous, seed, count=10**6):
     )
     words = [sys.executable, "-c", code, str(disk.mount / "db")]
     with subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
-        told = [child.stdout.readline() for _ in range(40)]
+        reported = [child.stdout.readline() for _ in range(40)]
         child.kill()
-        told += child.stdout.read().split(b"\n")[:-1]
+        reported += child.stdout.read().split(b"\n")[:-1]
     disk.power_loss(seed)
     database = sqlite3.connect(disk.mount / "db")
     assert database.execute("pragma integrity_check").fetchall() == [("ok",)]
     [(last,)] = database.execute("select x from t order by rowid desc limit 1").fetchall()
     database.close()
-    return int(told[-1]), last
+    return int(reported[-1]), last
 
 
 @pytest.mark.parametrize(("journal", "synchronous"), [("delete", "extra"), ("wal", "full")])
 @pytest.mark.parametrize("seed", [None, 1, 2])
 def test_sqlite_keeps_what_it_committed(disk, journal, synchronous, seed):
-    """Killed and robbed of its power, drawn or in full, a database is whole and holds every commit that it told of."""
-    told, left = commits(disk, journal, synchronous, seed)
+    """After a kill and a power loss, partial or full, a database is intact and holds every acknowledged commit."""
+    reported, left = commits(disk, journal, synchronous, seed)
 
-    assert left >= told
+    assert left >= reported
 
 
 def test_a_missing_sync_of_a_directory_is_found(disk):
-    """SQLite in journal mode DELETE with synchronous=FULL does not sync the removal of its journal: a commit told of is undone."""
-    told, left = commits(disk, "delete", "full", None, count=40)
+    """SQLite in journal mode DELETE with synchronous=FULL does not sync the removal of its journal: an acknowledged commit is undone."""
+    reported, left = commits(disk, "delete", "full", None, count=40)
 
-    assert left == told - 1
+    assert left == reported - 1
 
 
 def test_git_works_here(disk):
@@ -354,7 +354,7 @@ def test_full_disks_and_short_writes(disk):
 
 
 def test_a_slow_fsync_waits_until_it_is_healed(disk):
-    """An fsync slowed by an hour hangs, the disk obeys meanwhile, and heal lets it go on."""
+    """An fsync slowed by an hour hangs, the disk takes commands meanwhile, and heal lets it go on."""
     disk.fault(DeviceFault("slow", "", 3600 * 10**9))
     done = threading.Event()
 
@@ -376,18 +376,18 @@ def test_a_slow_fsync_waits_until_it_is_healed(disk):
     assert done.is_set()
 
 
-def test_marks_stand_among_writes(disk):
+def test_crash_points_are_in_the_ledger_between_writes(disk):
     """A program that marks a crash point through the mount finds it in the ledger, between what came before and after."""
     write(disk.mount / "a", b"x", sync=False)
     os.setxattr(disk.mount, "user.reprise.point", b"snap.renamed")
     (disk.mount / "a").rename(disk.mount / "b")
-    told = [(r.operation, r.path, r.source) for r in disk.ledger()[-3:]]
+    reported = [(r.operation, r.path, r.source) for r in disk.ledger()[-3:]]
 
-    assert told == [("write", "a", ""), ("mark", "snap.renamed", ""), ("rename", "b", "a")]
+    assert reported == [("write", "a", ""), ("mark", "snap.renamed", ""), ("rename", "b", "a")]
 
 
 def test_the_power_goes_at_the_mark(disk):
-    """A program that takes the power at a point loses exactly what was un-synced there; what it does next is lost too."""
+    """A program that cuts the power at a point loses exactly what was un-synced there; what it does next is lost too."""
     write(disk.mount / "a", b"safe")
     descriptor = os.open(disk.mount / "a", os.O_RDWR)
     os.pwrite(descriptor, b"lost", 0)
@@ -427,7 +427,7 @@ def test_draws_are_repeatable(disk):
     assert len(set(seen)) > 1
 
 
-# -- life and death of the daemon ----------------------------------------------------------------------
+# -- start and end of the daemon ----------------------------------------------------------------------
 
 
 def mounts():
@@ -445,9 +445,9 @@ def folder(require, tmp_path):
 def test_files_outlive_the_daemon(folder):
     """After a clean end the files lie in the source, and the next daemon shows them again; closing twice is nothing."""
     disk = PowerDisk(folder / "source", folder / "mount")
-    for life in range(2):
+    for number in range(2):
         disk.start()
-        (disk.mount / f"{life}").write_bytes(b"x")
+        (disk.mount / f"{number}").write_bytes(b"x")
         disk.close()
         disk.close()
 
@@ -469,7 +469,7 @@ def test_the_daemon_ends_with_its_harness(folder):
     assert str(folder / "mount") in mounts()
     harness.kill()
     harness.communicate()
-    deadline = time.monotonic() + 10
+    deadline = time.monotonic() + 60
     while Path(f"/proc/{daemon}").exists() and time.monotonic() < deadline:
         time.sleep(0.005)
 
@@ -484,7 +484,8 @@ def test_a_killed_daemon_is_repaired_at_the_next_start(folder):
     (disk.mount / "a").write_bytes(b"x")
     disk._process.kill()
     disk._process.wait()
-    with pytest.raises(OSError, match="endpoint is not connected"):
+    # A disk of another test may have removed the mount already.
+    with pytest.raises(OSError, match=r"endpoint is not connected|No such file"):
         (disk.mount / "a").stat()
     with pytest.raises(WorldFailed, match="does not answer"):
         disk.heal()

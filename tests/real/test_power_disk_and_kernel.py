@@ -58,7 +58,7 @@ def disk(request, require, tmp_path):
         require("fuse", "lets any program lose its power")
         made = PowerDisk(tmp_path / "source", tmp_path / "mount")
     else:
-        require(request.param, "is the real thing that our model is held against")
+        require(request.param, "is what the model is compared with")
         made = LoopDisk(tmp_path / "mount", request.param)
     with made:
         yield made
@@ -68,15 +68,15 @@ def acknowledged(disk, program, lines):
     """Run `program` until it has acknowledged `lines` steps, kill it, cut the power; the last step acknowledged."""
     words = [sys.executable, "-c", program, str(disk.mount)]
     with subprocess.Popen(words, stdout=subprocess.PIPE) as child:
-        told = [child.stdout.readline() for _ in range(lines)]
+        reported = [child.stdout.readline() for _ in range(lines)]
         if isinstance(disk, LoopDisk):
             child.send_signal(signal.SIGSTOP)  # an fsync under way while ext4 is cut may yet answer
             os.waitpid(child.pid, os.WUNTRACED)
             disk.cut()
         child.kill()
-        told += child.stdout.read().split(b"\n")[:-1]
+        reported += child.stdout.read().split(b"\n")[:-1]
     disk.power_loss()
-    return int(told[-1])
+    return int(reported[-1])
 
 
 def test_what_was_synced_survives(disk):
@@ -89,7 +89,7 @@ def test_what_was_synced_survives(disk):
 
 
 def test_a_database_survives(disk):
-    """SQLite in WAL mode with synchronous=FULL: whole, and with every commit that it told of."""
+    """SQLite in WAL mode with synchronous=FULL: whole, and with every acknowledged commit."""
     last = acknowledged(disk, DATABASE, 40)
     database = sqlite3.connect(disk.mount / "db")
     found = database.execute("select max(x) from t").fetchone()[0]
@@ -118,7 +118,7 @@ def test_what_was_not_synced_is_lost(disk):
 
 def test_images_of_dead_harnesses_are_removed(require, tmp_path):
     """A harness killed by SIGKILL leaves a mount and an image; the next start takes both away."""
-    require("ext4", "is the real thing that our model is held against")
+    require("ext4", "is what the model is compared with")
     code = (
         "import sys; from pathlib import Path; from cluster.worlds.host.loop_disk import LoopDisk\n"
         "disk = LoopDisk(Path(sys.argv[1]), 'ext4'); disk.start()\n"

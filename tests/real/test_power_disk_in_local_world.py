@@ -1,15 +1,16 @@
-"""Nodes whose disks are mounts that lose power by themselves: the same promises, kept by a disk that no node can cheat."""
+"""Nodes of the reference cluster on mounted disks, which lose what was not synced whatever a node claims."""
 
 from __future__ import annotations
 
 import signal
 
 import pytest
+from ledger_walk import CONFIG, cut_power_at_every_durable_write
 from local_lab import MS, NODES, SECOND, Lab, in_lab
 
 from cluster.requests import CrashOrder
 from cluster.trace import FalseClaim, Stopped
-from cluster.worlds.local.world import LocalOptions
+from cluster.worlds.local.world import LocalOptions, LocalWorld
 from cluster.worlds.world import DiskFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -101,7 +102,7 @@ def test_power_goes_exactly_at_the_crash_point(tmp_path, point, survives):
 
 
 def test_a_claim_over_unsynced_bytes_is_seen_through_the_mount(tmp_path):
-    """A node that claims a row durable without a sync is convicted by the disk itself."""
+    """A node that claims a row durable without a sync is found out by the disk."""
 
     async def scenario(lab: Lab) -> None:
         assert (await lab.register(await lab.leader(), 7)).status == "ok"
@@ -130,8 +131,8 @@ def test_a_failed_fsync_ends_the_node(tmp_path):
     in_lab(MountedLab(tmp_path / "run", **ALONE), scenario)
 
 
-def test_a_node_whose_disk_is_too_small_ends_and_comes_back_with_room(tmp_path):
-    """No byte more than there is: the node ends, the others go on, and with room again it holds what they acknowledged."""
+def test_a_node_whose_disk_is_too_small_ends_and_comes_back_with_more_space(tmp_path):
+    """The node ends, the others go on, and with more space it holds what they acknowledged."""
 
     async def scenario(lab: Lab) -> None:
         assert (await lab.put(await lab.leader(), "a", 0)).status == "ok"
@@ -143,7 +144,7 @@ def test_a_node_whose_disk_is_too_small_ends_and_comes_back_with_room(tmp_path):
             number += 1
             await lab.put(await lab.leader(), "a", number)
         assert lab._nodes["n1"].exit_code in (1, 78)  # the log ends the node, the store halts it
-        for _ in range(100):  # who led may be the one that ended, and an election takes its time
+        for _ in range(100):  # the node that ended may have been the leader
             if (await lab.put(await lab.leader(), "a", -1)).status == "ok":
                 break
             await lab.sleep(100_000_000)
@@ -153,3 +154,10 @@ def test_a_node_whose_disk_is_too_small_ends_and_comes_back_with_room(tmp_path):
         assert await lab.get("a") == -1
 
     in_lab(MountedLab(tmp_path / "run"), scenario)
+
+
+def test_the_disk_holds_what_its_ledger_says_at_every_durable_write(tmp_path):
+    """The power goes at each crash point; names and contents are those that were synced."""
+    options = MountedLab.options
+    world = LocalWorld(CONFIG.peers, directory=tmp_path / "run", config=CONFIG, options=options)
+    cut_power_at_every_durable_write(world)

@@ -1,4 +1,4 @@
-"""A real process on real files is killed by SIGKILL; another one then takes its power away.
+"""A real process on real files is killed by SIGKILL; another one then cuts its power.
 
 The child writes to a log and a store and reports each acknowledged step on its standard output; the
 parent kills it at an arbitrary moment, carries the power loss out on the directory, and reads what
@@ -45,7 +45,7 @@ while True:
 
 
 def run_and_kill(root, lines):
-    """Let the child live until it has acknowledged `lines` steps; return the last one it reported."""
+    """Let the child run until it has acknowledged `lines` steps; return the last one it reported."""
     child = subprocess.Popen([sys.executable, "-c", CHILD, str(root)], stdout=subprocess.PIPE)
     assert child.stdout is not None
     reported = [int(child.stdout.readline()) for _ in range(lines)]
@@ -58,13 +58,13 @@ def run_and_kill(root, lines):
 @pytest.mark.slow
 @pytest.mark.real
 def test_acknowledged_steps_survive_sigkill_and_power_loss(tmp_path):
-    """Over several lives: every acknowledged step is in log and store, and both are whole."""
+    """Over several starts: every acknowledged step is in log and store, and both are whole."""
     draw = random.Random(3)
     root = tmp_path / "disk"
-    for life in range(4):
+    for number in range(4):
         acknowledged = run_and_kill(root, draw.randrange(5, 60))
-        if life != 1:
-            RealDisk.recover_power_loss(root, draw.randrange if life else None)
+        if number != 1:
+            RealDisk.recover_power_loss(root, draw.randrange if number else None)
         disk = RealDisk(root, undo_log=True)
         log, records = WriteAheadLog.open(disk, "raft", SilentProbe(), 1 << 20)
         store = SqliteStore.open(disk, "store", SilentProbe())

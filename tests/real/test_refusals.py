@@ -11,7 +11,7 @@ import shutil
 import socket
 import subprocess
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
@@ -44,14 +44,22 @@ def refusal(tmp_path: Path, *words: str, front: tuple[str, ...] = (), **changes:
     return line
 
 
+@pytest.fixture
+def closed_port() -> Iterator[str]:
+    """An address on loopback that the test holds, and where nothing listens."""
+    with socket.socket() as held:
+        held.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{held.getsockname()[1]}"
+
+
 def needs_root(require: Callable[[str, str], str]) -> None:
     require("namespaces", "takes something away from a process of its own")
 
 
-def test_a_daemon_that_does_not_run_is_missed(
-    tmp_path: Path, require: Callable[[str, str], str]
+def test_a_daemon_that_cannot_be_used_is_refused(
+    tmp_path: Path, closed_port: str, require: Callable[[str, str], str]
 ) -> None:
-    """Nobody listens, nobody may listen in, or it is another machine's: each has a line and a remedy of its own."""
+    """It does not run, it is reached over TCP, or the user may not connect: each has its own message."""
     needs_root(require)
     nowhere = f"unix://{tmp_path}/none.sock"
     closed = tmp_path / "closed.sock"
@@ -62,7 +70,7 @@ def test_a_daemon_that_does_not_run_is_missed(
     line = refusal(tmp_path, "--world", "docker", DOCKER_HOST=nowhere)
     assert "does not answer" in line or "not installed" in line
     assert "; try: " in line
-    line = refusal(tmp_path, "--world", "docker", DOCKER_HOST="tcp://192.0.2.1:2375")
+    line = refusal(tmp_path, "--world", "docker", DOCKER_HOST=f"tcp://{closed_port}")
     assert "another machine's daemon" in line
     assert "try: unset DOCKER_HOST" in line
     script = "from cluster.worlds.docker.daemon import connect; connect()"
@@ -78,10 +86,8 @@ def test_a_daemon_that_does_not_run_is_missed(
     assert f"this user may not connect to the Docker daemon at {closed}" in done.stderr
 
 
-def test_who_is_not_root_may_not_break_containers(
-    tmp_path: Path, require: Callable[[str, str], str]
-) -> None:
-    """In a namespace of users where we are nobody the world docker is refused; sudo is the remedy."""
+def test_faults_in_containers_need_root(tmp_path: Path, require: Callable[[str, str], str]) -> None:
+    """In a user namespace without root the world docker is refused; sudo is the remedy."""
     needs_root(require)
 
     line = refusal(tmp_path, "--world", "docker", front=("unshare", "--user"))
@@ -125,16 +131,29 @@ def test_disks_that_cannot_be_mounted_are_refused(
 
 
 @pytest.mark.parametrize(
-    ("words", "said"),
+    ("words", "message"),
     [
-        ((), "the world ssh needs hosts: --hosts"),
-        (("--hosts", "root@127.0.0.1:9"), "127.0.0.1:9 cannot be reached: [Errno 111]"),
-        (("--hosts", "no.such.host.invalid"), "no.such.host.invalid:22 cannot be reached"),
-        (("--hosts", "h", "--ssh-key", "/nowhere"), "'--ssh-key': File '/nowhere' does not exist"),
+        ("", "the world ssh needs hosts: --hosts"),
+        ("--hosts root@{}", "{} cannot be reached: [Errno 111]"),
+        ("--hosts {} --ssh-key /nowhere", "'--ssh-key': File '/nowhere' does not exist"),
     ],
 )
 def test_hosts_that_are_not_there_are_refused(
-    tmp_path: Path, words: tuple[str, ...], said: str
+    tmp_path: Path, closed_port: str, words: str, message: str
 ) -> None:
-    """None named, nobody listens, no such name, no such key; what keys and host keys can be is held in test_ssh_world."""
-    assert said in refusal(tmp_path, "--world", "ssh", *words)
+    """No host is named, nothing listens, or the key is missing; test_ssh_world has wrong keys."""
+    line = refusal(tmp_path, "--world", "ssh", *words.format(closed_port).split())
+
+    assert message.format(closed_port) in line
+
+
+def test_a_host_name_that_does_not_resolve_is_refused(
+    tmp_path: Path, require: Callable[[str, str], str]
+) -> None:
+    """The command runs in an empty network namespace, so no query leaves the machine."""
+    needs_root(require)
+    words = ("--world", "ssh", "--hosts", "no.such.host.invalid")
+
+    line = refusal(tmp_path, *words, front=("unshare", "--net"))
+
+    assert "no.such.host.invalid:22 cannot be reached" in line

@@ -30,7 +30,7 @@ def browser(require: Callable[[str, str], str]) -> Iterator[Browser]:
 
 @pytest.fixture
 def opened(browser: Browser, tmp_path: Path) -> Callable[..., Page]:
-    """``opened(html)``: the page in a tab of its own, when it says that it is done."""
+    """``opened(html)``: the page, when it has drawn itself."""
 
     def open_page(html: str, **options: Any) -> Page:
         file = tmp_path / "report.html"
@@ -57,8 +57,7 @@ def middle(page: Page, title: str) -> tuple[float, float]:
     return x, y
 
 
-@pytest.mark.parametrize("valid", [True, False, "unknown"])
-@pytest.mark.parametrize("dark", [False, True])
+@pytest.mark.parametrize(("valid", "dark"), [(True, False), (False, True), ("unknown", False)])
 def test_page_draws_without_a_problem(opened: Callable[..., Page], valid: Any, dark: bool) -> None:
     """No error, no request but the file itself, and everything of the run is on the charts."""
     data = synthetic_run(valid)
@@ -124,17 +123,17 @@ def test_nodes_of_another_system_are_running(opened: Callable[..., Page]) -> Non
     assert "follower" not in legend
 
 
-def test_charts_have_ink(opened: Callable[..., Page]) -> None:
+def test_no_chart_is_blank(opened: Callable[..., Page]) -> None:
     """Every canvas shows more than its background."""
     page = opened(render(synthetic_run(False)))
-    inked = page.evaluate(
+    colours = page.evaluate(
         "[...document.querySelectorAll('canvas')].map((chart) => {"
         " const pixels = chart.getContext('2d').getImageData(0, 0, chart.width, chart.height).data;"
         " return new Set(new Uint32Array(pixels.buffer)).size; })"
     )
 
-    assert len(inked) == 7
-    assert min(inked) > 5
+    assert len(colours) == 7
+    assert min(colours) > 5
 
 
 def test_rates_are_coloured_by_operation_or_by_outcome(opened: Callable[..., Page]) -> None:
@@ -213,7 +212,7 @@ def test_finding_jumps_to_its_time(opened: Callable[..., Page]) -> None:
     assert right - left < 15_000_000 / 10
 
 
-def test_hover_explains(opened: Callable[..., Page]) -> None:
+def test_hovering_shows_the_state_of_a_replica(opened: Callable[..., Page]) -> None:
     """The pointer over a replica says what it was, in words."""
     page = opened(render(synthetic_run(False)))
     x, _ = middle(page, "Replicas")
@@ -221,10 +220,10 @@ def test_hover_explains(opened: Callable[..., Page]) -> None:
         "document.querySelector('canvas[aria-label=\"Replicas\"]').getBoundingClientRect().top"
     )
     page.mouse("mouseMoved", x + 300, top + 15)
-    said = page.evaluate("document.getElementById('tip').innerText")
+    tip = page.evaluate("document.getElementById('tip').innerText")
 
-    assert "n1 follower, term 2" in said
-    assert "applied index" in said
+    assert "n1 follower, term 2" in tip
+    assert "applied index" in tip
 
     page.mouse("mouseMoved", 5, 5)
 

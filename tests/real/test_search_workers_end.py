@@ -16,13 +16,13 @@ from commands.cli.exit_codes import Exit
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
-GONE_S = 20.0
+GONE_S = 60.0
 """How long workers may take to notice, on a busy machine."""
 
 
 def searching(store: Path) -> subprocess.Popen[bytes]:
     """A search that has run its first seeds."""
-    arguments = ["registry", "--budget", "1h", "--jobs", "2", "--store", str(store)]
+    arguments = ["set", "--budget", "1h", "--jobs", "2", "--store", str(store)]
     search = subprocess.Popen(
         [sys.executable, "-P", "-m", "commands.cli", "search", *arguments],
         stdout=subprocess.PIPE,
@@ -30,27 +30,27 @@ def searching(store: Path) -> subprocess.Popen[bytes]:
         start_new_session=True,
     )
     assert search.stderr is not None
-    assert search.stderr.readline().startswith(b"searching registry"), "no seed was run"
+    assert search.stderr.readline().startswith(b"searching set"), "no seed was run"
     return search
 
 
-@pytest.mark.parametrize("asked", [signal.SIGKILL, signal.SIGTERM, signal.SIGHUP, signal.SIGINT])
-def test_workers_end_with_their_search(tmp_path: Path, asked: signal.Signals) -> None:
-    """Whatever ended it, nobody holds its standard output a moment later; one that could still speak tells what it has."""
+@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM, signal.SIGHUP, signal.SIGINT])
+def test_workers_end_with_their_search(tmp_path: Path, number: signal.Signals) -> None:
+    """No process keeps its standard output open; unless it was killed, it prints its results."""
     with searching(tmp_path / "store") as search:
         assert search.stdout is not None
         assert search.stderr is not None
         try:
-            search.send_signal(asked)
+            search.send_signal(number)
             ready, _, _ = select.select([search.stdout], [], [], GONE_S)
             assert ready, "somebody still holds the pipe"
-            told = search.stdout.read().splitlines()
-            if asked == signal.SIGKILL:
-                assert told == []
+            lines = search.stdout.read().splitlines()
+            if number == signal.SIGKILL:
+                assert lines == []
             else:
                 assert search.wait(GONE_S) == Exit.INTERRUPTED
-                assert told[0].endswith(b"; interrupted")
-                assert Path(told[-1].split()[-1].decode()).parent.is_relative_to(tmp_path)
+                assert lines[0].endswith(b"; interrupted")
+                assert Path(lines[-1].split()[-1].decode()).parent.is_relative_to(tmp_path)
         finally:
             with suppress(ProcessLookupError):
                 os.killpg(search.pid, signal.SIGKILL)

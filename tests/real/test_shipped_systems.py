@@ -1,4 +1,4 @@
-"""The systems that ship, for real: a setting that loses data is convicted, and its safe twin passes."""
+"""The systems that ship, for real: a setting that loses data makes a run invalid, and the safe one passes."""
 
 from __future__ import annotations
 
@@ -42,25 +42,14 @@ def run(
     return reprise.run(workload, system=system, store=tmp_path, **settings)
 
 
-@pytest.mark.parametrize(("fsync", "valid"), [("everysec", False), ("always", True)])
-def test_redis_keeps_what_it_fsyncs(tmp_path: Path, fsync: str, valid: bool) -> None:
-    """With ``everysec`` the last elements before a power loss are gone; with ``always`` none are."""
-    loss = at(1.3, "power-loss", duration_ns=100_000_000)
-
-    result = run(tmp_path, "set", "redis", loss, appendfsync=fsync)
-
-    assert result.valid is valid, result.findings
-    assert result.data["facts"]["power_losses"] == 1
-    assert (result.data["facts"]["elements_lost"] > 0) is not valid
-
-
-def test_a_failure_comes_again_from_its_folder(
+def test_a_failure_is_reproduced_from_its_folder(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """The random faults of the run become exact ones; the repeat that is kept is a run of its own."""
     settings = {"nemesis": ["power"], "time_limit_s": 3.0, "options": {"appendfsync": "no"}}
     found = reprise.run("set", system="redis", store=tmp_path, **settings)
     assert found.valid is False
+    assert found.data["facts"]["elements_lost"] > 0
 
     assert main(["replay", str(found.folder), "--times", "2", "--quiet"]) == 0
 
@@ -85,7 +74,7 @@ def test_a_run_keeps_what_explains_it(tmp_path: Path) -> None:
 
 def test_postgresql_is_serializable_after_a_power_loss(tmp_path: Path) -> None:
     """The server runs as a user of its own and recovers by itself."""
-    result = run(tmp_path, "append", "postgresql", at(2.0, "power-loss"), time_limit_s=4.0)
+    result = run(tmp_path, "append", "postgresql", at(1.5, "power-loss"), time_limit_s=2.5)
 
     assert result.valid is True, result.findings
     assert result.data["promise"] == "serializable"
@@ -99,28 +88,12 @@ def test_etcd_survives_the_power_loss_of_all_nodes(tmp_path: Path) -> None:
     assert result.data["facts"]["power_losses"] == 3
 
 
-@pytest.mark.parametrize(("fault", "valid"), [("power-loss", False), ("kill", True)])
-def test_pysyncobj_survives_kills_but_no_power_loss(
-    tmp_path: Path, fault: str, valid: bool
-) -> None:
+def test_pysyncobj_loses_elements_at_a_power_loss(tmp_path: Path) -> None:
     """Its log is mapped into memory and never fsynced."""
-    crash = at(1.0, fault, duration_ns=50_000_000)
+    result = run(tmp_path, "set", "pysyncobj", at(1.5, "power-loss", duration_ns=50_000_000))
 
-    result = run(tmp_path, "set", "pysyncobj", crash, time_limit_s=1.5)
-
-    assert result.valid is valid, result.findings
-    assert (result.data["facts"]["elements_lost"] > 0) is not valid
-
-
-def test_a_system_that_does_not_start_fails_with_the_end_of_its_log(tmp_path: Path) -> None:
-    """The reason is the program's own."""
-    file = tmp_path / "broken.toml"
-    file.write_text(
-        '[system]\nprotocol = "redis"\ncommand = ["sh", "-c", "echo no such table; exit 3"]\n'
-    )
-
-    with pytest.raises(Exception, match=r"n1 ended with exit code 3 .*\n.*no such table"):
-        run(tmp_path, "set", str(file))
+    assert result.valid is False
+    assert result.data["facts"]["elements_lost"] > 0
 
 
 PANICS = """
@@ -132,7 +105,7 @@ class Connection(socketserver.StreamRequestHandler):
         while header := self.rfile.readline():
             words = [self.rfile.readline() and self.rfile.readline() for _ in range(int(header[1:]))]
             served += words[0] == b"SET\\r\\n"
-            if served == 100:
+            if served == 20:
                 print("panic: enough", flush=True)
                 os._exit(3)
             self.wfile.write(b"$-1\\r\\n" if words[0] == b"GET\\r\\n" else b"+OK\\r\\n")
@@ -143,7 +116,7 @@ Server((sys.argv[1], 6379), Connection).serve_forever()
 
 
 def test_a_node_that_ends_by_itself_is_reported_and_started_again(tmp_path: Path) -> None:
-    """So is the line with which it ended."""
+    """The last line of its log is reported too."""
     (tmp_path / "panics.py").write_text(PANICS)
     command = '["python3", "{here}/panics.py", "{address}"]'
     file = tmp_path / "panics.toml"
@@ -184,7 +157,7 @@ def test_a_node_that_was_killed_while_it_started_serves_before_the_next_fault(
     file.write_text(f'[system]\nprotocol = "redis"\ncommand = {command}\n')
     kills = [at(time_s, "kill", duration_ns=10_000_000) for time_s in (0.5, 0.6, 0.7)]
 
-    result = run(tmp_path, "set", str(file), *kills, time_limit_s=4.0)
+    result = run(tmp_path, "set", str(file), *kills, time_limit_s=6.0)
 
     killed = [one.time_ns for one in result.history if one.f == "kill"]
     added = [one.time_ns for one in result.history if (one.f, one.type) == ("add", "ok")]

@@ -22,7 +22,7 @@ from reports.site.server import make_server
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
-HOSTILE = '"><script>document.title="broken"</script><img src="http://127.0.0.1:9/x">'
+HOSTILE = '"><script>document.title="broken"</script><img src="missing.png">'
 
 
 @pytest.fixture(scope="module")

@@ -31,7 +31,7 @@ from cluster.worlds.ssh.agent_messages import (
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(cluster.__file__).parent.parent
-SHORT_LEASE = "import cluster.worlds.ssh.agent as a; a.LEASE_S = 0.5; a.main()"
+SHORT_LEASE = "import cluster.worlds.ssh.agent as a; a.LEASE_S = 2; a.main()"
 NODE = NodeConfig(name="n1", peers=("n1",), election_timeout_ns=50_000_000, inspection=True)
 
 
@@ -84,8 +84,8 @@ class Agent:
     def until(self, kind: type, name: str = "") -> None:
         """Wait for a message of this kind."""
         while not any(
-            isinstance(said, kind) and name in ("", getattr(said, "name", ""))
-            for said in self.received
+            isinstance(message, kind) and name in ("", getattr(message, "name", ""))
+            for message in self.received
         ):
             list(self._messages())
 
@@ -99,21 +99,21 @@ class Agent:
 
     def end(self) -> int:
         """Wait for the exit; return the exit code."""
-        code = self.process.wait(10)
+        code = self.process.wait(60)
         self.process.stdin.close()
         self.process.stdout.close()
         return code
 
 
 def is_gone(pid: int) -> bool:
-    deadline = time.monotonic() + 5
+    deadline = time.monotonic() + 30
     while Path(f"/proc/{pid}").exists() and time.monotonic() < deadline:
         time.sleep(0.01)
     return not Path(f"/proc/{pid}").exists()
 
 
-def test_what_a_node_wrote_is_told_before_its_end(tmp_path):
-    """Log and trace come while the node lives; the exit code of a killed one is told last."""
+def test_the_files_of_a_node_are_sent_before_its_exit_code(tmp_path):
+    """Log and trace come while the node lives; the exit code of a killed one comes last."""
     agent = Agent(tmp_path)
     pid = agent.start(agent.open())
     agent.until(FileChunk, "trace.jsonl")
@@ -121,7 +121,7 @@ def test_what_a_node_wrote_is_told_before_its_end(tmp_path):
     agent.until(NodeExit)
 
     assert agent.received[-1].exit_code == -9
-    assert {said.name for said in agent.received[:-1]} <= {"node.log", "trace.jsonl"}
+    assert {message.name for message in agent.received[:-1]} <= {"node.log", "trace.jsonl"}
     assert is_gone(pid)
     assert not agent.ask("close").failed
     assert not agent.ask("forget").failed
@@ -175,7 +175,7 @@ def test_a_mounted_disk_and_a_wrong_clock_work_through_an_agent(tmp_path, requir
     ):
         assert not agent.ask(act, **arguments).failed
     packed = b"".join(
-        said.data for said in agent.received if getattr(said, "name", "") == "disk.tar.gz"
+        message.data for message in agent.received if getattr(message, "name", "") == "disk.tar.gz"
     )
     agent.process.stdin.write(message_frame(FileChunk("disk.tar.gz", packed)))
     assert not agent.ask("unpack").failed

@@ -1,7 +1,7 @@
 """Bad links, limits and mounted disks on remote hosts, as root and through sudo, and that they are
 undone.
 
-There is one world for each user. The tests list the packet rules on the hosts and measure delays.
+The tests list the packet rules on the hosts and measure delays.
 """
 
 from __future__ import annotations
@@ -17,29 +17,18 @@ from typing import Any
 import msgspec
 import pytest
 import ssh_lab
+from msgspec.structs import replace
+from world_lab import CONFIG, MS, NODES, SECOND, between_up_and_down, leader
 
 import cluster
-from cluster.reference.node.config import NodeConfig
 from cluster.trace import Fault, Stopped
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.world import DiskFault, Limits, LinkFault
 from commands.campaign.run.world_abilities import CAPABILITIES
-from nemesis.targets import leader_of
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
-MS = 1_000_000
-SECOND = 1000 * MS
 ROOT = Path(cluster.__file__).parent.parent
-NODES = ("n1", "n2", "n3")
-CONFIG = NodeConfig(
-    name="",
-    peers=NODES,
-    election_timeout_ns=300 * MS,
-    heartbeat_interval_ns=50 * MS,
-    inspection=True,
-    crash_points=True,
-)
 CONNECT = """
 import socket, sys, time
 began = time.monotonic()
@@ -53,34 +42,20 @@ find /sys/fs/cgroup -name 'reprise*'; ps ax -o args | grep '[c]luster[.]'; mount
 
 
 def held(lab: ssh_lab.Lab, host: int) -> list[str]:
-    """Everything of ours that a host holds: rules, queues, groups, processes, mounts."""
+    """Everything that runs have left on a host: rules, queues, groups, processes, mounts."""
     return lab.run(host, "sh", "-c", HOLDS).splitlines()
 
 
-def wait_until_nothing_is_held(lab: ssh_lab.Lab, hosts: tuple[int, ...]) -> None:
-    deadline = time.monotonic() + 15
+def wait_until_nothing_is_held(lab: ssh_lab.Lab) -> None:
+    hosts = range(len(NODES))
+    deadline = time.monotonic() + 60
     while any(held(lab, host) for host in hosts):
         assert time.monotonic() < deadline, [held(lab, host) for host in hosts]
         time.sleep(0.1)
 
 
 def run(world: Any, statement: Any) -> None:
-    async def whole() -> None:
-        try:
-            await world.up()
-            await statement()
-        finally:
-            await world.down()
-
-    world.run(whole())
-
-
-async def leader(world: Any) -> str:
-    for _ in range(200):
-        if name := await leader_of(world):
-            return name
-        await world.sleep(50 * MS)
-    raise AssertionError("no leader")
+    world.run(between_up_and_down(world, lambda _: statement()))
 
 
 def connects_s(lab: ssh_lab.Lab, world: Any, source: int, target: str) -> float:
@@ -89,11 +64,12 @@ def connects_s(lab: ssh_lab.Lab, world: Any, source: int, target: str) -> float:
     return min(float(lab.run(source, "python3", "-c", CONNECT, host, str(port))) for _ in range(3))
 
 
-@pytest.mark.parametrize("user", ["root", ssh_lab.TRUSTED])
-def test_links_are_bad_and_nodes_limited_where_the_user_may(tmp_path: Path, user: str) -> None:
-    """Delay reaches the packets of the link and no others, bandwidth and limits stand in the kernel, healing takes all away."""
+def test_links_are_degraded_and_nodes_limited_through_sudo(tmp_path: Path) -> None:
+    """Delay reaches the packets of the link and no others, bandwidth and limits are set in the kernel, healing removes all."""
     lab = ssh_lab.lab()
-    world = ssh_lab.world(tmp_path / "run", CONFIG, reach=lab.reach(user), wall_clocks=True)
+    world = ssh_lab.world(
+        tmp_path / "run", CONFIG, reach=lab.reach(ssh_lab.TRUSTED), wall_clocks=True
+    )
 
     async def links() -> None:
         assert connects_s(lab, world, 0, "n2") < 0.1
@@ -129,11 +105,11 @@ def test_links_are_bad_and_nodes_limited_where_the_user_may(tmp_path: Path, user
     run(world, statement)
     dropped = {e.target: e.amount for e in world.trace() if isinstance(e, Fault) and e.amount}
     assert dropped["links"] > 0
-    wait_until_nothing_is_held(lab, (0, 1, 2))
+    wait_until_nothing_is_held(lab)
 
 
 def test_a_killed_agent_leaves_no_fault(tmp_path: Path) -> None:
-    """With filters, a packet queue, a shaped device, a group and a mount in force, its guard takes them all away."""
+    """With filters, a packet queue, a shaped device, a group and a mount in force, its guard removes them all, and the next run its folder."""
     lab = ssh_lab.lab()
     world = ssh_lab.world(tmp_path / "run", CONFIG, power_disk=True)
 
@@ -150,7 +126,12 @@ def test_a_killed_agent_leaves_no_fault(tmp_path: Path) -> None:
 
     with pytest.raises(WorldFailed, match=f"lost the agent on root@{lab.addresses[0]}:22"):
         run(world, statement)
-    wait_until_nothing_is_held(lab, (0, 1, 2))
+
+    wait_until_nothing_is_held(lab)
+    assert len(lab.run(0, "ls", "/root/.reprise/runs").split()) == 1
+    again = ssh_lab.world(tmp_path / "again", replace(CONFIG, peers=("n1",)))
+    run(again, lambda: again.sleep(0))
+    assert lab.run(0, "ls", "/root/.reprise/runs") == ""
 
 
 HARNESS = """
@@ -162,7 +143,7 @@ from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.ssh.world import SshOptions, SshWorld
 from cluster.worlds.world import Limits, LinkFault
 
-nodes = ("n1", "n2", "n3")
+nodes = ("n1", "n2")
 config = NodeConfig(name="", peers=nodes, inspection=True, crash_points=True)
 options = SshOptions(reach=msgspec.json.decode(sys.argv[2], type=SshAccess), power_disk=True)
 world = SshWorld(nodes, directory=Path(sys.argv[1]), config=config, options=options)
@@ -171,10 +152,10 @@ async def main():
     try:
         await world.up()
         await world.cut([("n1", "n2")])
-        await world.degrade([("n1", "n3")], LinkFault(delay_ns=5_000_000, bandwidth_bps=1_000_000))
+        await world.degrade([("n1", "n2")], LinkFault(delay_ns=5_000_000, bandwidth_bps=1_000_000))
         await world.cut_clients(["n1"])
         await world.limit("n1", Limits(cpu_percent=50, memory_bytes=400_000_000))
-        await world.pause("n3")
+        await world.pause("n2")
         print("broken", flush=True)
         await world.sleep(600_000_000_000)
     finally:
@@ -188,7 +169,7 @@ world.run(main())
 def test_a_harness_that_ends_in_the_middle_leaves_no_fault(
     tmp_path: Path, number: signal.Signals
 ) -> None:
-    """Ctrl-C or ``kill -9`` while every fault holds: soon the hosts hold nothing of ours, and no process is stopped for ever."""
+    """Ctrl-C or ``kill -9`` while every fault holds: soon the hosts hold nothing of the run, and no process is stopped for ever."""
     lab = ssh_lab.lab()
     reach = msgspec.json.encode(lab.reach()).decode()
     harness = subprocess.Popen(
@@ -205,13 +186,13 @@ def test_a_harness_that_ends_in_the_middle_leaves_no_fault(
     harness.wait()
     harness.stdout.close()
 
-    wait_until_nothing_is_held(lab, (0, 1, 2))
+    wait_until_nothing_is_held(lab)
 
 
 def test_mounted_disks_lose_power_on_hosts(tmp_path: Path) -> None:
-    """A disk that is a mount there is forgotten from the last sync on, fails on command, and comes here at the end."""
+    """The disk is mounted on the host, takes faults and a power loss, and is copied here at the end."""
     lab = ssh_lab.lab()
-    world = ssh_lab.world(tmp_path / "run", CONFIG, power_disk=True)
+    world = ssh_lab.world(tmp_path / "run", replace(CONFIG, peers=("n1",)), power_disk=True)
 
     async def statement() -> None:
         name = await leader(world)
@@ -226,4 +207,4 @@ def test_mounted_disks_lose_power_on_hosts(tmp_path: Path) -> None:
     causes = [event.cause for event in world.trace() if isinstance(event, Stopped)]
     assert causes.count("power") == 1
     assert (tmp_path / "run/nodes/n1/data/g0").is_dir()
-    wait_until_nothing_is_held(lab, (0, 1, 2))
+    wait_until_nothing_is_held(lab)

@@ -6,43 +6,24 @@ Three containers with sshd are the hosts.
 from __future__ import annotations
 
 import json
-import os
-import signal
 import subprocess
-import sys
 import time
 from pathlib import Path
 
-import msgspec
 import pytest
 import ssh_lab
 from frame_rows import assert_operations
 from plaintext import KEYS, files_of, late_values, readable
+from world_lab import CONFIG, MS, NODES, SECOND, between_up_and_down, leader
 
-import cluster
-from cluster.reference.node.config import NodeConfig
-from cluster.requests import Request
+from cluster.reference.node.requests import Request
 from cluster.trace import Applied, Stopped
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.ssh import bundles, connection, site
 from commands.cli import main
 from harness.store import RunFolder
-from nemesis.targets import leader_of
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
-
-MS = 1_000_000
-SECOND = 1000 * MS
-NODES = ("n1", "n2", "n3")
-ROOT = Path(cluster.__file__).parent.parent
-CONFIG = NodeConfig(
-    name="",
-    peers=NODES,
-    election_timeout_ns=300 * MS,
-    heartbeat_interval_ns=50 * MS,
-    inspection=True,
-    crash_points=True,
-)
 
 
 @pytest.fixture(scope="module")
@@ -51,23 +32,7 @@ def lab():
 
 
 def run(world, statement):
-    async def whole():
-        await world.up()
-        try:
-            await statement()
-        finally:
-            await world.down()
-
-    world.run(whole())
-
-
-async def leader(world, among=NODES):
-    for _ in range(200):
-        name = await leader_of(world)
-        if name in among:
-            return name
-        await world.sleep(50 * MS)
-    raise AssertionError("no leader")
+    world.run(between_up_and_down(world, lambda _: statement()))
 
 
 def left(lab, host):
@@ -87,7 +52,7 @@ def wait_until_nothing_is_left(lab, hosts=tuple(range(ssh_lab.COUNT))):
 
 
 def test_clients_are_cut_off_and_ssh_and_peers_are_not(tmp_path, lab):
-    """A node that no client reaches still follows its leader, and its host still obeys."""
+    """A node that no client reaches still follows its leader, and its host still takes commands."""
     world = ssh_lab.world(tmp_path / "run", CONFIG)
 
     async def statement():
@@ -105,7 +70,7 @@ def test_clients_are_cut_off_and_ssh_and_peers_are_not(tmp_path, lab):
     wait_until_nothing_is_left(lab)
 
 
-def test_who_is_not_root_has_nodes_cut_their_own_links(tmp_path, lab):
+def test_without_root_the_nodes_cut_their_own_links(tmp_path, lab):
     """Without the right to drop packets partitions still happen, power is still lost, and capabilities say what is missing."""
     world = ssh_lab.world(tmp_path / "run", CONFIG, reach=lab.reach(ssh_lab.PLAIN))
 
@@ -126,8 +91,8 @@ def test_who_is_not_root_has_nodes_cut_their_own_links(tmp_path, lab):
     assert json.loads((tmp_path / "run/nodes/n1/config.json").read_text())["undo_log"]
 
 
-def test_a_host_with_a_clock_of_its_own_is_put_into_one_order(tmp_path, monkeypatch):
-    """Where clocks are not shared they are asked: times of nodes fit the run, and how sure that is is a fact."""
+def test_events_of_hosts_with_other_clocks_are_put_in_order(tmp_path, monkeypatch):
+    """The offset of each clock is measured: times of nodes fit the run, and the uncertainty is a fact."""
     monkeypatch.setattr(site, "boot", lambda: "another machine")
     world = ssh_lab.world(tmp_path / "run", CONFIG)
 
@@ -145,66 +110,6 @@ def test_a_host_with_a_clock_of_its_own_is_put_into_one_order(tmp_path, monkeypa
     assert all(-uncertainty_ns <= event.at_ns <= world.now_ns() for event in trace)
     assert next(event.node for event in trace if isinstance(event, Stopped)) == "n1"
     assert {event.node for event in trace if isinstance(event, Applied)} == set(NODES)
-
-
-def test_an_agent_that_is_killed_takes_its_node_and_its_faults_along(tmp_path, lab):
-    """The run fails and names the host; its guard removes the cuts, and the next run what was left to be looked at."""
-    world = ssh_lab.world(tmp_path / "run", CONFIG)
-
-    async def statement():
-        await world.cut([("n1", "n2")])
-        assert any("table ip" in line for line in left(lab, 0))
-        lab.run(0, "sh", "-c", "kill -9 $(pgrep -f worlds.ssh.agent$)")
-        await world.sleep(20 * SECOND)
-
-    with pytest.raises(WorldFailed, match=f"lost the agent on root@{lab.addresses[0]}:22"):
-        run(world, statement)
-    wait_until_nothing_is_left(lab)
-    assert len(lab.run(0, "ls", "/root/.reprise/runs").split()) == 1
-
-    async def nothing():
-        pass
-
-    run(ssh_lab.world(tmp_path / "again", CONFIG), nothing)
-    wait_until_nothing_is_left(lab)
-    assert lab.run(0, "ls", "/root/.reprise/runs") == ""
-
-
-HARNESS = """
-import sys
-sys.path.insert(0, sys.argv[1])
-from pathlib import Path
-from cluster.reference.node.config import NodeConfig
-from cluster.worlds.ssh.addresses import SshAccess
-from cluster.worlds.ssh.world import SshOptions, SshWorld
-import msgspec
-reach = msgspec.json.decode(sys.argv[3], type=SshAccess)
-config = NodeConfig(name="", peers=("n1", "n2", "n3"), crash_points=True)
-world = SshWorld(config.peers, directory=Path(sys.argv[2]), config=config, options=SshOptions(reach=reach))
-async def whole():
-    await world.up()
-    await world.cut([("n1", "n2")])
-    print("up", flush=True)
-    await world.sleep(600 * 10**9)
-world.run(whole())
-"""
-
-
-def test_a_killed_harness_leaves_no_node(tmp_path, lab):
-    """SIGKILL of the harness closes its connections: agents end their nodes and undo their changes."""
-    reach = msgspec.json.encode(lab.reach()).decode()
-    harness = subprocess.Popen(
-        [sys.executable, "-c", HARNESS, str(ROOT), str(tmp_path / "run"), reach],
-        stdout=subprocess.PIPE,
-    )
-    assert harness.stdout is not None
-    assert harness.stdout.readline() == b"up\n"
-    assert len(left(lab, 0)) >= 3
-    os.kill(harness.pid, signal.SIGKILL)
-    harness.wait()
-    harness.stdout.close()
-
-    wait_until_nothing_is_left(lab)
 
 
 def refused(capsys, lab, *changes, hosts=None):
@@ -259,19 +164,19 @@ def test_what_cannot_work_is_refused_before_anything_starts(tmp_path, lab, capsy
     assert list(tmp_path.glob("store/*")) == []
 
 
-def test_the_main_job_runs_on_hosts(tmp_path, lab, capsys):
-    """`reprise run registry --world ssh` ends valid, keeps the disks, and says how to repeat it on the same hosts."""
+def test_a_run_on_hosts_is_valid_and_leaves_no_secret(tmp_path, lab, capsys):
+    """The life cycle of data keys keeps its disks, without a key or a late value, and says how to repeat it."""
     reach = lab.reach()
     store = tmp_path / "store"
 
     hosts = ",".join(reach.hosts[:3])
 
-    words = f"run registry --world ssh --hosts {hosts} --ssh-key {reach.key}"
-    words += f" --known-hosts {reach.known_hosts} --time-limit 4 --store {store} --json --quiet"
-    status = main([*words.split(), "--keep-disks"])
+    words = f"run lifecycle --world ssh --hosts {hosts} --ssh-key {reach.key}"
+    words += f" --known-hosts {reach.known_hosts} --time-limit 8 --store {store} --json --quiet"
+    status = main([*words.split(), "-o", "step_ms=400", "--nemesis", "kill", "--keep-disks"])
 
     results = json.loads(capsys.readouterr().out)
-    assert (status, results["valid"], results["world"]) == (0, True, "ssh")
+    assert (status, results["valid"], results["world"]) == (0, True, "ssh"), results["evidence"]
     assert results["facts"]["clock_uncertainty_ns"] == 0
     assert f"--hosts {hosts}" in results["command"]
     assert Path(results["report"]).exists()
@@ -279,20 +184,7 @@ def test_the_main_job_runs_on_hosts(tmp_path, lab, capsys):
     assert sorted(path.name for path in (store / "latest/nodes/n1").iterdir()) == [
         "config.json", "data", "node.log", "trace.jsonl"
     ]  # fmt: skip
-
-
-def test_data_keys_are_administered_on_hosts(tmp_path, lab, capsys):
-    """The whole life cycle is valid on hosts, and neither they nor the run folder keep a key or a late value."""
-    reach = lab.reach()
-    store = tmp_path / "store"
-
-    words = f"run lifecycle --world ssh --hosts {','.join(reach.hosts[:3])} --ssh-key {reach.key}"
-    words += f" --known-hosts {reach.known_hosts} --time-limit 6 --store {store} --json --quiet"
-    status = main([*words.split(), "-o", "step_ms=400", "--keep-disks"])
-
-    results = json.loads(capsys.readouterr().out)
     late = late_values(RunFolder(store / "latest").read_history().operations)
-    assert (status, results["valid"]) == (0, True), results["evidence"]
     assert late
     assert readable(files_of((store / "latest").resolve()), [*late, *KEYS]) == []
     assert lab.run(0, "ls", "/root/.reprise/runs") == ""

@@ -1,4 +1,4 @@
-"""Upgrades of a small store for real: a version that forgets old records is convicted."""
+"""Upgrades of a small store for real: a version that forgets old records makes the run invalid."""
 
 from __future__ import annotations
 

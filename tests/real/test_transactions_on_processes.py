@@ -1,4 +1,4 @@
-"""Transactions on real processes, with a node killed meanwhile: the same workloads and judges as in simulation."""
+"""Transactions on real processes, with a node killed meanwhile: the same workloads and checkers as in simulation."""
 
 import pytest
 
@@ -12,8 +12,8 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 @pytest.mark.parametrize(
     ("workload", "fact"), [("append", "acked_sync_writes"), ("session", "session_accesses")]
 )
-def test_transactions_and_sessions_survive_the_death_of_processes(tmp_path, workload, fact):
-    """Clients that insist get their answers from sockets too, and every judge is content."""
+def test_transactions_and_sessions_survive_kills_of_processes(tmp_path, workload, fact):
+    """Clients that retry get their answers over sockets too, and the run is valid."""
     scenario = Scenario(
         workload=workload,
         world="local",

@@ -64,8 +64,8 @@ def carry_out(folder: Path, chapter: str, *, runs: bool) -> None:
             command, *expected = step.splitlines()
             words = shlex.split(command)
             if runs or words[1] == "new":
-                told = run(folder, [*COMMAND, *words[1:]])
-                assert [line for line in expected if line not in told] == [], told
+                output = run(folder, [*COMMAND, *words[1:]])
+                assert [line for line in expected if line not in output] == [], output
 
 
 @pytest.mark.parametrize(

@@ -114,7 +114,7 @@ def succeeds(*arguments):
         assert time.monotonic() < deadline
 
 
-def test_a_node_whose_key_is_in_vault_lives_through_its_whole_life_cycle(
+def test_a_node_whose_key_is_in_vault_completes_the_life_cycle(
     vault, tmp_path, capsys, monkeypatch
 ):
     """It needs Vault at its start only, and a token that may do nothing but decrypt."""

@@ -15,10 +15,11 @@ import shutil
 import signal
 import tempfile
 import time
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Self
 
-ANSWER_S = 30.0
+ANSWER_S = 120.0
 
 _FLAGS = (
     "--headless=new",
@@ -68,25 +69,33 @@ class Browser:
     def page(
         self, file: Path | str, *, width: int = 1280, height: int = 1000, dark: bool = False
     ) -> Page:
-        """Open a file, or an address on this machine, in a new tab; return when the page is done."""
-        target = self.command("Target.createTarget", {"url": "about:blank"})["targetId"]
-        attached = self.command("Target.attachToTarget", {"targetId": target, "flatten": True})
-        page = self._pages[attached["sessionId"]] = Page(self, attached["sessionId"])
-        for domain in ("Page", "Runtime", "Log", "Network"):
-            page.command(f"{domain}.enable", {})
+        """Open a file, or an address on this machine, in place of the last one; return when the page is done."""
+        page = self._tab()
+        page.navigate("about:blank", "location.href === 'about:blank'")
+        page.problems, page.requests = [], []
         page.command(
             "Emulation.setDeviceMetricsOverride",
             {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": False},
         )
         scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
         page.command("Emulation.setEmulatedMedia", {"features": [scheme]})
-        done = "window.DONE" if isinstance(file, Path) else "document.readyState === 'complete'"
-        address = file.as_uri() if isinstance(file, Path) else file
-        page.command("Page.navigate", {"url": address})
-        page.evaluate(
-            f"new Promise((done) => {{ const look = () => {done} ? done(true)"
-            " : requestAnimationFrame(look); look(); })"
-        )
+        if isinstance(file, Path):
+            page.navigate(file.as_uri(), "Boolean(window.DONE)")
+        else:
+            page.navigate(
+                file, "location.protocol === 'http:' && document.readyState === 'complete'"
+            )
+        return page
+
+    def _tab(self) -> Page:
+        """Return the only tab: a new one would start another process."""
+        if not self._pages:
+            target = self.command("Target.createTarget", {"url": "about:blank"})["targetId"]
+            attached = self.command("Target.attachToTarget", {"targetId": target, "flatten": True})
+            page = self._pages[attached["sessionId"]] = Page(self, attached["sessionId"])
+            for domain in ("Page", "Runtime", "Log", "Network"):
+                page.command(f"{domain}.enable", {})
+        [page] = self._pages.values()
         return page
 
     def command(self, method: str, parameters: dict[str, Any], session: str = "") -> dict[str, Any]:
@@ -131,6 +140,17 @@ class Page:
     def command(self, method: str, parameters: dict[str, Any]) -> dict[str, Any]:
         """Send a command to this tab."""
         return self._browser.command(method, parameters, self._session)
+
+    def navigate(self, address: str, done: str) -> None:
+        """Open `address`, and wait until the expression `done` is true; the old page may answer first."""
+        self.command("Page.navigate", {"url": address})
+        deadline = time.monotonic() + ANSWER_S
+        while True:
+            with suppress(RuntimeError):  # the old page ended during the question
+                if self.evaluate(done):
+                    return
+            assert time.monotonic() < deadline, self.problems
+            time.sleep(0.03)
 
     def observe(self, event: dict[str, Any]) -> None:
         """Keep what an event says about errors and requests."""

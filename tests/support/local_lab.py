@@ -20,13 +20,13 @@ NODES = ("n1", "n2", "n3")
 
 
 class Lab(LocalWorld):
-    """A local world with a client's memory."""
+    """A local world with a client that counts its requests."""
 
     options = LocalOptions()
 
     def __init__(self, directory: Path, nodes: tuple[str, ...] = NODES, **config: Any) -> None:
         fields = {
-            "election_timeout_ns": 400 * MS,
+            "election_timeout_ns": (800 if len(nodes) > 1 else 100) * MS,
             "heartbeat_interval_ns": 50 * MS,
             "inspection": True,
             "crash_points": True,
@@ -34,7 +34,7 @@ class Lab(LocalWorld):
         node = NodeConfig(name="", peers=(), **{**fields, **config})
         super().__init__(nodes, directory=directory, config=node, options=self.options)
         self._sequence = 0
-        self._lines: dict[str, NodeConnection] = {}
+        self._connections: dict[str, NodeConnection] = {}
 
     async def leader(self, among: tuple[str, ...] = (), group: int = 0) -> str:
         """The leader that a majority follows; waits for one."""
@@ -49,8 +49,8 @@ class Lab(LocalWorld):
 
     async def call(self, node: str, kind: str, group: int = 0, **body: Any) -> Reply:
         """One request to one node."""
-        line = self._lines.setdefault(node, self.connect(node))
-        return await line.call(Request(kind, body, group), 3 * SECOND)
+        connection = self._connections.setdefault(node, self.connect(node))
+        return await connection.call(Request(kind, body, group), 3 * SECOND)
 
     async def put(self, node: str, key: str, value: Any, group: int = 0) -> Reply:
         """One put."""

@@ -6,10 +6,8 @@ They are started once a session and removed at its end; each test has worlds of 
 from __future__ import annotations
 
 import atexit
-import io
 import shutil
 import subprocess
-import tarfile
 import tempfile
 from collections.abc import Sequence
 from functools import cache
@@ -31,16 +29,20 @@ COUNT = 4
 PLAIN = "plain"
 """A user of the hosts who is not root."""
 TRUSTED = "trusted"
-"""Another, who may become root unasked."""
-_MAY_SUDO = f"{TRUSTED} ALL=(ALL) NOPASSWD: ALL"
-
-
-_LET_GROUPS_BE_MADE = """
+"""Another, who may use sudo without a password."""
+_SET_UP = f"""
+for user in root {PLAIN} {TRUSTED}; do
+  [ $user = root ] || useradd --create-home --shell /bin/bash -p '*' $user
+  folder=$(getent passwd $user | cut -d : -f 6)/.ssh
+  install -d -m 700 -o $user $folder
+  echo "$1" >$folder/authorized_keys
+done
+echo '{TRUSTED} ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/lab
+# Docker mounts control groups for reading; on a machine of its own root may write.
 for place in $(grep ' - cgroup' /proc/self/mountinfo | cut -d ' ' -f 5); do
-  mount -o remount,bind,rw "$place"
+  mount -o remount,bind,rw "$place" || true
 done
 """
-"""Docker mounts them for reading; on a machine of its own root may write."""
 
 
 class Lab:
@@ -104,35 +106,16 @@ class Lab:
                 network: self._client.api.create_endpoint_config(ipv4_address=address)
             },
         )
-        public_key = self.key.with_suffix(".pub").read_bytes()
-        container.put_archive("/root", _authorized(public_key))
         container.start()
-        for user in (PLAIN, TRUSTED):
-            container.exec_run(
-                ["useradd", "--create-home", "--shell", "/bin/bash", "-p", "*", user]
-            )
-            container.put_archive(f"/home/{user}", _authorized(public_key))
-            container.exec_run(["chown", "-R", f"{user}:", f"/home/{user}/.ssh"])
-        container.exec_run(["sh", "-c", f"echo '{_MAY_SUDO}' >/etc/sudoers.d/lab"])
-        container.exec_run(["sh", "-c", _LET_GROUPS_BE_MADE])
+        public_key = self.key.with_suffix(".pub").read_text()
+        done = container.exec_run(["sh", "-ec", _SET_UP, "sh", public_key])
+        assert done.exit_code == 0, done.output
         return container
 
     def _host_key(self, host: int) -> str:
         script = "while ! test -s /etc/ssh/ssh_host_ed25519_key.pub; do sleep 0.05; done; cat /etc/ssh/ssh_host_ed25519_key.pub"
         kind, key, *_ = self.run(host, "sh", "-c", script).split()
         return f"{self.addresses[host]} {kind} {key}\n"
-
-
-def _authorized(public_key: bytes) -> bytes:
-    content = io.BytesIO()
-    with tarfile.open(fileobj=content, mode="w") as archive:
-        folder = tarfile.TarInfo(".ssh")
-        folder.type, folder.mode = tarfile.DIRTYPE, 0o700
-        archive.addfile(folder)
-        file = tarfile.TarInfo(".ssh/authorized_keys")
-        file.mode, file.size = 0o600, len(public_key)
-        archive.addfile(file, io.BytesIO(public_key))
-    return content.getvalue()
 
 
 @cache
