@@ -8,7 +8,7 @@ import pytest
 from world_lab import NODES as MEMBERS
 from world_lab import SECOND, checks, get, kinds, leader, put, until
 
-from cluster.reference.node.requests import Request
+from cluster.requests import Request
 from workloads.leader_client import LeaderConnection
 
 SPARE = "n4"

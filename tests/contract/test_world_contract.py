@@ -12,7 +12,7 @@ import pytest
 from world_lab import MS, NODES, SECOND, checks, events, get, kinds, leader, put, until
 
 from cluster.reference.node.crash_points import UnknownCrashPoint
-from cluster.reference.node.requests import CrashOrder, Request
+from cluster.requests import CrashOrder, Request
 from cluster.trace import Applied, Armed, HitPoint, Started, Stopped
 
 Check = Callable[..., None]

@@ -26,7 +26,7 @@ from world_lab import (
     simulated,
 )
 
-from cluster.reference.node.requests import Reply, Request
+from cluster.requests import Reply, Request
 from cluster.trace import Fault, RoleChanged
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.world import FileDamage

@@ -10,7 +10,7 @@ from local_lab import MS, NODES, SECOND, Lab, in_lab
 
 from cluster.reference.node.crash_points import UnknownCrashPoint
 from cluster.reference.node.process_config import LinkCuts, read_process_config
-from cluster.reference.node.requests import CrashOrder
+from cluster.requests import CrashOrder
 from cluster.trace import Applied, Armed, FalseClaim, HitPoint, Stopped
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

@@ -16,7 +16,7 @@ from frame_rows import assert_operations
 from plaintext import KEYS, files_of, late_values, readable
 from world_lab import CONFIG, MS, NODES, SECOND, between_up_and_down, leader
 
-from cluster.reference.node.requests import Request
+from cluster.requests import Request
 from cluster.trace import Applied, Stopped
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.ssh import bundles, connection, site

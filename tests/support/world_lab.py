@@ -17,7 +17,7 @@ import ssh_lab
 
 from cluster.reference.machine.components import Components
 from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.requests import Request
+from cluster.requests import Request
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 from cluster.worlds.sim.world import SimOptions, SimWorld
 from cluster.worlds.tape import Tape
