@@ -28,7 +28,7 @@ from commands.campaign.cross_world.replay import (
 )
 from commands.campaign.run.jobs import run_seed
 from commands.campaign.search.bug_score import scenario_of, search_bug
-from commands.campaign.shrink.job import CannotShrink, shrink
+from commands.campaign.shrink.exact import CannotShrink, shrink
 from commands.cli.options import known
 from harness.errors import RunFailed, RunStuck, UserMistake
 from harness.store import Store, open_run

@@ -31,8 +31,8 @@ from harness.triggers import EVENTS, Trigger, chain_of, conditions_of
 __all__ = [
     "ALL_NEMESES",
     "NO_NEMESIS",
-    "OWN_SYSTEM",
     "PROFILE",
+    "REFERENCE",
     "SECONDS_MAX",
     "SURVIVABLE",
     "THERE",
@@ -52,8 +52,8 @@ __all__ = [
     "parse_concurrency",
 ]
 
-OWN_SYSTEM = "reprise"
-"""The system that is our own cluster. Any other is a name or a file (docs/systems.md)."""
+REFERENCE = "reprise"
+"""The value of `system` for the reference cluster. Any other is a name or a file (docs/systems.md)."""
 
 NODES_MAX = 99
 GROUPS_MAX = 16
@@ -186,7 +186,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
 
     workload: str
     name: str = ""
-    system: str = OWN_SYSTEM
+    system: str = REFERENCE
     world: str = "sim"
     nodes: Annotated[int, msgspec.Meta(ge=1, le=NODES_MAX)] = 5
     groups: Annotated[int, msgspec.Meta(ge=1, le=GROUPS_MAX)] = 1
@@ -201,6 +201,11 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     options: dict[str, Any] = {}
     stimuli: dict[str, Count] = {}
     faults: list[FaultEntry] = []
+
+    @property
+    def simulated(self) -> bool:
+        """Whether its runs take place in virtual time, and thus repeat exactly."""
+        return self.world == "sim"
 
 
 class Known(msgspec.Struct, frozen=True, kw_only=True):

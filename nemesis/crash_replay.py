@@ -199,7 +199,7 @@ def _group_of(value: Mapping[str, Any]) -> int:
 def crash_replay(options: Mapping[str, Any]) -> Package:
     """Crash random nodes at random points.
 
-    The first crash is at a point of `OPENING`, on an entry with the opcode in `options`.
+    The first crash is at a point of `OPENING`, on an entry with the opcode in `options`, if any.
     """
     nodes, opcode = options["nodes"], options.get("opcode", 0)
     has_keys = opcode == OPCODE_ROTATION

@@ -369,3 +369,44 @@ def test_locks_name_the_same_versions() -> None:
     )
 
     assert set() == small - large
+
+
+KNOW_THE_KIND = [
+    "commands/campaign/run/plan.py",  # refuses to simulate a system as if it were the reference cluster
+    "commands/campaign/subjects/catalogue.py",  # chooses the implementation
+    "commands/campaign/systems/catalogue.py",  # the name is taken, and has no class
+    "harness/scenario.py",  # the default
+]
+
+
+def tells_the_kinds_apart(module: ast.Module) -> bool:
+    """Whether a module uses the name of the reference cluster or the class of a subject, or compares a
+    `system` with a literal.
+    """
+    marks = {"REFERENCE", "OWN_SYSTEM", "ReferenceCluster", "SystemUnderTest"}
+    for node in ast.walk(module):
+        if getattr(node, "id", getattr(node, "attr", "")) in marks:
+            return True
+        if isinstance(node, ast.Compare) and re.search(r"system\b.*'reprise'", ast.unparse(node)):
+            return True
+    return False
+
+
+def test_four_files_know_which_kind_is_tested() -> None:
+    """All others ask the `Subject` of the scenario."""
+    knowing = [name(path) for path in sources(*PACKAGES) if tells_the_kinds_apart(tree(path))]
+
+    assert knowing == KNOW_THE_KIND
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "a.system != REFERENCE",
+        "isinstance(a, system.SystemUnderTest)",
+        "a.system in ('', 'reprise')",
+    ],
+)
+def test_a_question_for_the_kind_is_seen(code: str) -> None:
+    """The rule above sees the ways in which it is usually broken."""
+    assert tells_the_kinds_apart(ast.parse(code))

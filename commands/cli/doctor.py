@@ -112,7 +112,7 @@ def _node_image() -> str:
 def _ssh() -> str:
     from cluster.worlds.errors import WorldFailed, WorldMissing
     from cluster.worlds.ssh.agent_pool import examine
-    from commands.campaign.run.world_factory import reach_from_environment
+    from commands.campaign.run.places import reach_from_environment
 
     try:
         import paramiko

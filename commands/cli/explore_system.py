@@ -30,6 +30,7 @@ __all__ = ["explore_one_system", "explore_running_cluster"]
 
 CLUSTER_BUDGET_S = 300.0
 _SHOWN = 12
+_OTHER_EXPLORERS = "the reference cluster has explore images and explore crashes"
 
 
 def explore_one_system(
@@ -51,8 +52,7 @@ def explore_one_system(
     from commands.campaign.systems.plan import NAME_RULE
     from harness.store import RunFolder, Store, folder_name
 
-    _refuse_own(name)
-    kind = load_system(name)
+    kind = load_system(name, _OTHER_EXPLORERS)
     own = dict(options)
     rule = "ext4" if NAME_RULE in kind.options else own.pop(NAME_RULE, "ext4")
     if rule not in get_args(NameRule):
@@ -102,19 +102,18 @@ def explore_running_cluster(
 ) -> int:
     """Explore a running cluster of the system `name`, see `commands.campaign.explore.cluster_crashes`."""
     from commands.campaign.explore.cluster_crashes import explore_cluster
+    from commands.campaign.subjects.catalogue import subject_of
     from commands.campaign.systems.catalogue import load_system, name_of
-    from commands.campaign.systems.execution import check_system, usual_size
     from commands.cli.progress import progress
     from harness.scenario import Scenario
     from harness.store import Store, folder_name, open_run
     from reports.loading import write_report
 
-    _refuse_own(name)
     if at is not None:
         raise UserMistake(
             "--at is for a single node; a run of a cluster is repeated by reprise replay RUN"
         )
-    kind = load_system(name)
+    kind = load_system(name, _OTHER_EXPLORERS)
     system = name_of(kind)
     if kind.nodes == 1:
         raise UserMistake(f"{system} is no cluster: use --phase load")
@@ -124,9 +123,9 @@ def explore_running_cluster(
         system=name,
         world="local",
         options=dict(options),
-        **usual_size(name),
+        **subject_of(name).usual_size("local"),
     )
-    check_system(scenario)
+    subject_of(name).check(scenario)
     check_store(store)
     ensure_isolation()
     with progress("crashing", 0, quiet=quiet) as bar:
@@ -160,13 +159,6 @@ def _workload_for(kind: type[System]) -> str:
 
     methods = dir(client_class(kind))
     return "queue" if "enqueue" in methods and "add" not in methods else "set"
-
-
-def _refuse_own(name: str) -> None:
-    from harness.scenario import OWN_SYSTEM
-
-    if name == OWN_SYSTEM:
-        raise UserMistake("our own cluster has explore images and explore crashes")
 
 
 def _print(

@@ -1,10 +1,29 @@
-"""Isolation for commands that run programs other than our own cluster."""
+"""Make this process and the worlds of scenarios ready for real nodes."""
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
+import click
+
 from harness.errors import UserMistake
 
-__all__ = ["ensure_isolation"]
+if TYPE_CHECKING:
+    from cluster.worlds.ssh.addresses import SshAccess
+    from harness.scenario import Scenario
+
+__all__ = ["ensure_isolation", "prepare_worlds"]
+
+
+def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None:
+    """Make the worlds of `scenarios` ready; see `ensure_isolation` and `commands.campaign.run.jobs.prepare`."""
+    from commands.campaign.run.jobs import prepare
+    from commands.campaign.subjects.catalogue import subject_of
+
+    if any(subject_of(one.system).needs_namespaces(one.world) for one in scenarios):
+        ensure_isolation()
+    for scenario in scenarios:
+        prepare(scenario, lambda line: click.echo(f"reprise: {line}", err=True), reach)
 
 
 def ensure_isolation() -> None:

@@ -47,11 +47,10 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
     from commands.campaign.systems.catalogue import load_system, name_of, with_options
     from commands.cli.output import VERDICT_WORDS, print_json
     from commands.cli.progress import progress
-    from harness.scenario import OWN_SYSTEM
 
-    if system == OWN_SYSTEM:
-        raise UserMistake("the client of our own cluster has tests of its own; name another system")
-    kind = load_system(system)
+    kind = load_system(
+        system, "the client of the reference cluster has tests of its own; name another system"
+    )
     under_test = with_options(kind, dict(option))
     ensure_isolation()
     name, started_s = name_of(kind), time.monotonic()

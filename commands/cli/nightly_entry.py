@@ -14,34 +14,31 @@ import signal
 import sys
 import threading
 import traceback
+from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any
 
 import click
 import msgspec
 
 from commands.campaign.extensions import reload
 from commands.campaign.nightly.search_progress import search_progress
-from commands.campaign.run.jobs import run_real, run_seed, run_seeds
-from commands.campaign.run.world_factory import PLACES, prepare
-from commands.campaign.search.dask_pool import dask_pool
+from commands.campaign.run.jobs import prepare, run_seed, run_seeds
 from commands.campaign.search.many_seeds import PLAIN, SearchMode, SearchState
-from commands.campaign.shrink.job import shrink
-from commands.campaign.shrink.result_folder import ShrunkFolder
-from commands.campaign.systems.repeats import recorded_failure, tested_system
-from commands.campaign.systems.search import search_system
-from commands.campaign.systems.shrink import shrink_system
-from commands.cli.options import known, known_in
+from commands.campaign.subjects.catalogue import subject_of_run
+from commands.campaign.subjects.interface import Job
+from commands.cli.options import known_in
+from commands.cli.output import cause_lines
+from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
 from harness.errors import HarnessError
 from harness.records.night_folder import read_runs, write_run
 from harness.records.night_plan import Step
 from harness.records.night_progress import run_line
+from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import RunFolder, Store, open_run
 from reports.loading import write_report
-from reports.shrink_page import write_shrink_page
 
 __all__ = ["ERROR_FILE", "LOG_FILE", "run_entry"]
 
@@ -93,27 +90,19 @@ def shrink_run(run: Path, budget_s: float, log: Path) -> None:
         from reports.results.run_data import load
 
         write_plots(load(run))
-    if tested_system(open_run(run)):
-        failure = recorded_failure(open_run(run), known_in(open_run(run)))
-        summary = shrink_system(failure, known(), budget_s=budget_s, progress=_ignore)
-        write_report(open_run(Path(summary["scenario"]).parent))
-        return
-    shrunk = ShrunkFolder(open_run(run))
-    summary = shrink(
-        open_run(run),
-        known_in(open_run(run)),
-        budget_s=budget_s,
-        jobs=os.cpu_count() or 1,
-        progress=_ignore,
+    folder = open_run(run)
+    # The entry has prepared the world.
+    job = Job(
+        run=folder, known=known_in(folder), progress=partial(progress, quiet=True), prepare=_ignore
     )
-    if summary["interrupted"]:
+    conclusion = subject_of_run(folder).shrink(job, budget_s, os.cpu_count() or 1)
+    if conclusion.end == "interrupted":
         sys.exit("interrupted")  # without the page, which says that the run is shrunk
-    write_report(shrunk.run)
-    write_shrink_page(shrunk)
+    conclusion.write_pages()
 
 
-def _ignore(_done: int, _about: object) -> None:
-    """Show no progress."""
+def _ignore(*_given: object) -> None:
+    """Do nothing."""
 
 
 def _latencies_ns(run: RunFolder) -> list[int]:
@@ -147,27 +136,25 @@ def _exit_with_parent() -> None:
 
 def _run_scenario(
     step: Step, scenario: Scenario, store: Path, folder: Path, scheduler: str
-) -> dict[str, Any]:
-    start_time = start_time_now()
-    runs = Store(store)
-    real = scenario.world in PLACES
-    if real:
-        prepare(scenario, click.echo)
+) -> Summary:
+    prepare(scenario, click.echo)
     if step.kind == "run":
-        return (run_real if real else run_seed)(scenario, runs, start_time)
-    jobs = os.cpu_count() or 1
+        return run_seed(scenario, Store(store), start_time_now())
     with search_progress(folder) as (briefs, spent_s, remember):
-        how: dict[str, Any] = {
-            "seeds": None,
-            "budget_s": step.budget_s,
-            "stop_at_first": not step.keep_going,
-            "progress": _ignore,
-            "memory": SearchState(briefs, spent_s, remember),
-        }
-        if real:
-            return search_system(scenario, runs, start_time, **how)
-        manner = PLAIN if step.said is None else SearchMode(profiles=True, said=step.said)
-        with dask_pool(scheduler, jobs, click.echo) as workers:
-            return run_seeds(
-                scenario, runs, start_time, jobs=jobs, manner=manner, workers=workers, **how
-            )
+        summary = run_seeds(
+            scenario,
+            Store(store),
+            start_time_now(),
+            seeds=None,
+            budget_s=step.budget_s,
+            jobs=os.cpu_count() or 1,
+            stop_at_first=not step.keep_going,
+            progress=_ignore,
+            manner=PLAIN if step.said is None else SearchMode(profiles=True, said=step.said),
+            memory=SearchState(briefs, spent_s, remember),
+            scheduler=scheduler,
+            say=click.echo,
+        )
+    for line in cause_lines(summary.causes):
+        click.echo(line)
+    return summary

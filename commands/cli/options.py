@@ -22,6 +22,7 @@ from commands.cli.parameter_types import DURATION, KEY_VALUE, LIST, unknown_name
 from harness.errors import UserMistake
 
 if TYPE_CHECKING:
+    from commands.campaign.subjects.interface import Subject
     from harness.scenario import Known, Scenario
     from harness.store import RunFolder
 
@@ -77,6 +78,13 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     changes: dict[str, Any]
     """Fields of `Scenario` that options set."""
 
+    @property
+    def subject(self) -> Subject:
+        """Return what is tested."""
+        from commands.campaign.subjects.catalogue import subject_of
+
+        return subject_of(self.scenario("", "", 0).system)
+
     def scenario(self, workload: str, world: str, seed: int) -> Scenario:
         """Return the scenario of one run. Options override the file, the file overrides the
         defaults.
@@ -128,7 +136,7 @@ def _named(values: Mapping[str, Any], what: str) -> tuple[str, ...]:
 
 def _scenario_in(path: Path, names: Known) -> Scenario:
     """Read the scenario file `path`. Raise UserMistake with its name."""
-    from commands.campaign.systems.execution import scenario_from_file
+    from commands.campaign.subjects.catalogue import scenario_from_file
     from harness.scenario import ScenarioError, load_scenario
 
     try:
@@ -205,7 +213,7 @@ def _changes(values: Mapping[str, Any], base: Scenario) -> dict[str, Any]:
         from commands.campaign.systems.catalogue import full_name
 
         changes["system"] = full_name(values["system"])
-    from harness.scenario import OWN_SYSTEM, PROFILE
+    from harness.scenario import PROFILE
 
     if values["nemesis"] is not None:
         changes["nemesis"] = list(values["nemesis"])
@@ -214,11 +222,10 @@ def _changes(values: Mapping[str, Any], base: Scenario) -> dict[str, Any]:
             changes["options"] = options
             base = msgspec.structs.replace(base, options=options)
     if values["option"]:
-        from commands.campaign.systems.catalogue import absolute_paths
+        from commands.campaign.subjects.catalogue import subject_of
 
-        given = dict(values["option"])
-        if changes.get("system", base.system) != OWN_SYSTEM:
-            given = absolute_paths(given, Path.cwd())
+        subject = subject_of(changes.get("system", base.system))
+        given = subject.with_whole_paths(dict(values["option"]), Path.cwd())
         changes["options"] = {**base.options, **given}
     return changes
 

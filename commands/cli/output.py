@@ -17,14 +17,15 @@ from cluster.command_name import CALLED, as_called
 from harness.checkers.finding_order import FindingKind, alike
 from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
+from harness.store import open_run
 from harness.verdict import STIMULI
 from reports.totals import totals
 
 __all__ = [
     "VERDICT_WORDS",
+    "cause_lines",
     "finish",
     "print_json",
-    "print_repeats",
     "print_reproduction",
     "print_summary",
 ]
@@ -37,7 +38,6 @@ CAUSES_SHOWN = 10
 
 def finish(summary: Mapping[str, Any], *, quiet: bool) -> None:
     """Write the HTML reports of a run or search, and print its summary unless `quiet`."""
-    from harness.store import open_run
     from reports.loading import write_report
 
     folder = open_run(Path(summary["run"]))
@@ -68,22 +68,6 @@ def print_reproduction(summary: Mapping[str, Any]) -> None:
     click.echo("\n".join(lines))
 
 
-def print_repeats(summary: Mapping[str, Any]) -> None:
-    """Print how often the failing run of another system failed again."""
-    before, program = summary["program_before"], summary["program"]
-    lost = summary["did_not_start"]
-    scenario, run = shlex.quote(summary["scenario"]), shlex.quote(summary["replayed"])
-    lines = [
-        f"{summary['failed']} of {summary['runs']} repeats failed again: {summary['what']}",
-        *([f"  another version: it was {before}, and is {program}"] if before != program else []),
-        *([f"  {lost} more did not start"] if lost else []),
-        f"  report:    {summary['report']}",
-        f"  run once:  {CALLED} run --scenario {scenario}",
-        *([f"  shrink:    {CALLED} shrink {run}"] if summary["again"] else []),
-    ]
-    click.echo("\n".join(lines))
-
-
 def _describe_cause(cause: Mapping[str, Any]) -> str:
     after = f", after {cause['code_point']}" if cause["code_point"] else ""
     return f"{cause['checker']}: {cause['anomaly']}{after}"
@@ -101,18 +85,14 @@ def print_summary(summary: Mapping[str, Any]) -> None:
     if summary["valid"] is False and (files := summary.get("facts", {}).get(NOT_FSYNCED)):
         lines += _not_fsynced(files)
     lines += _disk_limit(summary)
-    lines += _cause_lines(summary.get("causes", []))
+    lines += cause_lines(summary.get("causes", []))
     if "coverage" in summary:
         cells = ", ".join(f"{count:,} {kind}" for kind, count in summary["cells"].items())
         lines.append(f"  coverage:  {cells or 'no'} cells; {summary['coverage']}")
     lines.append(f"  report:    {summary['report']}")
     if summary["valid"] is not True:
         lines.append(f"  reproduce: {as_called(summary['command'])}")
-    if (
-        summary["valid"] is False
-        and (summary.get("world") == "sim" or "promise" in summary)
-        and "run" in summary
-    ):
+    if summary["valid"] is False and shlex.split(summary["command"])[1] == "replay":
         lines.append(f"  shrink:    {CALLED} shrink {shlex.quote(summary['run'])}")
     click.echo("\n".join(lines))
 
@@ -140,7 +120,7 @@ def _disk_limit(summary: Mapping[str, Any]) -> list[str]:
     """Return the limit of the mounted disk, if it could be why another system has failed."""
     facts = summary.get("facts", {})
     lost_power = facts.get("power_losses") or facts.get(NOT_FSYNCED)
-    applies = summary["valid"] is False and "promise" in summary and lost_power
+    applies = summary["valid"] is False and "disk_rule" in summary and lost_power
     return [f"  limit:     {SYNCFS}"] if applies else []
 
 
@@ -164,14 +144,25 @@ def _promise(summary: Mapping[str, Any]) -> list[str]:
     ]
 
 
-def _cause_lines(groups: Sequence[Mapping[str, Any]]) -> list[str]:
-    """Return a line for each cause of failure of a search."""
-    lines = [
-        f"  {group['runs']:>8,}  not valid: {group['cause']}; first seed {group['seed']}"
-        for group in groups[:CAUSES_SHOWN]
-    ]
-    if len(groups) > CAUSES_SHOWN:
-        lines.append(f"  {'':>8}  and {len(groups) - CAUSES_SHOWN} more causes")
+def cause_lines(groups: Sequence[Mapping[str, Any]]) -> list[str]:
+    """Return a line for each of the frequent causes of a search, and the reason below one that is unknown.
+
+    However many seeds are invalid, the causes of those that are unknown are shown too.
+    """
+    lines: list[str] = []
+    shown = {True: 0, False: 0}
+    for group in groups:
+        is_unknown = group["cause"].endswith(": unknown")
+        if shown[is_unknown] < CAUSES_SHOWN:
+            shown[is_unknown] += 1
+            lines.append(
+                f"  {group['runs']:>8,}  not valid: {group['cause']}; first seed {group['seed']}"
+            )
+            if is_unknown and group["run"]:
+                evidence = open_run(Path(group["run"])).read_results().evidence
+                lines += [f"  {'':>8}    {summary_of(found)}" for found in evidence[:1]]
+    if more := len(groups) - sum(shown.values()):
+        lines.append(f"  {'':>8}  and {more} more causes")
     return lines
 
 

@@ -34,14 +34,11 @@ def run(
     `world` ... Raises a `HarnessError` for anything unknown, and if the system does not start.
     """
     from commands.campaign.extensions import register
-    from commands.campaign.run.jobs import run_real, run_seed
-    from commands.campaign.run.requirements import check_requirements
-    from commands.campaign.run.world_factory import PLACES, prepare
+    from commands.campaign.run.jobs import prepare, run_seed
+    from commands.campaign.subjects.catalogue import subject_of
     from commands.campaign.systems.catalogue import full_name
-    from commands.campaign.systems.execution import check_system, usual_size
-    from commands.cli.options import known
-    from commands.cli.scenarios import USUAL
-    from harness.scenario import OWN_SYSTEM, load_scenario
+    from commands.cli.options import WORLDS, known
+    from harness.scenario import load_scenario
     from harness.store import Store
     from harness.toml_writer import dumps
 
@@ -52,30 +49,31 @@ def run(
         settings = _scenario_keys(scenario, settings)
         workload, named = settings.pop("workload"), settings.pop("system")
         system = system or named
-    own = system in ("", OWN_SYSTEM)
-    world = settings.get("world", "sim" if own else "local")
-    if not own and world == "local" and os.geteuid() != 0:
+    subject = subject_of(system or None)
+    world = settings.get("world", subject.default_world)
+    if subject.needs_namespaces(world) and os.geteuid() != 0:
         raise UserMistake(
             "a system needs root here; without it, start the program with: "
             "unshare --user --map-root-user --net --mount python ..."
         )
-    if world not in USUAL:
-        raise UserMistake(f"world: {world!r} is unknown; allowed: {', '.join(USUAL)}")
+    if world not in WORLDS:
+        raise UserMistake(f"world: {world!r} is unknown; allowed: {', '.join(WORLDS)}")
     register([workload], settings.get("nemesis", []))
-    size = ({} if scenario else USUAL[world]) if own else usual_size(system)
-    fields = {**size, **settings, "world": world, "system": full_name(system or OWN_SYSTEM)}
+    size = subject.file_defaults() if scenario else subject.usual_size(world)
+    fields = {
+        **size,
+        **settings,
+        "world": world,
+        **({"system": full_name(system)} if system else {}),
+    }
     try:
         text = dumps({"workload": workload, **fields})
     except TypeError as error:
         raise UserMistake(f"a setting has a value that no scenario can have: {error}") from None
     checked = load_scenario(text, known())
-    (check_requirements if own else check_system)(checked)
-    if world in PLACES:
-        prepare(checked, lambda _line: None)
-        summary = run_real(checked, Store(Path(store)), start_time_now())
-    else:
-        summary = run_seed(checked, Store(Path(store)), start_time_now())
-    return load(summary["run"])
+    subject.check(checked)
+    prepare(checked)
+    return load(run_seed(checked, Store(Path(store)), start_time_now()).run)
 
 
 def _check_types(**given: object) -> None:

@@ -1,5 +1,5 @@
 """``reprise replay``: repeat a run and compare it byte for byte, or reproduce its failure in
-another world. The failing run of another system is repeated several times.
+another world. The failing run of a system is repeated several times.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ __all__ = ["command"]
     "--times",
     type=click.IntRange(1, 10_000),
     metavar="N",
-    help="How often to repeat the run of another system (default: 10, or 5 if all of them fail).",
+    help="How often to repeat the run of a system (default: 10, or 5 if all of them fail).",
 )
 @store_option
 @host_options
@@ -46,64 +46,19 @@ def command(
     With --world, reproduce its failure in another world. Exit with 0 if it occurs there, else with
     2.
 
-    The failing run of another system (run --system) is repeated several times, with its faults at
+    The failing run of a system (run --system) is repeated several times, with its faults at
     their recorded times. Exit with 0 if it failed again at least once, else with 2.
     """
-    from commands.campaign.systems.repeats import tested_system
+    from commands.campaign.subjects.catalogue import subject_of_run
+    from commands.cli.stored_run import conclude, job_for
     from harness.store import open_run
 
-    if system := tested_system(open_run(run)):
-        if world is not None:
-            raise UserMistake(
-                f"--world is for runs of our own cluster: this run of {system} is repeated where it ran"
-            )
-        return _repeat(run, times, json=json, quiet=quiet, values=values)
-    if times is not None:
-        raise UserMistake("--times is for runs of other systems: our own cluster repeats exactly")
+    if world is not None and times is not None:
+        raise UserMistake("give --times or --world, not both")
     if world is not None:
         return _in_world(run, world, json=json, quiet=quiet, values=values)
-    from commands.campaign.run.replay import replay
-    from commands.cli.exit_codes import Exit
-    from commands.cli.options import known_in
-    from commands.cli.output import print_json
-
-    again = replay(open_run(run), known_in(open_run(run)))
-    click.echo(again["words"])
-    if json:
-        print_json(again)
-    if again["identical"]:
-        return Exit.VALID
-    if again["same_code"]:
-        return Exit.INTERNAL
-    return Exit.VALID if again["valid"] == again["valid_before"] else Exit.UNKNOWN
-
-
-def _repeat(
-    run: Path, times: int | None, *, json: bool, quiet: bool, values: Mapping[str, Any]
-) -> int:
-    """Repeat the failing run of another system, and print how often it failed again."""
-    from commands.campaign.systems.repeats import TIMES, repeat_failure
-    from commands.cli.exit_codes import Exit
-    from commands.cli.options import reach_from
-    from commands.cli.output import print_json, print_repeats
-    from commands.cli.progress import progress
-    from commands.cli.repeated_failure import failure_to_repeat
-    from harness.store import open_run
-    from reports.loading import write_report
-
-    failure = failure_to_repeat(open_run(run), reach_from(values))
-    with progress("repeating the run", times or TIMES, quiet=quiet) as bar:
-        summary = repeat_failure(
-            failure,
-            times=times,
-            progress=lambda runs, failed: bar.at(runs, f"{failed} failed again"),
-        )
-    write_report(open_run(Path(summary["run"])))
-    if not (json and quiet):
-        print_repeats(summary)
-    if json:
-        print_json(summary)
-    return Exit.VALID if summary["again"] else Exit.UNKNOWN
+    job = job_for(open_run(run), values, quiet=quiet)
+    return conclude(subject_of_run(job.run).replay(job, times), json=json, quiet=quiet)
 
 
 def _in_world(run: Path, world: str, *, json: bool, quiet: bool, values: Mapping[str, Any]) -> int:

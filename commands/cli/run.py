@@ -11,7 +11,7 @@ import click
 from click.core import ParameterSource
 
 from commands.cli.exit_codes import Exit, exit_for
-from commands.cli.isolation import ensure_isolation
+from commands.cli.isolation import prepare_worlds
 from commands.cli.options import (
     Request,
     host_options,
@@ -32,7 +32,6 @@ if TYPE_CHECKING:
 __all__ = ["command"]
 
 SEEDS = 100
-MAIN_JOB = "registry"
 
 
 @click.command(name="run", cls=WorkloadCommand)
@@ -65,31 +64,22 @@ def command(**values: Any) -> int:
 
 def _run(request: Request) -> int:
     from cluster.worlds.platforms import linux_obstacle
-    from commands.campaign.run.world_factory import PLACES, prepare
     from commands.cli.output import finish, print_json
     from commands.cli.scenarios import scenarios_from
     from commands.cli.world_comparison import compare, print_comparison
     from harness.checkers.checker import merge_valid
     from harness.errors import RunFailed
-    from harness.scenario import OWN_SYSTEM
     from harness.store import Store
-    from workloads.on_systems import ON_SYSTEMS
 
-    main_job = request.workload is None
-    worlds = ("sim", "local") if main_job else ("sim",)
-    if request.scenario("", "local", 0).system != OWN_SYSTEM:
-        if main_job:
-            raise UserMistake(f"name a workload for the system: {', '.join(ON_SYSTEMS)}")
-        worlds = ("local",)
-        if "local" in (request.worlds or worlds):
-            ensure_isolation()
-    elif main_job and not request.worlds and (obstacle := linux_obstacle()):
-        worlds = ("sim",)
-        click.echo(f"reprise: only the simulated part runs: {obstacle}", err=True)
-    scenarios = scenarios_from(request, workload=MAIN_JOB, worlds=worlds)
-    for scenario in scenarios:
-        if scenario.world in PLACES:
-            prepare(scenario, lambda line: click.echo(f"reprise: {line}", err=True), request.reach)
+    workload = request.workload or request.subject.default_workload()
+    worlds: tuple[str, ...] = (request.subject.default_world,)
+    if request.workload is None and not request.worlds:
+        if obstacle := linux_obstacle():
+            click.echo(f"reprise: only the simulated part runs: {obstacle}", err=True)
+        else:
+            worlds += ("local",)
+    scenarios = scenarios_from(request, workload=workload, worlds=worlds)
+    prepare_worlds(*scenarios, reach=request.reach)
     store = Store(request.store)
     start_time = start_time_now()
     summaries: list[dict[str, Any]] = []
@@ -126,23 +116,18 @@ def _in_one_world(
     """Run `scenario` and return its summary: one run, or many seeds in simulation if no seed was
     given.
     """
-    from commands.campaign.run.jobs import run_real, run_seed, run_seeds
-    from commands.campaign.run.world_factory import PLACES
+    from commands.campaign.run.jobs import run_seed, run_seeds
     from commands.cli.progress import progress
-    from harness.scenario import OWN_SYSTEM
 
-    if scenario.world in PLACES:
-        nodes = f"{scenario.nodes} {PLACES[scenario.world].nodes_are}"
-        if scenario.system != OWN_SYSTEM:
-            nodes = scenario.system
-        with progress(f"{scenario.workload} on {nodes}", 1, quiet=request.quiet) as bar:
+    what = f"{scenario.workload} on {request.subject.describe_nodes(scenario)}"
+    if not scenario.simulated:
+        with progress(what, 1, quiet=request.quiet) as bar:
             bar.at(0, f"{scenario.time_limit_s:g} s of load")
-            summary = run_real(scenario, store, start_time, request.reach)
+            summary = run_seed(scenario, store, start_time, request.reach)
             bar.at(1, "checked")
             return summary
     if request.seed is not None:
         return run_seed(scenario, store, start_time)
-    what = f"{scenario.workload} on {scenario.nodes} simulated nodes"
     with progress(what, SEEDS, quiet=request.quiet) as bar:
         return run_seeds(
             scenario,

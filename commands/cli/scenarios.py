@@ -1,7 +1,4 @@
-"""Make one scenario for each world of a request, and check that the world supports its faults.
-
-The default size of a run (nodes, clients, rate, time) in each world stands here.
-"""
+"""Make one scenario for each world of a request, and check that the world supports its faults."""
 
 from __future__ import annotations
 
@@ -10,42 +7,35 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
+from commands.campaign.run.guarantees import EARNING, GUARANTEES
+from commands.campaign.subjects.reference import USUAL
 from harness.errors import UserMistake
+from harness.scenario import check_values, parse_concurrency
 
 if TYPE_CHECKING:
     from commands.cli.options import Request
     from harness.scenario import Scenario
 
-__all__ = ["scenarios_from"]
+__all__ = ["USUAL", "scenarios_from"]
 
-USUAL: Final[dict[str, dict[str, Any]]] = {
-    "sim": {"nodes": 5, "concurrency": 5, "rate": 20.0, "time_limit_s": 6.0},
-    "local": {"nodes": 3, "concurrency": 5, "rate": 20.0, "time_limit_s": 12.0},
-    "docker": {"nodes": 5, "concurrency": 5, "rate": 20.0, "time_limit_s": 12.0},
-    "ssh": {"nodes": 3, "concurrency": 5, "rate": 20.0, "time_limit_s": 12.0},
-}
-"""World -> default size of a run."""
-
-_PROMISES: Final[dict[str, Any]] = {
-    "options": {"durability": "data", "poison": "rollback"},
+_EVERY_GUARANTEE: Final[dict[str, Any]] = {
+    "options": EARNING,
     "stimuli": {
         "replayed_registrations": 1,
-        "replayed_noops": 1,
-        "rollbacks_halted": 1,
-        "acked_sync_writes": 1,
+        **dict.fromkeys(GUARANTEES, 1),
         "crash_points_hit": 1,
     },
 }
 
 MAIN_JOB: Final[dict[str, dict[str, Any]]] = {
     "sim": {},
-    "local": _PROMISES,
-    "docker": _PROMISES,
-    "ssh": _PROMISES,
+    "local": _EVERY_GUARANTEE,
+    "docker": _EVERY_GUARANTEE,
+    "ssh": _EVERY_GUARANTEE,
 }
 """World -> further defaults of ``reprise run`` without a workload.
 
-On real processes one run must itself show every promise: replays without effect, a rollback that
+On real processes one run must itself show every guarantee: replays without effect, a rollback that
 halts, and synced writes that survive. In simulation many seeds do so together.
 """
 
@@ -58,10 +48,6 @@ def scenarios_from(
     `workload` and `worlds` are used where the request names none. Raise UserMistake if there is no
     workload, a value is out of bounds, or a world does not support a fault.
     """
-    from commands.campaign.run.requirements import check_requirements
-    from commands.campaign.systems.execution import check_system, usual_size
-    from harness.scenario import OWN_SYSTEM, check_values, parse_concurrency
-
     name = request.workload or workload
     if name is None:
         raise UserMistake("no workload: name one, or give --scenario")
@@ -69,11 +55,9 @@ def scenarios_from(
     for world in request.worlds or worlds:
         scenario = request.scenario(name, world, request.seed or 0)
         if request.file is None:
-            defaults = USUAL[world] if request.workload else {**USUAL[world], **MAIN_JOB[world]}
-            if scenario.system != OWN_SYSTEM:
-                defaults = usual_size(scenario.system)
-            elif world == "ssh" and request.reach.hosts:
-                defaults = {**defaults, "nodes": len(request.reach.hosts)}
+            hosts = len(request.reach.hosts) if world == "ssh" else 0
+            main_job = {} if request.workload else MAIN_JOB[world]
+            defaults = {**request.subject.usual_size(world, hosts), **main_job}
             scenario = msgspec.structs.replace(scenario, **{**defaults, **request.changes})
             if "options" in request.changes and "stimuli" in defaults:
                 scenario = _with_given_options(scenario, defaults)
@@ -81,10 +65,7 @@ def scenarios_from(
             clients = parse_concurrency(request.concurrency, scenario.nodes)
             scenario = msgspec.structs.replace(scenario, concurrency=clients)
         check_values(scenario)
-        if scenario.system == OWN_SYSTEM:
-            check_requirements(scenario)
-        else:
-            check_system(scenario)
+        request.subject.check(scenario)
         scenarios.append(scenario)
     return scenarios
 

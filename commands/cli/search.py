@@ -1,15 +1,15 @@
-"""``reprise search``: run many seeds of one scenario in simulation."""
+"""``reprise search``: run many seeds of one scenario."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from commands.cli.exit_codes import exit_for
+from commands.cli.isolation import prepare_worlds
 from commands.cli.options import (
     Request,
     output_options,
@@ -19,13 +19,20 @@ from commands.cli.options import (
     system_option,
 )
 from commands.cli.parameter_types import DURATION
+from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
 from commands.cli.workload_list import WorkloadCommand
 from harness.errors import UserMistake
 
+if TYPE_CHECKING:
+    from harness.run_result import Summary
+    from harness.scenario import Scenario
+
 __all__ = ["command"]
 
 USUAL_SEEDS = 1000
+REAL_TIME_SEEDS = 20
+"""Each of these takes as long as its load."""
 
 
 @click.command(name="search", cls=WorkloadCommand)
@@ -46,12 +53,7 @@ USUAL_SEEDS = 1000
     metavar="N",
     help="Worker processes (default: one per core).",
 )
-@click.option(
-    "--steer",
-    "steered",
-    is_flag=True,
-    help="Also vary runs that reached rare states, instead of only drawing new ones.",
-)
+@click.option("--steer", "steered", is_flag=True, hidden=True)
 @click.option(
     "--wide",
     is_flag=True,
@@ -100,121 +102,78 @@ def command(
 
     Failures are grouped by cause, and the first run of each cause is kept.
 
-    Another system (--system) cannot be simulated: its runs take place one after the other, in real
-    time, and those that do not pass are kept.
+    A system (--system) cannot be simulated: its runs take place one after the other, in real
+    time, and those that do not pass are kept. A seed that is unknown runs once more.
     """
-    from commands.campaign.run.jobs import run_seeds
-    from commands.campaign.search.dask_pool import dask_pool
+    from commands.campaign.run.jobs import run_seeds, runner_of
     from commands.campaign.search.many_seeds import SearchMode
-    from commands.cli.progress import progress
-    from commands.cli.scenarios import scenarios_from
-    from harness.scenario import OWN_SYSTEM
     from harness.store import Store
 
     if seeds is not None and budget_s is not None:
         raise UserMistake("give --seeds or --budget, not both")
     request = request_from({"worlds": (), **values})
-    simulated = steered or wide or mixed or bool(scheduler)
+    varied = steered or wide or mixed
     if like is not None:
-        altered = simulated or keep_going
+        altered = varied or keep_going or bool(scheduler)
         return _search_like(like, request, seeds=seeds, budget_s=budget_s, altered=altered)
-    if request.scenario("", "local", 0).system != OWN_SYSTEM:
-        return _search_system(
-            request, seeds=seeds, budget_s=budget_s, keep_going=keep_going, simulated=simulated
-        )
-    _check(request, wide=wide, mixed=mixed)
-    [scenario] = scenarios_from(request, workload=None, worlds=("sim",))
-    if seeds is None and budget_s is None:
-        seeds = USUAL_SEEDS
-    manner = SearchMode(
+    mode = SearchMode(
         steered=steered,
         wide=wide,
         profiles=not wide and request.file is None,
         said=_chosen_fields(request),
         self_check=self_check_percent / 100,
     )
-    start_time = start_time_now()
-    with (
-        progress(f"searching {scenario.workload}", seeds or 0, quiet=request.quiet) as bar,
-        dask_pool(scheduler, jobs, bar.say) as workers,
-    ):
+    scenario = _scenario(request, wide=wide, mixed=mixed)
+    store, start_time = Store(request.store), start_time_now()
+    side_by_side = runner_of(scenario, store, start_time).side_by_side
+    if (varied and not scenario.simulated) or (scheduler and not side_by_side):
+        raise UserMistake(
+            "--wide, --mixed and --scheduler work in simulation, and not with --system"
+        )
+    prepare_worlds(scenario)
+    usual, what = USUAL_SEEDS, f"searching {scenario.workload}"
+    if not scenario.simulated:
+        usual, what = REAL_TIME_SEEDS, f"{what} on {request.subject.describe_nodes(scenario)}"
+    seeds = seeds or (usual if budget_s is None else None)
+    with progress(what, seeds or 0, quiet=request.quiet) as bar:
         summary = run_seeds(
             scenario,
-            Store(request.store),
+            store,
             start_time,
             seeds=seeds,
             budget_s=budget_s,
             jobs=jobs,
             stop_at_first=not keep_going,
-            manner=manner,
+            manner=mode,
             progress=lambda done, failed: bar.at(done, f"{failed} not valid" if failed else ""),
-            workers=workers,
+            scheduler=scheduler,
+            say=bar.say,
         )
     return _finish(summary, request)
 
 
-def _finish(summary: Mapping[str, Any], request: Request) -> int:
+def _scenario(request: Request, *, wide: bool, mixed: bool) -> Scenario:
+    """Return the scenario to search. Raise UserMistake if the options exclude each other."""
+    from commands.cli.scenarios import scenarios_from
+
+    if wide and mixed:
+        raise UserMistake("give --wide or --mixed, not both")
+    if (wide or mixed) and request.file is not None:
+        flag = "--wide" if wide else "--mixed"
+        raise UserMistake(f"{flag} has nothing to draw: a --scenario file sets every value")
+    if not all(map(request.subject.can_search, request.worlds)):
+        raise UserMistake("search works in simulation only; for other worlds use reprise run")
+    return scenarios_from(request, workload=None, worlds=(request.subject.default_world,))[0]
+
+
+def _finish(summary: Summary, request: Request) -> int:
     """Write the pages of a search and print its result; return the exit code."""
     from commands.cli.output import finish, print_json
 
     finish(summary, quiet=request.json and request.quiet)
     if request.json:
         print_json(summary)
-    return exit_for(summary["valid"], interrupted=summary["interrupted"])
-
-
-def _search_system(
-    request: Request,
-    *,
-    seeds: int | None,
-    budget_s: float | None,
-    keep_going: bool,
-    simulated: bool,
-) -> int:
-    """Run one seed after the other on another system than our own cluster.
-
-    `simulated` says whether an option was given that only a search in simulation has.
-    """
-    from commands.campaign.run.world_factory import prepare
-    from commands.campaign.systems.search import SEEDS, search_system
-    from commands.cli.isolation import ensure_isolation
-    from commands.cli.progress import progress
-    from commands.cli.scenarios import scenarios_from
-    from harness.store import Store
-
-    if simulated:
-        raise UserMistake(
-            "--steer, --wide, --mixed and --scheduler work in simulation, and not with --system"
-        )
-    [scenario] = scenarios_from(request, workload=None, worlds=("local",))
-    if scenario.world == "local":
-        ensure_isolation()
-    prepare(scenario, lambda line: click.echo(f"reprise: {line}", err=True))
-    if seeds is None and budget_s is None:
-        seeds = SEEDS
-    what = f"searching {scenario.workload} on {scenario.system}"
-    with progress(what, seeds or 0, quiet=request.quiet) as bar:
-        summary = search_system(
-            scenario,
-            Store(request.store),
-            start_time_now(),
-            seeds=seeds,
-            budget_s=budget_s,
-            stop_at_first=not keep_going,
-            progress=lambda done, failed: bar.at(done, f"{failed} not valid" if failed else ""),
-        )
-    return _finish(summary, request)
-
-
-def _check(request: Request, *, wide: bool, mixed: bool) -> None:
-    """Raise UserMistake if the options exclude each other."""
-    if wide and mixed:
-        raise UserMistake("give --wide or --mixed, not both")
-    if (wide or mixed) and request.file is not None:
-        flag = "--wide" if wide else "--mixed"
-        raise UserMistake(f"{flag} has nothing to draw: a --scenario file sets every value")
-    if request.worlds not in ((), ("sim",)):
-        raise UserMistake("search works in simulation only; for other worlds use reprise run")
+    return exit_for(summary.valid, interrupted=summary.interrupted)
 
 
 def _search_like(
@@ -228,12 +187,11 @@ def _search_like(
     from commands.cli.exit_codes import Exit
     from commands.cli.options import known_in
     from commands.cli.output import finish, print_json, print_reproduction
-    from commands.cli.progress import progress
     from harness.store import Store, open_run
 
     if altered:
         raise UserMistake(
-            "--like replays one order of events in this process, so --steer, --wide, --mixed, "
+            "--like replays one order of events in this process, so --wide, --mixed, "
             "--keep-going and --scheduler do not apply"
         )
     if request.workload is not None or request.changes:

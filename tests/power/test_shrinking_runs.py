@@ -22,7 +22,7 @@ from cluster.worlds.tape import Tape
 from commands.campaign.run.jobs import run_seed
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate
-from commands.campaign.shrink.job import shrink
+from commands.campaign.shrink.exact import shrink
 from commands.campaign.shrink.recorded_schedule import scenario_of, schedule_of
 from commands.campaign.shrink.result_folder import ShrunkFolder
 from commands.cli import main

@@ -10,21 +10,18 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import msgspec
 
 from cluster.worlds.ssh.addresses import SshAccess
-from cluster.worlds.tape import Tape
-from commands.campaign.cross_world.event_order import scenario_by_events
 from commands.campaign.cross_world.similarity import main_events, similarity_of
-from commands.campaign.run.jobs import run_real, run_seed
-from commands.campaign.run.plan import make_plan
-from commands.campaign.run.requirements import check_requirements
-from commands.campaign.run.simulation import simulate
-from commands.campaign.run.world_factory import PLACES, Say, prepare
+from commands.campaign.run.jobs import prepare, run_seed
+from commands.campaign.run.places import Say
+from commands.campaign.search.attempt import Attempt, finish
+from commands.campaign.subjects.catalogue import subject_of
 from harness.errors import RunStuck, UserMistake
 from harness.records.failure_cause import Cause, causes_of, fails_for, main_cause
+from harness.run_result import Summary
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder, Store, open_run
 
@@ -56,7 +53,7 @@ def failure_for_world(folder: RunFolder, known: Known, world: str) -> FailureToR
     """Return the failure in `folder` as a scenario for `world`, after checking that `world`
     supports it.
 
-    Raises CannotCarry, NotARunFolder, ScenarioError, HistoryDamaged, WorldCannot.
+    Raises NothingToReproduce, NotARunFolder, ScenarioError, HistoryDamaged, UnsupportedByWorld.
     """
     results = folder.read_results()
     cause = main_cause(results)
@@ -65,12 +62,10 @@ def failure_for_world(folder: RunFolder, known: Known, world: str) -> FailureToR
             f"{folder.path}: the run is not invalid; there is no failure to reproduce"
         )
     scenario = load_scenario(folder.read_scenario(), known)
-    recorded = folder.read_tape() if scenario.world == "sim" else None
+    subject = subject_of(scenario.system)
+    converted = subject.in_world(folder, scenario, world)
+    subject.check(converted)
     history, trace = folder.read_history().operations, folder.read_trace()
-    converted = scenario_by_events(
-        make_plan(scenario, Tape(scenario.seed, recorded)), history, trace, world
-    )
-    check_requirements(converted)
     return FailureToReproduce(
         run=str(folder.path), scenario=converted, cause=cause, story=main_events(history, trace)
     )
@@ -82,19 +77,14 @@ def reproduce_failure(
     start_time: str,
     say: Say,
     reach: SshAccess | None = None,
-) -> dict[str, Any]:
+) -> Summary:
     """Run `failure` once in the world of its scenario, store the run and return its summary. Raises
     RunFailed, UserMistake.
 
     In the summary ``again`` says whether the run failed alike, ``causes_there`` why it failed.
     """
-    scenario = failure.scenario
-    if scenario.world in PLACES:
-        prepare(scenario, say, reach)
-        summary = run_real(scenario, store, start_time, reach)
-    else:
-        summary = run_seed(scenario, store, start_time)
-    return _compared(failure, summary)
+    prepare(failure.scenario, say, reach)
+    return _compared(failure, run_seed(failure.scenario, store, start_time, reach))
 
 
 def search_reproduction(
@@ -105,7 +95,7 @@ def search_reproduction(
     seeds: int | None,
     budget_s: float | None,
     progress: Callable[[int], None],
-) -> dict[str, Any]:
+) -> Summary:
     """Simulate `failure` with one seed after the other until a run fails alike, and store that run.
 
     Ends after `seeds` runs or `budget_s` seconds. Returns the summary of the run that failed alike,
@@ -121,31 +111,28 @@ def search_reproduction(
         progress(tried)
     seed = tried - 1 if found else 0
     summary = run_seed(_with_seed(failure.scenario, seed), store, start_time)
-    return {**_compared(failure, summary), "seeds": tried}
+    return _compared(failure, summary).replace(seeds=tried)
 
 
 def _fails_alike(failure: FailureToReproduce, seed: int) -> bool:
     try:
-        finished = simulate(_with_seed(failure.scenario, seed))
+        finished = finish(Attempt(seed, _with_seed(failure.scenario, seed)))
     except (RunStuck, UserMistake):
         return False
     return fails_for(failure.cause, finished.results, finished.history)
 
 
-def _compared(failure: FailureToReproduce, summary: dict[str, Any]) -> dict[str, Any]:
+def _compared(failure: FailureToReproduce, summary: Summary) -> Summary:
     """Return the `summary` of a run with its comparison to the first run."""
     folder = open_run(Path(summary["run"]))
     history = folder.read_history().operations
-    return {
-        **summary,
-        "again": fails_for(failure.cause, summary, history),
-        "cause": msgspec.to_builtins(failure.cause),
-        "causes_there": msgspec.to_builtins(causes_of(summary)),
-        "likeness": round(
-            similarity_of(failure.story, main_events(history, folder.read_trace())), 3
-        ),
-        "carried_from": failure.run,
-    }
+    return summary.replace(
+        again=fails_for(failure.cause, summary, history),
+        cause=msgspec.to_builtins(failure.cause),
+        causes_there=msgspec.to_builtins(causes_of(summary)),
+        likeness=round(similarity_of(failure.story, main_events(history, folder.read_trace())), 3),
+        carried_from=failure.run,
+    )
 
 
 def _with_seed(scenario: Scenario, seed: int) -> Scenario:

@@ -23,8 +23,8 @@ from cluster.ledger import LedgerRecord
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.world import DiskCrash
 from commands.campaign.explore.operation_crashes import KINDS, CrashFinding, OperationCrashes
-from commands.campaign.run.jobs import store_finished
 from commands.campaign.run.outcome import Finished
+from commands.campaign.run.storing import store_finished
 from commands.campaign.systems.execution import execute_system
 from harness.checkers.checker import Valid, merge_valid
 from harness.checkers.run.exact_faults import ExactFaults

@@ -29,17 +29,12 @@ from typing import Annotated, Any
 import msgspec
 
 from commands.campaign.extensions import files_in, register
-from commands.campaign.run.requirements import check_requirements
+from commands.campaign.subjects.catalogue import scenario_from_file, subject_of
 from commands.campaign.systems.catalogue import absolute_paths
-from commands.campaign.systems.execution import (
-    check_system,
-    found_system,
-    scenario_from_file,
-    usual_size,
-)
+from commands.campaign.systems.execution import found_system
 from harness.errors import UserMistake, allowed_names
 from harness.records.night_plan import Expected, NightPlan, Step
-from harness.scenario import OWN_SYSTEM, Known, Scenario, check_names, load_scenario
+from harness.scenario import Known, Scenario, check_names, load_scenario
 from harness.toml_reader import NotToml, parse_toml
 
 __all__ = ["Entry", "PlanContext", "load_plan"]
@@ -150,7 +145,7 @@ def _step(entry: Entry, about: PlanContext) -> Step:
     what = entry.search or entry.run
     about = _with_files(what, entry.scenario, about)
     scenarios = [_scenario(what, world, entry.scenario, about) for world in entry.worlds or [""]]
-    if entry.search and scenarios[0].world != "sim" and scenarios[0].system == OWN_SYSTEM:
+    if entry.search and not subject_of(scenarios[0].system).can_search(scenarios[0].world):
         raise UserMistake(
             f"search: {what} runs on {scenarios[0].world}; a search runs in simulation"
         )
@@ -205,10 +200,9 @@ def _scenario(
         world = world or base.world
         fields = {**msgspec.to_builtins(base), **changes, "world": world}
     else:
-        system = changes.get("system", OWN_SYSTEM)
-        world = world or ("sim" if system == OWN_SYSTEM else "local")
-        usual = about.usual.get(world, {}) if system == OWN_SYSTEM else usual_size(str(system))
-        fields = {**usual, **changes, "workload": what, "world": world}
+        subject = subject_of(changes.get("system"), about.usual)
+        world = world or subject.default_world
+        fields = {**subject.usual_size(world), **changes, "workload": what, "world": world}
     wrong = [name for name in changes if name not in _CHANGES]
     if wrong:
         hint = allowed_names(wrong[0], _CHANGES)
@@ -218,7 +212,7 @@ def _scenario(
     except msgspec.ValidationError as error:
         raise UserMistake(f"scenario: {_one_line(str(error))}") from None
     check_names(scenario, about.known)
-    (check_requirements if scenario.system == OWN_SYSTEM else check_system)(scenario)
+    subject_of(scenario.system).check(scenario)
     return scenario
 
 

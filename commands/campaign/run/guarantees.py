@@ -6,16 +6,24 @@ the seeds of a search together. A single valid run names the guarantees that it 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
 from cluster.worlds.tape import Tape
+from commands.campaign.run.outcome import Finished
 from commands.campaign.run.plan import ALWAYS, EXACT, make_plan
-from harness.scenario import OWN_SYSTEM, Scenario
+from harness.run_result import RunResult
+from harness.scenario import Scenario
 
-__all__ = ["EARNING", "GUARANTEES", "needed_replays", "not_exercised", "standing_alone"]
+__all__ = [
+    "EARNING",
+    "GUARANTEES",
+    "needed_replays",
+    "not_exercised",
+    "standing_alone",
+    "with_gaps",
+]
 
 _WORKLOAD: Final = "registry"
 
@@ -34,7 +42,7 @@ and a rollback ends the run.
 
 def needed_replays(scenario: Scenario) -> dict[str, int]:
     """Return the stimuli that crashes and replays of `scenario` must bring about, if it has any."""
-    if scenario.workload != _WORKLOAD or scenario.system != OWN_SYSTEM:
+    if scenario.workload != _WORKLOAD:
         return {}
     nemeses = make_plan(scenario, Tape(scenario.seed)).drawn["nemesis"]
     return {"replayed_entries": 1} if ALWAYS in nemeses else {}
@@ -49,14 +57,21 @@ def standing_alone(scenario: Scenario) -> Scenario:
     if not needed:
         return scenario
     listed = not {EXACT, "operations"}.isdisjoint(scenario.options)
-    options = {} if scenario.world == "sim" or listed else EARNING
+    options = {} if scenario.simulated or listed else EARNING
     return msgspec.structs.replace(
         scenario, options={**options, **scenario.options}, stimuli={**needed, **scenario.stimuli}
     )
 
 
-def not_exercised(results: Mapping[str, Any]) -> list[str]:
+def with_gaps(finished: Finished) -> Finished:
+    """Return the run with the guarantees that its valid results say nothing about, if there are any."""
+    gaps = not_exercised(finished.results)
+    results = finished.results.replace(not_exercised=gaps) if gaps else finished.results
+    return msgspec.structs.replace(finished, results=results)
+
+
+def not_exercised(results: RunResult) -> list[str]:
     """Return the guarantees that a valid run with these results says nothing about."""
-    if results["workload"] != _WORKLOAD or results["valid"] is not True:
+    if results.workload != _WORKLOAD or results.valid is not True:
         return []
-    return [words for fact, words in GUARANTEES.items() if not results["facts"].get(fact)]
+    return [words for fact, words in GUARANTEES.items() if not results.facts.get(fact)]

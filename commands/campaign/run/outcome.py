@@ -12,7 +12,7 @@ from cluster.ledger import LedgerPart
 from cluster.trace import Event
 from cluster.worlds.world import World
 from commands.campaign.extensions import keep_files
-from commands.campaign.run.plan import Planned
+from commands.campaign.run.shared_plan import Planned
 from harness.checkers.checker import Checker, Run
 from harness.code_version import environment
 from harness.history.journal import Journal
@@ -36,6 +36,8 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True):
     history: Sequence[Operation]
     trace: Sequence[Event]
     draws: dict[str, list[int]]
+    replayable: bool = False
+    """Whether ``reprise replay`` repeats it although it ran in real time."""
 
     def __post_init__(self) -> None:
         """Accept `results` as a plain dict too."""

@@ -1,4 +1,4 @@
-"""Turn a scenario and a seed into a `Plan`: everything that a run needs. Nothing is started here.
+"""Plan a run of the reference cluster: turn a scenario and a seed into a `Plan`. Nothing is started here.
 
 What the scenario leaves open is drawn from the tape (stream ``plan``), so a seed stands for one
 exact run and each seed has its own mix of faults, replay mode, snapshot frequency and network
@@ -20,45 +20,46 @@ from cluster.worlds.sim.network import LinkModel
 from cluster.worlds.sim.world import SimOptions
 from cluster.worlds.tape import Stream, Tape
 from commands.campaign.run.options import check_options
+from commands.campaign.run.shared_plan import (
+    WARM_UP_NS,
+    Planned,
+    exact_package,
+    make_test,
+    node_names,
+    random_packages,
+    with_ending,
+)
 from commands.campaign.run.world_abilities import named_nemeses
-from harness.checkers.checker import Checker
 from harness.checkers.run.availability import CATCH_UP, LAST_WRITE
-from harness.checkers.run.exact_faults import ExactFaults
-from harness.checkers.run.named_faults import NamedFaults
 from harness.checkers.run.wall_clocks import WallClocks
 from harness.errors import UserMistake
 from harness.generator import (
     NOTHING,
     SECOND_NS,
     Generatorish,
-    any_of,
     limit,
-    nemesis,
     phases,
-    sleep,
     time_limit,
 )
 from harness.run_keys import KEK
 from harness.runner.client import NO_CLIENT
-from harness.runner.test import Test, Workload, arrange, exact_faults, triggers_of
-from harness.scenario import NO_NEMESIS, OWN_SYSTEM, PROFILE, At, Scenario
+from harness.runner.test import Workload, triggers_of
+from harness.scenario import PROFILE, REFERENCE, Scenario
 from nemesis.aim import aimed
-from nemesis.catalogue import NEMESES, NEMESIS_CLASSES, OPERATIONS, check_fault, strikes_of
+from nemesis.catalogue import NEMESES, strikes_of
 from nemesis.catch_up import CatchUpNemesis
-from nemesis.exact import ExactNemesis
 from nemesis.last_write import LastWriteNemesis
 from nemesis.membership import SPARES, MembershipNemesis
-from nemesis.package import Composed, Package, compose
-from nemesis.process import ProcessNemesis
-from nemesis.trigger_validation import check_trigger, points_to_watch
+from nemesis.package import Package
+from nemesis.trigger_validation import points_to_watch
 from workloads.catalogue import WORKLOADS
 from workloads.exact import continued, exact_load
 
-__all__ = ["CLOSING", "EXACT", "MODES", "Plan", "Planned", "exact_package", "make_plan"]
+__all__ = ["CLOSING", "EXACT", "MODES", "Plan", "make_plan"]
 
 _MS = 1_000_000
 MODES = ("data", "data", "data", "every", "snapshot")
-"""Replay modes, repeated by how often they are drawn; `data` is the specification's default."""
+"""Replay modes, repeated by how often they are drawn; `data` is the default of a node."""
 
 EXACT = "exact_operations"
 """The option that replaces a workload's load and final reads with listed operations
@@ -83,17 +84,6 @@ FREQUENT_S = 0.2
 """With less time between faults, those that a search drew need none before the random schedule."""
 _CLUSTER = ("nodes", "groups", "mvcc")
 """What nemeses know of the cluster."""
-WARM_UP_NS = SECOND_NS // 2
-"""When faults begin. Before a leader is elected all faults have the same effect."""
-
-
-class Planned(msgspec.Struct, frozen=True, kw_only=True):
-    """What is judged at the end of a run: its scenario and test."""
-
-    scenario: Scenario
-    test: Test
-    drawn: dict[str, Any]
-    """The values that were drawn or given, for the results."""
 
 
 class Plan(Planned, frozen=True, kw_only=True):
@@ -111,17 +101,17 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
     """
     _refuse_impossible(scenario)
     draw = tape.stream("plan")
-    offer = WORKLOADS[scenario.workload]
-    check_options(scenario.options, scenario.workload, offer.options)
-    nodes = tuple(f"n{number}" for number in range(1, scenario.nodes + 1))
+    entry = WORKLOADS[scenario.workload]
+    check_options(scenario.options, scenario.workload, entry.options)
+    nodes = node_names(scenario.nodes)
     given = {name: value for name, value in scenario.options.items() if name != EXACT}
     options = {**_defaults(draw), **given, "nodes": nodes, "groups": scenario.groups}
-    options = offer.swarm(draw, options)
-    workload, listed = _as_listed(scenario, offer.make(options))
-    about = {name: options.get(name) for name in _CLUSTER} | {"opcode": offer.opcode, **given}
+    options = entry.swarm(draw, options)
+    workload, listed = _as_listed(scenario, entry.make(options))
+    about = {name: options.get(name) for name in _CLUSTER} | {"opcode": entry.opcode, **given}
     named = named_nemeses(scenario, about)
     asked = [name for name in scenario.nemesis if name in NEMESES]
-    names = _swarm(tape.stream("swarm"), named, asked) if named else _enabled(draw, offer.nemeses)
+    names = _swarm(tape.stream("swarm"), named, asked) if named else _enabled(draw, entry.nemeses)
     spares = _spares(scenario, names)
     all_nodes = (*nodes, *spares)
     intervals_s: dict[str, float] = {}
@@ -131,44 +121,28 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
         about = {**about, "nodes": all_nodes, "spares": len(spares)}
         if len(named) > 1:
             intervals_s = _intervals(tape.stream("swarm"), names, given)
-        faults = _compose(names, about, intervals_s, asked)
-    exact = exact_faults(scenario.faults) if scenario.faults else None
+        faults = _random_faults(scenario, names, about, intervals_s, asked)
     node = _node_config(scenario, options, nodes)
-    test = Test(
-        name=scenario.name or scenario.workload,
-        workload=scenario.workload,
+    # With heartbeats rarer than election timeouts the cluster never becomes quiet.
+    settles = node.heartbeat_interval_ns < node.election_timeout_ns
+    test = make_test(
+        scenario,
+        workload,
+        faults,
         nodes=all_nodes,
-        concurrency=scenario.concurrency,
-        client=workload.client,
-        nemesis=faults.nemesis,
-        generator=arrange(
-            workload,
-            rate_hz=scenario.rate,
-            time_limit_ns=round(scenario.time_limit_s * SECOND_NS),
-            faults=None if scenario.faults else _until_calm(scenario, faults.generator),
-            exact=exact if listed is None else any_of(listed, exact),
-            healing=[{"f": "resume"}, faults.final_generator, {"f": "start"}, *_catch_up(node)],
-            ending={"f": LAST_WRITE} if _catch_up(node) else None,
-        ),
-        checkers=(
-            *workload.checkers,
-            *_fault_checkers(scenario, {name: strikes_of(name, about) for name in asked}),
-            *([WallClocks(jump_needed=not intervals_s)] if "realtime" in faults.needs else ()),
-        ),
-        options=workload.options,
-        stimuli={**workload.stimuli, **scenario.stimuli},
-        time_limit_ns=round(scenario.time_limit_s * SECOND_NS),
-        triggers=triggers_of(scenario.faults),
+        strikes={} if PROFILE in given else {name: strikes_of(name, about) for name in asked},
+        clocks=WallClocks(jump_needed=not intervals_s),
+        listed=listed,
+        after_healing=[{"f": CATCH_UP}] if settles else [],
+        ending={"f": LAST_WRITE} if settles else None,
     )
     return Plan(
         scenario=scenario,
         test=test,
         node=node,
-        parts=node_parts(scenario.bug, scenario.compat if offer.encryption else ""),
-        surroundings=_links(draw, options, KEK if offer.encryption else b""),
-        needs=faults.needs.union(
-            *[NEMESES[name](about).needs for name in named if name in NEMESES]
-        ),
+        parts=node_parts(scenario.bug, scenario.compat if entry.encryption else ""),
+        surroundings=_links(draw, options, KEK if entry.encryption else b""),
+        needs=faults.needs.union(*[one.needs for one in random_packages(named, about)]),
         drawn=_drawn(names, intervals_s, options),
     )
 
@@ -185,10 +159,10 @@ def _drawn(
 
 
 def _refuse_impossible(scenario: Scenario) -> None:
-    """Raise UserMistake for the run of another system (`commands.campaign.systems`), and for a workload
+    """Raise UserMistake for the run of a system (`commands.campaign.systems`), and for a workload
     that cannot use all Raft groups of the nodes.
     """
-    if scenario.system != OWN_SYSTEM:
+    if scenario.system != REFERENCE:
         raise UserMistake(
             f"{scenario.system} cannot be simulated: only our own cluster can; reprise replay repeats a "
             "failing run of it, and reprise shrink makes it smaller"
@@ -198,18 +172,6 @@ def _refuse_impossible(scenario: Scenario) -> None:
         raise UserMistake(
             f"groups: {scenario.workload} needs nodes with one group, not {scenario.groups}: {one_group}"
         )
-
-
-def _fault_checkers(scenario: Scenario, asked: Mapping[str, Collection[str]]) -> list[Checker]:
-    """Return the checkers that each fault of the scenario happened, exact or `asked` for by name;
-    `asked` has the operations of each nemesis. Nobody asked for the faults that a search drew.
-    """
-    checkers: list[Checker] = []
-    if scenario.faults:
-        checkers.append(ExactFaults(scenario.faults))
-    if asked and PROFILE not in scenario.options:
-        checkers.append(NamedFaults(asked))
-    return checkers
 
 
 def _defaults(draw: Stream) -> dict[str, Any]:
@@ -268,15 +230,6 @@ def _intervals(draw: Stream, names: list[str], given: Mapping[str, Any]) -> dict
     return {name: INTERVALS_S[draw.below(len(INTERVALS_S))] for name in names}
 
 
-def _until_calm(scenario: Scenario, faults: Generatorish) -> Generatorish:
-    """Return the random faults after the warm-up. They stop `calm_s` before the end of the load."""
-    calm_s = scenario.options.get("calm_s", 0)
-    if calm_s:
-        left_ns = round((scenario.time_limit_s - calm_s) * SECOND_NS) - WARM_UP_NS
-        faults = time_limit(max(1, left_ns), faults)
-    return [sleep(WARM_UP_NS), faults]
-
-
 def _spares(scenario: Scenario, names: Collection[str]) -> tuple[str, ...]:
     """Return the nodes that are not members at first: none, unless the scenario has spares or
     changes the membership.
@@ -284,61 +237,31 @@ def _spares(scenario: Scenario, names: Collection[str]) -> tuple[str, ...]:
     asked = {entry.f for entry in scenario.faults}
     changes = asked & MembershipNemesis.fs if asked else "membership" in names
     count = scenario.options.get("spares", SPARES if changes else 0)
-    return tuple(f"n{scenario.nodes + number}" for number in range(1, count + 1))
+    return node_names(scenario.nodes + count)[scenario.nodes :]
 
 
-def _compose(
+def _random_faults(
+    scenario: Scenario,
     names: list[str],
     options: Mapping[str, Any],
     intervals_s: Mapping[str, float],
     asked: Collection[str],
 ) -> Package:
-    """Compose the named nemeses, each with its interval, and those that end every run. Those in
-    `asked` strike at least once.
+    """Return the random faults, aimed at the Raft groups. They stop `calm_s` before the end of the
+    load. Those in `asked` strike at least once.
     """
-    packages = [
-        NEMESES[name](
-            {**options, **({"interval_s": intervals_s[name]} if name in intervals_s else {})}
-        )
-        for name in names
-        if name != NO_NEMESIS
-    ]
     by_user = PROFILE not in options
     rare = options.get("interval_s", FREQUENT_S) >= FREQUENT_S
-    ending = Package(
-        name="ending",
-        nemesis=Composed([ExactNemesis(), ProcessNemesis(), CatchUpNemesis(), LastWriteNemesis()]),
-        generator=None,
+    package = with_ending(
+        random_packages(names, options, intervals_s),
+        [CatchUpNemesis(), LastWriteNemesis()],
+        first=asked if by_user or rare else (),
     )
-    package = compose([*packages, ending], first=asked if by_user or rare else ())
-    random_faults = aimed(package.generator, options["groups"])
-    return msgspec.structs.replace(package, generator=random_faults)
-
-
-def exact_package(scenario: Scenario, nodes: tuple[str, ...]) -> Package:
-    """Return the package of a scenario's exact faults. Raises UserMistake for an invalid fault."""
-    if set(scenario.nemesis) - {NO_NEMESIS}:
-        raise UserMistake("nemesis and faults: a scenario has either random faults or exact ones")
-    for number, entry in enumerate(scenario.faults):
-        try:
-            check_fault(entry, nodes, scenario.groups)
-            check_trigger(entry, nodes)
-        except UserMistake as mistake:
-            raise UserMistake(f"faults[{number}]: {mistake}") from None
-        if isinstance(entry.when, At) and entry.when.time_s >= scenario.time_limit_s:
-            raise UserMistake(
-                f"faults[{number}]: at {entry.when.time_s:g} s the run is over (time_limit_s is {scenario.time_limit_s:g})"
-            )
-    ending = [{"f": "heal"}, {"f": "disarm"}]
-    if any(entry.f in MembershipNemesis.fs for entry in scenario.faults):
-        ending.append({"f": "settle-membership"})
-    return Package(
-        name="exact",
-        nemesis=Composed([make() for make in (*NEMESIS_CLASSES, LastWriteNemesis)]),
-        generator=None,
-        final_generator=nemesis(ending),
-        needs=frozenset().union(*[OPERATIONS[entry.f] for entry in scenario.faults]),
-    )
+    faults = aimed(package.generator, options["groups"])
+    if calm_s := options.get("calm_s"):
+        left_ns = round((scenario.time_limit_s - calm_s) * SECOND_NS) - WARM_UP_NS
+        faults = time_limit(max(1, left_ns), faults)
+    return msgspec.structs.replace(package, generator=faults)
 
 
 def _node_config(
@@ -365,15 +288,6 @@ def _node_config(
         version_retention_ns=options.get("version_retention_ms", 0) * _MS,
         encryption=WORKLOADS[scenario.workload].encryption,
     )
-
-
-def _catch_up(node: NodeConfig) -> list[dict[str, Any]]:
-    """Return the last step of the healing: wait until all nodes have caught up.
-
-    With heartbeats rarer than election timeouts the cluster never becomes quiet, and there is no
-    such step.
-    """
-    return [{"f": CATCH_UP}] if node.heartbeat_interval_ns < node.election_timeout_ns else []
 
 
 def _links(draw: Stream, options: Mapping[str, Any], kek: bytes) -> SimOptions:

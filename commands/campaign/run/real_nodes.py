@@ -12,8 +12,8 @@ from cluster.worlds.process.world import ProcessWorld
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished, final_state, judge_run
+from commands.campaign.run.places import make_world
 from commands.campaign.run.plan import Plan, make_plan
-from commands.campaign.run.world_factory import make_world
 from harness.checkers.raft.invariants import RaftChecker
 from harness.errors import RunFailed
 from harness.history.journal import Journal

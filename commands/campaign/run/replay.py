@@ -31,7 +31,7 @@ def replay(folder: RunFolder, known: Known) -> dict[str, Any]:
     the same) and ``words`` (a sentence). Raises CannotReplay, NotARunFolder, ScenarioError, HistoryDamaged.
     """
     scenario = load_scenario(folder.read_scenario(), known)
-    if scenario.world != "sim":
+    if not scenario.simulated:
         raise CannotReplay(
             f"{folder.path} ran on {scenario.world}, in real time: it can be run again "
             f"({CALLED} run --scenario {folder.scenario}), but not replayed byte for byte"

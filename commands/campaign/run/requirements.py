@@ -1,4 +1,4 @@
-"""Check before a run that its options exist and that its world supports its faults.
+"""Check before a run of the reference cluster that its options exist and that its world supports its faults.
 
 A scenario that cannot run as written is refused; it is never weakened silently.
 """
@@ -14,7 +14,7 @@ from commands.campaign.run.options import check_options
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.world_abilities import CAPABILITIES, supported_faults
 from harness.errors import UserMistake
-from harness.scenario import OWN_SYSTEM, Scenario
+from harness.scenario import Scenario
 from workloads.catalogue import WORKLOADS
 from workloads.listed_values import check_listed_values
 
@@ -31,9 +31,8 @@ def check_requirements(scenario: Scenario) -> None:
     """Raise UserMistake if `scenario` cannot be planned or its world does not support what it
     needs.
     """
-    if scenario.system == OWN_SYSTEM:
-        check_options(scenario.options, scenario.workload, WORKLOADS[scenario.workload].options)
-        check_listed_values(scenario.workload, scenario.options)
+    check_options(scenario.options, scenario.workload, WORKLOADS[scenario.workload].options)
+    check_listed_values(scenario.workload, scenario.options)
     plan = make_plan(scenario, Tape(scenario.seed))
     if scenario.options.get("disk") == "mounted":
         _check_mounted(scenario.world)

@@ -1,4 +1,4 @@
-"""Which faults each world supports, and which nemeses a scenario can therefore use.
+"""Which faults each world supports for the reference cluster, and which nemeses a scenario can therefore use.
 
 Extend `CAPABILITIES` when a world learns a new kind of fault; the world itself lists the same once
 it runs.
@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from harness.scenario import ALL_NEMESES, SURVIVABLE, Scenario
-from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES
+from commands.campaign.run.shared_plan import expand_groups, possible_nemeses
+from harness.scenario import Scenario
 
 __all__ = ["CAPABILITIES", "named_nemeses", "supported_faults"]
 
@@ -56,7 +56,7 @@ CAPABILITIES: dict[str, frozenset[str]] = {
 }
 """World -> what it supports.
 
-A remote host may lack some of this; `commands.campaign.run.world_factory` finds out when it reaches
+A remote host may lack some of this; `commands.campaign.run.places` finds out when it reaches
 the host.
 """
 
@@ -80,14 +80,5 @@ def named_nemeses(scenario: Scenario, about: Mapping[str, Any]) -> list[str]:
 
     `about` is the argument of the nemesis factories.
     """
-    supported = [
-        name
-        for name, make in NEMESES.items()
-        if make(about).needs <= supported_faults(scenario) and not name.endswith(".py")
-    ]
-    groups = {
-        ALL_NEMESES: supported,
-        SURVIVABLE: [name for name in supported if name not in NEED_NOT_SURVIVE],
-    }
-    names = [member for name in scenario.nemesis for member in groups.get(name, [name])]
-    return list(dict.fromkeys(names))
+    possible = possible_nemeses(supported_faults(scenario), about)
+    return expand_groups(scenario.nemesis, [name for name in possible if not name.endswith(".py")])

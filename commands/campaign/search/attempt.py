@@ -8,7 +8,7 @@ from typing import Literal
 import msgspec
 
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.simulation import simulate
+from commands.campaign.subjects.catalogue import subject_of
 from harness.scenario import Scenario
 
 __all__ = ["Attempt", "How", "finish"]
@@ -33,5 +33,6 @@ class Attempt(msgspec.Struct, frozen=True):
 
 
 def finish(attempt: Attempt, interrupt: Callable[[], None] | None = None) -> Finished:
-    """Carry out an attempt. The result is the same each time, unless `interrupt` raises."""
-    return simulate(attempt.scenario, recorded=attempt.recorded, interrupt=interrupt)
+    """Simulate an attempt. The result is the same each time, unless `interrupt` raises."""
+    scenario = attempt.scenario
+    return subject_of(scenario.system).simulate(scenario, attempt.recorded, interrupt)

@@ -22,7 +22,7 @@ import msgspec
 
 from cluster.reference.bugs.bug import Bug, BugScenario
 from cluster.reference.bugs.catalogue import get
-from commands.campaign.run.simulation import simulate
+from commands.campaign.search.attempt import Attempt, finish
 from commands.campaign.search.many_seeds import MIXED, fresh_attempt
 from commands.campaign.search.parallel_runs import OutOfTime
 from commands.campaign.search.worker_process import Workers, worker_pool
@@ -110,7 +110,7 @@ def _search(
     seed = 0
     for seed in range(seeds):
         try:
-            results = simulate(scenario(seed), interrupt=interrupt).results
+            results = finish(Attempt(seed, scenario(seed)), interrupt).results
         except OutOfTime:
             break
         judged = results["checkers"]

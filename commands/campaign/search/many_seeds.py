@@ -1,10 +1,10 @@
-"""Run many seeds of one scenario in simulation until enough runs are made, the budget is used up,
-or a run is invalid.
+"""The search loop: run seeds of one scenario until enough runs are made, the budget is used up, or a
+run is invalid.
 
-A run whose verdict is unknown proved nothing: it is counted, and the search goes on. Run number n has the scenario's seed plus n. A *wide* search also draws the settings that nobody
-chose (`commands.campaign.search.swarm_config`); a *steered* one repeats and varies runs that reached
-rare situations (`commands.campaign.search.steering`). The attempts of a steered search depend on its
-first seed only.
+Run number n has the scenario's seed plus n. A run whose verdict is unknown proved nothing: it is
+counted, and the search goes on. A *wide* search also draws the settings that nobody chose
+(`commands.campaign.search.swarm_config`); a *steered* one repeats and varies runs that reached rare
+situations (`commands.campaign.search.steering`), and its attempts depend on its first seed only.
 """
 
 from __future__ import annotations
@@ -22,11 +22,17 @@ import msgspec
 from cluster.worlds.tape import Tape
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.determinism_check import is_checked
-from commands.campaign.search.parallel_runs import AttemptResult, OutOfTime, RunBrief, run_attempts
-from commands.campaign.search.profiles import draw_profile
+from commands.campaign.search.parallel_runs import (
+    SIMULATED,
+    AttemptResult,
+    OutOfTime,
+    RunBrief,
+    SeedRunner,
+    run_attempts,
+)
 from commands.campaign.search.steering import Steering
-from commands.campaign.search.swarm_config import draw_configuration
 from commands.campaign.search.worker_process import Workers
+from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.checker import Valid
 from harness.errors import UserMistake
 from harness.records.cause_groups import CAUSES_KEPT_MAX, Group, grouped
@@ -127,7 +133,10 @@ class _Progress:
         self, scenario: Scenario, seeds: int | None, manner: SearchMode, memory: SearchState
     ) -> None:
         self._scenario, self._manner = scenario, manner
-        done = len(memory.briefs)
+        # Seeds that did not start have no brief.
+        done = max(
+            [len(memory.briefs), *(one.seed - scenario.seed + 1 for one in memory.briefs[-1:])]
+        )
         self.briefs = list(memory.briefs)
         self.failed = sum(brief.valid is not True for brief in self.briefs)
         self.stops = any(brief.valid is False for brief in self.briefs)
@@ -148,7 +157,7 @@ class _Progress:
 
     def record(self, reached: AttemptResult, keep: Callable[[Attempt], str]) -> RunBrief:
         """Record the result of an attempt and return its brief. The first run of each cause is
-        stored.
+        stored, unless it already is.
         """
         attempt, brief = reached.attempt, reached.brief
         plan = reached.plan if brief.valid is True else None
@@ -156,7 +165,8 @@ class _Progress:
         brief = msgspec.structs.replace(brief, opened=opened)
         if brief.cause:
             self.failed += 1
-            if brief.cause not in self._causes and self._kept[brief.valid] < CAUSES_KEPT_MAX:
+            is_new = not brief.run and brief.cause not in self._causes
+            if is_new and self._kept[brief.valid] < CAUSES_KEPT_MAX:
                 brief = msgspec.structs.replace(brief, run=keep(attempt))
                 self._kept[brief.valid] += 1
             self._causes.add(brief.cause)
@@ -168,10 +178,9 @@ class _Progress:
 def fresh_attempt(scenario: Scenario, number: int, manner: SearchMode) -> Attempt:
     """Return run `number` of a search of `scenario` that is not steered."""
     seed = scenario.seed + number
-    if manner.wide:
-        scenario = draw_configuration(scenario, manner.said, Tape(seed).stream("widths"))
-    elif manner.profiles:
-        scenario = draw_profile(scenario, manner.said, Tape(seed).stream("profile"))
+    if manner.wide or manner.profiles:
+        subject = subject_of(scenario.system)
+        scenario = subject.draw_settings(scenario, manner.said, Tape(seed), wide=manner.wide)
     return Attempt(number, msgspec.structs.replace(scenario, seed=seed))
 
 
@@ -187,10 +196,11 @@ def search(
     manner: SearchMode = PLAIN,
     memory: SearchState = NOTHING_YET,
     workers: Workers | None = None,
+    runner: SeedRunner = SIMULATED,
 ) -> Search:
     """Run until `seeds` runs are made, `budget_s` seconds have passed, or a run is invalid.
 
-    A run that is not over when the time is up does not count.
+    A run that is cut off when the time is up does not count.
 
     `progress(done, not_valid)` is called after each run, `keep(attempt)` for the first run of each
     cause; it returns the run's folder. With a `memory` an earlier search continues. `workers`
@@ -203,8 +213,12 @@ def search(
     interrupted = False
 
     def over() -> bool:
-        late = budget_s is not None and time.monotonic() - began_s >= budget_s
-        return bool(runs.briefs) and (late or (runs.stops and stop_at_first))
+        if not runs.briefs:
+            return False
+        spent_s = time.monotonic() - began_s
+        next_s = 0.0 if runner.interruptible else spent_s / len(runs.briefs)
+        late = budget_s is not None and spent_s + next_s >= budget_s
+        return late or (runs.stops and stop_at_first)
 
     end_s = inf if budget_s is None else time.time() + budget_s - memory.spent_s
 
@@ -214,12 +228,18 @@ def search(
     try:
         checked = is_checked(manner.self_check)
         results = run_attempts(
-            runs.decide, jobs, checked, until=until, steered=manner.steered, workers=workers
+            runs.decide,
+            jobs,
+            checked,
+            until=until,
+            steered=manner.steered,
+            workers=workers,
+            runner=runner,
         )
         for reached in () if over() else results:
-            brief = runs.record(reached, keep)
-            memory.remember(brief, time.monotonic() - began_s)
-            progress(len(runs.briefs), runs.failed)
+            if runner.accept(reached, runs.briefs):
+                memory.remember(runs.record(reached, keep), time.monotonic() - began_s)
+                progress(len(runs.briefs), runs.failed)
             if over():
                 break
     except OutOfTime:

@@ -1,20 +1,19 @@
 """Carry out the runs of a search on all cores and yield their results in the order of their
 numbers.
 
-`decide` chooses each attempt and sees the results of earlier ones. A worker returns only a `RunBrief`
-and the coverage; to get the whole run, carry out the attempt again, which gives exactly the same
-run. Some attempts are carried out twice at once (`commands.campaign.search.determinism_check`).
+`decide` chooses each attempt and sees the results of earlier ones. A `SeedRunner` runs it: `SIMULATED`, or
+`commands.campaign.search.real_time_runs`.
 """
 
 from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
 from concurrent.futures.process import BrokenProcessPool
 from math import inf
-from typing import Any
+from typing import Any, Protocol
 
 import msgspec
 
@@ -27,7 +26,15 @@ from harness.errors import RunFailed
 from harness.records.cause_groups import cause_of
 from harness.records.coverage import Cell, cells_of
 
-__all__ = ["AttemptResult", "OutOfTime", "RunBrief", "WorkerDied", "run_attempts"]
+__all__ = [
+    "SIMULATED",
+    "AttemptResult",
+    "OutOfTime",
+    "RunBrief",
+    "SeedRunner",
+    "WorkerDied",
+    "run_attempts",
+]
 
 
 class WorkerDied(RunFailed):
@@ -61,10 +68,66 @@ class AttemptResult(msgspec.Struct, frozen=True):
     brief: RunBrief
     cells: list[Cell]
     plan: dict[str, list[int]]
+    failure: str = ""
+    """Why the run has no verdict, if its nodes did not start."""
 
 
 class OutOfTime(Exception):
     """An attempt was not over when the time of its search was up."""
+
+
+class SeedRunner(Protocol):
+    """How a search runs its seeds."""
+
+    side_by_side: bool
+    """Whether several seeds may run at once, in other processes."""
+    interruptible: bool
+    """Whether a run ends when the time is up. If not, it begins only if there is time for it."""
+
+    def carry_out(self, attempt: Attempt, *, checked: bool, until: float) -> AttemptResult:
+        """Run `attempt`; the search ends at `until` (`time.time`). If it is `checked`, and runs
+        repeat exactly, check that this one does.
+        """
+
+    def accept(self, result: AttemptResult, earlier: Sequence[RunBrief]) -> bool:
+        """Return whether `result` counts. The search's own process calls this, in the order of seeds."""
+
+
+class _SimulatedRuns:
+    """A `SeedRunner` that stores nothing: running an attempt again gives exactly the same run."""
+
+    side_by_side = True
+    interruptible = True
+
+    def carry_out(self, attempt: Attempt, *, checked: bool, until: float) -> AttemptResult:
+        def interrupt() -> None:
+            if time.time() >= until:
+                raise OutOfTime
+
+        began_s = time.process_time()
+        finished = finish(attempt, interrupt)
+        results = finished.results
+        if checked:
+            check_determinism(attempt, finished)
+        plan = {name: drawn for name, drawn in finished.draws.items() if name in PLAN_STREAMS}
+        cells = cells_of(finished.trace)
+        brief = RunBrief(
+            seed=attempt.scenario.seed,
+            valid=results.valid,
+            fingerprint=results.fingerprint,
+            facts=results.facts,
+            cpu_s=time.process_time() - began_s,
+            how=attempt.how,
+            cause=cause_of(results),
+            checked=checked,
+        )
+        return AttemptResult(attempt, brief, cells, plan)
+
+    def accept(self, result: AttemptResult, earlier: Sequence[RunBrief]) -> bool:
+        return True
+
+
+SIMULATED: SeedRunner = _SimulatedRuns()
 
 
 def run_attempts(
@@ -75,6 +138,7 @@ def run_attempts(
     until: Callable[[Attempt], float] = lambda _attempt: inf,
     steered: bool = False,
     workers: Workers | None = None,
+    runner: SeedRunner = SIMULATED,
 ) -> Iterator[AttemptResult]:
     """Yield the results of attempts in order; `decide` returns the next attempt, None if there are
     no more.
@@ -85,7 +149,7 @@ def run_attempts(
     time (`time.time`) at which to end it. Raises OutOfTime then, WorkerDied and NotDeterministic.
     """
     if jobs == 1 and workers is None:
-        yield from _in_this_process(decide, is_checked, until)
+        yield from _in_this_process(decide, is_checked, until, runner)
         return
     pool = workers or worker_pool(jobs)
     started: deque[tuple[Attempt, Future[AttemptResult]]] = deque()
@@ -94,7 +158,9 @@ def run_attempts(
             ahead = LAG if steered else max(LAG, 2 * (workers.jobs if workers else jobs))
             while len(started) < ahead and (attempt := decide()) is not None:
                 checked = is_checked(attempt.number)
-                future = pool.submit(_carry_out, attempt, checked=checked, until=until(attempt))
+                future = pool.submit(
+                    runner.carry_out, attempt, checked=checked, until=until(attempt)
+                )
                 started.append((attempt, future))
             if not started:
                 return
@@ -114,6 +180,7 @@ def _in_this_process(
     decide: Callable[[], Attempt | None],
     is_checked: Callable[[int], bool],
     until: Callable[[Attempt], float],
+    runner: SeedRunner,
 ) -> Iterator[AttemptResult]:
     """Carry out the attempts in this process.
 
@@ -126,29 +193,4 @@ def _in_this_process(
         if not started:
             return
         attempt = started.popleft()
-        yield _carry_out(attempt, checked=is_checked(attempt.number), until=until(attempt))
-
-
-def _carry_out(attempt: Attempt, *, checked: bool, until: float) -> AttemptResult:
-    def interrupt() -> None:
-        if time.time() >= until:
-            raise OutOfTime
-
-    began_s = time.process_time()
-    finished = finish(attempt, interrupt)
-    results = finished.results
-    if checked:
-        check_determinism(attempt, finished)
-    plan = {name: drawn for name, drawn in finished.draws.items() if name in PLAN_STREAMS}
-    cells = cells_of(finished.trace)
-    brief = RunBrief(
-        seed=attempt.scenario.seed,
-        valid=results["valid"],
-        fingerprint=results["fingerprint"],
-        facts=results["facts"],
-        cpu_s=time.process_time() - began_s,
-        how=attempt.how,
-        cause=cause_of(results),
-        checked=checked,
-    )
-    return AttemptResult(attempt, brief, cells, plan)
+        yield runner.carry_out(attempt, checked=is_checked(attempt.number), until=until(attempt))

@@ -70,7 +70,7 @@ def draw_configuration(scenario: Scenario, said: AbstractSet[str], draw: Stream)
 def _faults(draw: Stream, election_s: float) -> tuple[list[str], dict[str, Any]]:
     """Draw the faults: all kinds, or a storm of one or two kinds with its interval."""
     every = Scenario(workload="", nemesis=[SURVIVABLE])
-    kinds = named_nemeses(every, {"nodes": (), "opcode": 0})
+    kinds = named_nemeses(every, {"nodes": ()})
     storms, number = draw.below(2), 1 + draw.below(2)
     named = [kinds.pop(draw.below(len(kinds))) for _ in range(number)]
     pause_s = round(election_s * _STORMS[draw.below(len(_STORMS))], 3)

@@ -22,7 +22,7 @@ from cluster.systems.described import Description, described
 from cluster.systems.missing_library import with_remedy
 from cluster.systems.system import System
 from harness.errors import UserMistake, allowed_names
-from harness.scenario import OWN_SYSTEM
+from harness.scenario import REFERENCE
 from harness.text_files import read_bytes
 from harness.toml_reader import BYTES_MAX, read_toml, read_toml_text
 from harness.user_files import load_module, missing_file, words_of
@@ -52,7 +52,7 @@ _INSTEAD_OF_COMPOSE = (
 
 def system_names() -> list[str]:
     """Return the names for ``--system``, our own cluster first."""
-    return [OWN_SYSTEM, *sorted(registered_systems())]
+    return [REFERENCE, *sorted(registered_systems())]
 
 
 def full_name(name: str) -> str:
@@ -82,8 +82,12 @@ def is_file(name: str, folder: Path = Path()) -> bool:
     return os.path.isfile(folder / name) and name not in system_names()  # noqa: PTH113 - never raises
 
 
-def load_system(name: str) -> type[System]:
-    """Return the class of the system with this name or in this file. Raises UserMistake."""
+def load_system(name: str, instead: str = "name another system") -> type[System]:
+    """Return the class of the system with this name or in this file. Raises UserMistake; for the
+    reference cluster, which has no such class, with what to do `instead`.
+    """
+    if name == REFERENCE:
+        raise UserMistake(instead)
     if is_file(name):
         path = Path(name)
         if not os.path.isfile(path):  # noqa: PTH113 - also for a name that is too long

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-import os
 import re
 import shutil
 import time
@@ -16,7 +15,6 @@ from typing import Any
 
 import msgspec
 
-from cluster.systems.placeholders import NAMES
 from cluster.systems.system import System
 from cluster.worlds.errors import SystemMistake, WorldFailed, WorldMissing
 from cluster.worlds.ssh.addresses import SshAccess
@@ -24,20 +22,18 @@ from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.extensions import keep_files
 from commands.campaign.run.outcome import Finished, judge_run
-from commands.campaign.run.ssh_hosts import reach_from_environment
+from commands.campaign.run.places import PLACES, make_hosts
+from commands.campaign.run.shared_plan import node_names
 from commands.campaign.systems.catalogue import (
-    absolute_paths,
     changed_options,
     is_file,
     load_system,
     name_of,
 )
-from commands.campaign.systems.places import PLACES, Run, Say
+from commands.campaign.systems.faults import check_faults
 from commands.campaign.systems.plan import (
     NAME_RULE,
     SystemPlan,
-    check_faults,
-    needs_of,
     plan_system,
     system_with_options,
 )
@@ -47,55 +43,18 @@ from harness.errors import RunFailed, UserMistake
 from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret
 from harness.runner.test import triggers_of
-from harness.scenario import OWN_SYSTEM, Scenario, dump_scenario
+from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
-from harness.toml_reader import read_toml
 from harness.triggers import chain_of
 from harness.user_files import missing_file
 from workloads.catalogue import WORKLOADS
 from workloads.on_systems import ON_SYSTEMS, way_for
 
-__all__ = [
-    "check_system",
-    "client_class",
-    "execute_system",
-    "found_system",
-    "prepare_system",
-    "scenario_from_file",
-    "usual_size",
-]
+__all__ = ["check_system", "client_class", "execute_system", "found_system", "unknown_placeholders"]
 
-RATE_HZ = 200.0
-TIME_LIMIT_S = 10.0
-CLIENTS_MIN = 5
-
-_WARNINGS_MAX = 10
 _FILES_OF_A_RUN = ("scenario.toml", "results.json", "nodes", "hosts")
 
 Beside = Callable[[SystemWorld], Coroutine[Any, Any, None]]
-
-
-def usual_size(name: str) -> dict[str, Any]:
-    """Return the default size of a run of a system. Raises UserMistake for an unknown one."""
-    nodes = load_system(name).nodes
-    clients = max(CLIENTS_MIN, 2 * nodes)
-    return {"nodes": nodes, "concurrency": clients, "rate": RATE_HZ, "time_limit_s": TIME_LIMIT_S}
-
-
-def scenario_from_file(scenario: Scenario, path: Path) -> Scenario:
-    """Return the scenario in the file `path`, with the usual size of its system where it has none.
-
-    A system's file is found beside the scenario, and paths in its options are relative to it. Raises
-    UserMistake.
-    """
-    if scenario.system == OWN_SYSTEM:
-        return scenario
-    system = found_system(scenario.system, path.parent)
-    given = read_toml(path)
-    usual = {"world": "local", **usual_size(system)}
-    missing = {field: value for field, value in usual.items() if field not in given}
-    options = absolute_paths(scenario.options, path.parent)
-    return msgspec.structs.replace(scenario, **missing, system=system, options=options)
 
 
 def found_system(system: str, folder: Path) -> str:
@@ -139,7 +98,7 @@ def check_system(scenario: Scenario) -> None:
             "give it the method leader(nodes) in Python, or name a node"
         )
     system = system_with_options(kind, scenario)
-    for name in _unknown_placeholders(system, scenario):
+    for name in unknown_placeholders(system, scenario):
         if re.fullmatch(r"n\d+", name):
             raise UserMistake(f"{scenario.system}: {{{name}}} is none of n1 to n{scenario.nodes}")
     _refuse_misspelt_promise(system, scenario)
@@ -160,9 +119,9 @@ def _refuse_misspelt_promise(system: System, scenario: Scenario) -> None:
         )
 
 
-def _unknown_placeholders(system: System, scenario: Scenario) -> list[str]:
+def unknown_placeholders(system: System, scenario: Scenario) -> list[str]:
     """Return the words in braces that a system in TOML leaves as they stand."""
-    nodes = [f"n{number}" for number in range(1, scenario.nodes + 1)]
+    nodes = node_names(scenario.nodes)
     return [name for name in getattr(system, "unknown_placeholders", ()) if name not in nodes]
 
 
@@ -184,18 +143,6 @@ def client_class(kind: type[System]) -> type | None:
     except (NameError, TypeError):
         return None
     return client if inspect.isclass(client) and client not in (Any, object) else None
-
-
-def prepare_system(scenario: Scenario, say: Say, reach: SshAccess) -> None:
-    """Make the world of `scenario` ready for its system. Raises WorldMissing and WorldFailed."""
-    system = system_with_options(load_system(scenario.system), scenario)
-    for name in _unknown_placeholders(system, scenario)[:_WARNINGS_MAX]:
-        say(
-            f"{scenario.system}: {{{name}}} is no placeholder, so the program gets it as it stands; "
-            f"placeholders: {', '.join(NAMES)}, n1, n2 ... and options"
-        )
-    needs = needs_of(scenario, system.versions)
-    PLACES[scenario.world].prepare(Run(scenario, system, reach, needs), say)
 
 
 def execute_system(
@@ -223,7 +170,7 @@ def execute_system(
     with folder.open_history() as file:
         journal = Journal(file, time.monotonic_ns)
         try:
-            world = _world(scenario, system, folder, reach)
+            world = _world(scenario, system, folder.path, reach)
             world.run(
                 _main(
                     scenario=scenario,
@@ -245,7 +192,7 @@ def execute_system(
         except WorldFailed as failure:
             raise RunFailed(str(failure)) from failure
     [plan] = plans
-    return judge_run(
+    finished = judge_run(
         plan=plan,
         journal=journal,
         trace=world.trace(),
@@ -266,23 +213,16 @@ def execute_system(
         disk_rule=_name_rule(scenario),
         stepped_aside=list(plan.aside),
     )
+    return msgspec.structs.replace(finished, replayable=finished.results.valid is False)
 
 
-def _world(
-    scenario: Scenario, system: System, folder: RunFolder, reach: SshAccess | None
-) -> SystemWorld:
-    names = [f"n{number}" for number in range(1, scenario.nodes + 1)]
-    hosts = PLACES[scenario.world].make(
-        Run(scenario, system, reach or reach_from_environment(os.environ)),
-        names,
-        folder.path,
-        {"name_rule": _name_rule(scenario), "seed": scenario.seed},
-    )
+def _world(scenario: Scenario, system: System, path: Path, reach: SshAccess | None) -> SystemWorld:
+    rule = _name_rule(scenario)
     return SystemWorld(
         system,
-        names,
-        hosts=hosts,
-        folder=folder.path,
+        node_names(scenario.nodes),
+        hosts=make_hosts(scenario, system, path, reach, name_rule=rule, seed=scenario.seed),
+        folder=path,
         name=scenario.world,
         first_versions=first_versions(system, scenario),
     )

@@ -7,23 +7,25 @@ failed, one is kept in ``passed``, and an earlier ``replayed`` stays.
 
 from __future__ import annotations
 
+import shlex
 import shutil
-import tomllib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
+from cluster.command_name import CALLED
 from cluster.worlds.ssh.addresses import SshAccess
-from commands.campaign.run.jobs import store_finished
 from commands.campaign.run.outcome import Finished
+from commands.campaign.run.storing import store_finished
 from commands.campaign.systems.execution import execute_system, found_system
 from commands.campaign.systems.recorded_faults import written_down
+from harness.checkers.checker import verdict_word
 from harness.errors import RunFailed, UserMistake
 from harness.records.failure_cause import Cause, fails_for, main_cause
-from harness.scenario import OWN_SYSTEM, Known, Scenario, load_scenario
+from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
 
 __all__ = [
@@ -31,10 +33,10 @@ __all__ = [
     "Failure",
     "Repeater",
     "Trial",
+    "describe_repeats",
     "recorded_failure",
     "repeat_failure",
     "repeater",
-    "tested_system",
 ]
 
 TIMES = 10
@@ -117,23 +119,12 @@ def repeater(failure: Failure) -> Iterator[Repeater]:
         repeats.clean()
 
 
-def tested_system(run: RunFolder) -> str:
-    """Return the name of the system that `run` tested, or ``""`` for our own cluster."""
-    try:
-        system = tomllib.loads(run.read_scenario()).get("system", OWN_SYSTEM)
-    except tomllib.TOMLDecodeError:
-        return ""  # `load_scenario` reports the mistake
-    return "" if system == OWN_SYSTEM else str(system)
-
-
 def recorded_failure(run: RunFolder, known: Known, reach: SshAccess | None = None) -> Failure:
     """Return the failure of `run`. Raises UserMistake if there is none."""
     results = run.read_results()
     cause = main_cause(results)
     if cause is None:
-        verdict = {True: "valid", False: "invalid without a finding"}.get(
-            results["valid"], "unknown"
-        )
+        verdict = verdict_word(results.valid).replace("invalid", "invalid without a finding")
         raise UserMistake(f"{run.path}: the run is {verdict}; there is no failure to repeat")
     scenario = load_scenario(run.read_scenario(), known)
     system = found_system(scenario.system, run.path)
@@ -193,3 +184,19 @@ def repeat_failure(
         "scenario": str(RunFolder(folder).scenario),
         "report": str(RunFolder(folder).report),
     }
+
+
+def describe_repeats(summary: Mapping[str, Any]) -> str:
+    """Return the summary of `repeat_failure` as text."""
+    before, program = summary["program_before"], summary["program"]
+    lost = summary["did_not_start"]
+    scenario, run = shlex.quote(summary["scenario"]), shlex.quote(summary["replayed"])
+    lines = [
+        f"{summary['failed']} of {summary['runs']} repeats failed again: {summary['what']}",
+        *([f"  another version: it was {before}, and is {program}"] if before != program else []),
+        *([f"  {lost} more did not start"] if lost else []),
+        f"  report:    {summary['report']}",
+        f"  run once:  {CALLED} run --scenario {scenario}",
+        *([f"  shrink:    {CALLED} shrink {run}"] if summary["again"] else []),
+    ]
+    return "\n".join(lines)

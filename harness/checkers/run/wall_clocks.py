@@ -6,6 +6,9 @@ readings. A clock *jumped* if between two readings it moved 0.1 s more or less t
 passed. Without any jump the fault did not reach the nodes and the verdict is unknown, unless the
 fault was only one of several that took turns. Within one incarnation timestamps must increase,
 whatever the wall clock does.
+
+The nodes of a system report neither clocks nor timestamps. There the trace must show that the world
+set a clock wrong.
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from cluster.trace import Fault
 from harness.checkers.checker import Run, Valid, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding
 from harness.history.operation import NEMESIS
@@ -23,12 +27,16 @@ _JUMP_NS = 100_000_000
 
 
 class WallClocks:
-    """Checks the clock readings of a run. With `jump_needed`, a run without a clock jump is unknown."""
+    """Checks the clock readings of a run. With `jump_needed`, a run without a clock jump is unknown.
+
+    `readable` says whether the nodes report their clocks.
+    """
 
     name = "clocks"
 
-    def __init__(self, *, jump_needed: bool = True) -> None:
+    def __init__(self, *, jump_needed: bool = True, readable: bool = True) -> None:
         self._jump_needed = jump_needed
+        self._readable = readable
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``clock_readings``, ``clock_jumps``, ``clock_steps_back``,
@@ -58,6 +66,10 @@ class WallClocks:
                 evidence.append(
                     finding(self.name, "timestamps", what, node=node, time_ns=reading["at_ns"])
                 )
+        if not self._readable:
+            facts["clock_jumps"] = sum(
+                isinstance(event, Fault) and event.action == "clock-set" for event in run.trace
+            )
         valid: Valid = not evidence
         if valid and self._jump_needed and not facts["clock_jumps"]:
             valid = "unknown"

@@ -23,7 +23,7 @@ def test_a_failing_run_of_a_system_is_replayed_on_its_hosts() -> None:
     """The page makes the command that shrinks the run from this one."""
     scenario = Scenario(workload="set", system="redis", world="ssh")
 
-    command = command_of(scenario, FOLDER, SshAccess(hosts=("a:22",)), failed_system=True)
+    command = command_of(scenario, FOLDER, SshAccess(hosts=("a:22",)), replayable=True)
 
     assert command.endswith("registry/20260102T030405.678Z' --hosts a:22")
     assert command.startswith("./reprise replay ")

@@ -10,6 +10,7 @@ import pytest
 
 from commands.campaign.nightly.search_progress import search_progress
 from commands.campaign.search.many_seeds import RunBrief
+from commands.campaign.subjects.interface import Conclusion
 from commands.cli import nightly, nightly_entry
 from harness.checkers.checker import Valid
 from harness.errors import UserMistake
@@ -217,11 +218,11 @@ def test_a_search_that_was_interrupted_continues_at_the_next_start(
 def test_an_interrupted_shrink_has_no_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The page says that a run was shrunk; without it the next start continues."""
     pages: list[object] = []
-    for name in ("_lead_session", "open_run", "tested_system", "known_in", "ShrunkFolder"):
+    ended = Conclusion(summary={}, text="", end="interrupted", write_pages=lambda: pages.append(1))
+    for name in ("_lead_session", "open_run", "known_in", "find_spec"):
         monkeypatch.setattr(nightly_entry, name, lambda _: None)
-    monkeypatch.setattr(nightly_entry, "find_spec", lambda _: None)
-    monkeypatch.setattr(nightly_entry, "write_shrink_page", pages.append)
-    monkeypatch.setattr(nightly_entry, "shrink", lambda *_, **_how: {"interrupted": True})
+    subject = SimpleNamespace(shrink=lambda *_: ended)
+    monkeypatch.setattr(nightly_entry, "subject_of_run", lambda _: subject)
 
     with pytest.raises(SystemExit, match="interrupted"):
         nightly_entry.shrink_run(tmp_path, 1.0, tmp_path / "log")

@@ -10,10 +10,10 @@ import msgspec
 import pytest
 
 from commands.campaign.run.outcome import Finished
+from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
+from commands.campaign.shrink.statistical import PROOF, fails_reliably, is_proved, shrink_system
 from commands.campaign.systems import repeats
 from commands.campaign.systems.repeats import Failure, recorded_failure, repeat_failure
-from commands.campaign.systems.shrink import PROOF, fails_reliably, is_proved, shrink_system
-from commands.campaign.systems.smaller_scenarios import smaller_scenarios
 from commands.cli import main
 from commands.cli.options import known
 from harness.errors import RunFailed, UserMistake
@@ -309,7 +309,7 @@ def test_other_commands_name_the_world_and_the_option(
     assert "this run of redis is repeated where it ran" in capsys.readouterr().err
     failed_run.write_scenario(dump_scenario(Scenario(workload="set")))
     assert main(["replay", str(failed_run.path), "--times", "3"]) == 254
-    assert "--times is for runs of other systems" in capsys.readouterr().err
+    assert "--times is for runs of systems" in capsys.readouterr().err
 
 
 def test_a_cause_is_more_than_a_verdict(failed_run: RunFolder, system: Any) -> None:

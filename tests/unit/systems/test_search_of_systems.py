@@ -7,12 +7,15 @@ from typing import Any
 
 import pytest
 
+from commands.campaign.run import jobs
+from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.many_seeds import SearchState
 from commands.campaign.search.parallel_runs import RunBrief
-from commands.campaign.systems import search
-from commands.campaign.systems.search import search_system
+from commands.campaign.search.real_time_runs import RealTimeRuns
 from commands.cli import main
+from commands.cli.output import cause_lines
 from harness.errors import RunFailed
+from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import Store
 
@@ -26,7 +29,7 @@ def found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     def searched(*verdicts: Any, **options: Any) -> tuple[dict[str, Any], list[int]]:
         left = list(verdicts)
 
-        def run(scenario: Scenario, store: Store, start_time: str) -> dict[str, Any]:
+        def run(scenario: Scenario, store: Store, start_time: str) -> Summary:
             if (valid := left.pop(0)) is None:
                 raise RunFailed("it did not start")
             if valid == "Ctrl-C":
@@ -34,14 +37,21 @@ def found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
             folder = store.create("set", start_time)
             folder.write_scenario("")
             (folder.path / "seed").write_text(str(scenario.seed))
-            verdict = {"valid": valid, "evidence": []}
-            results = {"valid": valid, "checkers": {"set": verdict}, "seed": scenario.seed}
+            evidence = [{"checker": "set", "what": "no read"}] if valid == "unknown" else []
+            verdict = {"valid": valid, "evidence": evidence}
+            results = {**verdict, "checkers": {"set": verdict}, "seed": scenario.seed}
             folder.write_results(results)
-            return {**results, "run": str(folder.path)}
+            return Summary.of({**results, "run": str(folder.path)})
 
-        monkeypatch.setattr(search, "run_real", run)
-        usual = {"seeds": len(verdicts), "budget_s": None, "stop_at_first": True, **options}
-        summary = search_system(
+        monkeypatch.setattr(jobs, "run_seed", run)
+        usual = {
+            "seeds": len(verdicts),
+            "budget_s": None,
+            "stop_at_first": True,
+            "jobs": 1,
+            **options,
+        }
+        summary = jobs.run_seeds(
             SCENARIO, Store(tmp_path), "20260102T030405.678Z", progress=lambda *_: None, **usual
         )
         kept = [int(path.read_text()) for path in tmp_path.glob("set/*/seed")]
@@ -52,7 +62,7 @@ def found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
 
 def test_a_search_ends_with_the_first_failure(found: Any) -> None:
     """The run that failed is kept and shown; an unknown one proved nothing, and is kept as well."""
-    summary, kept = found(True, "unknown", True, False, True)
+    summary, kept = found(True, "unknown", "unknown", True, False, True)
 
     assert (summary["valid"], summary["seed"], summary["seeds"]) == (False, 8, 4)
     assert (summary["seeds_not_valid"], summary["seeds_unknown"]) == ([6, 8], 1)
@@ -71,7 +81,7 @@ def test_an_interrupted_search_continues_with_the_next_seed(found: Any) -> None:
     seeds: list[RunBrief] = []
     memory = SearchState(seeds, 3.0, lambda brief, _: seeds.append(brief))
     how = {"stop_at_first": False, "memory": memory, "seeds": None}
-    summary, kept = found("unknown", True, "Ctrl-C", **how)
+    summary, kept = found("unknown", "unknown", True, "Ctrl-C", **how)
     assert (summary["interrupted"], summary["seeds"], kept) == (True, 2, [5, 6])
 
     summary, kept = found(True, False, "Ctrl-C", **how)
@@ -96,3 +106,74 @@ def test_what_needs_the_simulation_is_refused(capsys: pytest.CaptureFixture[str]
     """The message names the options."""
     assert main(["search", "set", "--system", "redis", "--wide"]) == 254
     assert "work in simulation, and not with --system" in capsys.readouterr().err
+
+
+def test_a_seed_that_is_unknown_runs_once_more(found: Any) -> None:
+    """The second verdict counts, and only the second run is kept."""
+    summary, kept = found("unknown", True, "unknown", False, seeds=2)
+
+    assert (summary["valid"], summary["seeds"], summary["seeds_unknown"]) == (False, 2, 0)
+    assert (summary["seed"], kept) == (6, [6])
+
+
+def test_a_seed_stays_unknown_if_its_second_run_does_not_start(found: Any) -> None:
+    """The first run is kept."""
+    summary, kept = found("unknown", None, seeds=1)
+
+    assert (summary["valid"], kept) == ("unknown", [5])
+
+
+def test_no_seed_runs_again_after_the_budget() -> None:
+    """A night would otherwise have to end the search by force."""
+    verdicts: list[Any] = [True, "unknown"]
+    runner = RealTimeRuns(lambda _: Summary.of({"valid": verdicts.pop(), "checkers": {}}))
+
+    assert runner.carry_out(Attempt(1, SCENARIO), checked=False, until=0.0).brief.valid == "unknown"
+
+
+@pytest.mark.parametrize(("passed", "valid"), [(98, "unknown"), (99, True)])
+def test_a_search_is_unknown_beyond_one_seed_in_a_hundred(
+    found: Any, tmp_path: Path, passed: int, valid: Any
+) -> None:
+    """The rule is that of simulated searches, and either way the output says why the seed is unknown."""
+    earlier = [
+        RunBrief(5 + number, True, "", {}, 0.0, run=str(tmp_path / "gone"))
+        for number in range(passed - 1)
+    ]
+    memory = SearchState(earlier, 0.0, lambda *_: None)
+
+    summary, _ = found("unknown", "unknown", True, seeds=passed + 1, memory=memory)
+
+    assert (summary["valid"], summary["seeds"], summary["seeds_unknown"]) == (valid, passed + 1, 1)
+    assert [line.strip() for line in cause_lines(summary["causes"])] == [
+        f"1  not valid: set: unknown; first seed {passed + 4}",
+        "no read",
+    ]
+
+
+def test_many_failures_do_not_hide_the_causes_of_unknown_seeds() -> None:
+    """Each verdict has its own limit of lines."""
+    causes = [*(f"set: lost {number}" for number in range(12)), "stimuli: unknown"]
+
+    lines = cause_lines([{"cause": cause, "runs": 1, "seed": 0, "run": ""} for cause in causes])
+
+    assert "stimuli: unknown" in lines[-2]
+    assert lines[-1].strip() == "and 2 more causes"
+
+
+def test_seeds_in_real_time_run_in_this_process(found: Any) -> None:
+    """A night passes its jobs and its scheduler to every search; this address would be refused."""
+    summary, _ = found(True, True, jobs=4, scheduler="no address")
+
+    assert (summary["valid"], summary["seeds"]) == (True, 2)
+
+
+def test_seeds_that_did_not_start_are_not_run_after_an_interruption(found: Any) -> None:
+    """The search continues behind the last seed that has a verdict."""
+    seeds: list[RunBrief] = []
+    memory = SearchState(seeds, 0.0, lambda brief, _: seeds.append(brief))
+
+    found(True, None, True, "Ctrl-C", memory=memory, seeds=None)
+    found(True, "Ctrl-C", memory=memory, seeds=None)
+
+    assert [brief.seed for brief in seeds] == [5, 7, 8]

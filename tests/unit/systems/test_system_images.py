@@ -9,17 +9,16 @@ from typing import Any
 import pytest
 
 from cluster.worlds.docker.system_image import ImageSource
-from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.system.programs import portable
 from commands.campaign.systems.catalogue import load_system
-from commands.campaign.systems.places import Run, image_source
+from commands.campaign.systems.images import image_source
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 
 
 def source(system: str, **options: Any) -> ImageSource:
     scenario = Scenario(workload="set", system=system, world="docker", options=options)
-    return image_source(Run(scenario, load_system(system)(), SshAccess()))
+    return image_source(scenario, load_system(system)())
 
 
 def test_an_option_replaces_what_the_system_says(tmp_path: Path, monkeypatch: Any) -> None:

@@ -16,7 +16,8 @@ from cluster.worlds.process.timeline import WallTimeline
 from cluster.worlds.tape import Tape
 from commands.campaign.systems.catalogue import load_system
 from commands.campaign.systems.execution import check_system
-from commands.campaign.systems.plan import check_faults, plan_system, system_with_options
+from commands.campaign.systems.faults import check_faults
+from commands.campaign.systems.plan import plan_system, system_with_options
 from harness.checkers.checker import Run
 from harness.checkers.run.logged_errors import LoggedErrors
 from harness.errors import UserMistake

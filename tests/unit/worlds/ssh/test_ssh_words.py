@@ -23,7 +23,7 @@ from cluster.worlds.ssh.clock_alignment import HostClock, Translator
 from cluster.worlds.ssh.file_follower import FileFollower
 from cluster.worlds.ssh.link_rules import device_of, render_shut
 from commands.campaign.run.jobs import command_of
-from commands.campaign.run.world_factory import reach_from_environment
+from commands.campaign.run.places import reach_from_environment
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 from harness.store import RunFolder

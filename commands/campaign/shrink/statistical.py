@@ -9,20 +9,22 @@ result is a run in the folder ``shrunk``.
 from __future__ import annotations
 
 import math
+import shlex
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
 import msgspec
 
+from cluster.command_name import CALLED
+from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from commands.campaign.systems.repeats import Failure, Trial, repeater
-from commands.campaign.systems.smaller_scenarios import smaller_scenarios
 from harness.errors import UserMistake
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
 
-__all__ = ["PROOF", "fails_reliably", "is_proved", "shrink_system"]
+__all__ = ["PROOF", "describe_shrunk", "fails_reliably", "is_proved", "shrink_system"]
 
 IN_A_ROW = 3
 """Failures without a miss that a smaller scenario needs; two more for a miss. A scenario that fails in half
@@ -256,3 +258,27 @@ def _size(scenario: Scenario) -> dict[str, float]:
 def words_of(scenario: Scenario) -> str:
     """Return the size of a scenario as text."""
     return ", ".join(f"{value:g} {name}" for name, value in _size(scenario).items())
+
+
+def describe_shrunk(summary: Mapping[str, Any]) -> str:
+    """Return the summary of `shrink_system` as text."""
+    before = summary["before"]
+    sizes = ", ".join(
+        f"{name} {value:g} (of {before[name]:g})" for name, value in summary["after"].items()
+    )
+    if summary["complete"]:
+        end = "nothing more can be left out"
+    elif summary["proved"]:
+        end = "budget used up; run the command again to continue"
+    else:
+        end = "nothing smaller than the run fails reliably"
+    return "\n".join(
+        [
+            summary["what"],
+            f"  {sizes}; {end}",
+            f"  {summary['failed']} of {summary['runs']} runs failed",
+            f"  scenario:  {summary['scenario']}",
+            f"  report:    {summary['report']}",
+            f"  run once:  {CALLED} run --scenario {shlex.quote(summary['scenario'])}",
+        ]
+    )

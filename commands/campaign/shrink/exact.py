@@ -9,7 +9,7 @@ An interrupted job continues at the next call.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, Literal
 
 from cluster.worlds.tape import Tape
@@ -24,13 +24,14 @@ from commands.campaign.shrink.passes import with_seeds
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of, schedule_of
 from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
 from commands.campaign.shrink.trials import OutOfTime, Trials, needs_bug
+from harness.checkers.checker import verdict_word
 from harness.errors import UserMistake
 from harness.records.failure_cause import Cause, main_cause
 from harness.records.shrunk import Shrunk
 from harness.scenario import Known, load_scenario
 from harness.store import RunFolder
 
-__all__ = ["REPLAYS", "CannotShrink", "shrink"]
+__all__ = ["REPLAYS", "CannotShrink", "describe_shrunk", "shrink"]
 
 REPLAYS = 100
 """How often the result is run again, if the budget allows."""
@@ -117,12 +118,10 @@ def _written_down(run: RunFolder, known: Known) -> tuple[Cause, RecordedSchedule
     results = run.read_results()
     cause = main_cause(results)
     if cause is None:
-        verdict = {True: "valid", False: "invalid without a finding"}.get(
-            results["valid"], "unknown"
-        )
+        verdict = verdict_word(results.valid).replace("invalid", "invalid without a finding")
         raise CannotShrink(f"{run.path}: the run is {verdict}; there is no failure to shrink")
     scenario = load_scenario(run.read_scenario(), known)
-    recorded = run.read_tape() if scenario.world == "sim" else None
+    recorded = run.read_tape() if scenario.simulated else None
     plan = make_plan(scenario, Tape(scenario.seed, recorded))
     return cause, schedule_of(plan, run.read_history().operations)
 
@@ -171,3 +170,27 @@ def _replays(finished: Finished, over: Callable[[], bool]) -> tuple[int, int]:
 def _words(size: tuple[int, int, int]) -> str:
     faults, operations, nodes = size
     return f"{operations} operations, {faults} faults, {nodes} nodes"
+
+
+def describe_shrunk(summary: Mapping[str, Any]) -> str:
+    """Return the summary of `shrink` as text."""
+    before, cause = summary["before"], summary["cause"]
+    after = f", after {cause['code_point']}" if cause["code_point"] else ""
+    if summary["complete"]:
+        end = "nothing more can be removed"
+    elif summary["interrupted"]:
+        end = "interrupted; run the command again to continue"
+    else:
+        end = "budget used up; run the command again to continue"
+    sizes = ", ".join(
+        f"{name} {summary[name]} (of {before[name]})" for name in ("operations", "faults", "nodes")
+    )
+    lines = [
+        f"{cause['checker']}: {cause['anomaly']}{after}",
+        f"  {sizes}; {end}",
+        f"  {summary['identical']} of {summary['replays']} replays identical byte for byte",
+        f"  scenario: {summary['scenario']}",
+        f"  test:     {summary['test']}",
+        f"  page:     {summary['page']}",
+    ]
+    return "\n".join(lines)

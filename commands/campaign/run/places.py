@@ -1,0 +1,230 @@
+"""The worlds of real nodes: what each needs of this machine or of its hosts, and how it is made.
+
+`PLACES` has one row for each world; add a row for a new one. What is missing is reported before a
+run begins, with its remedy; `reprise doctor` reports the same.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from cluster.systems.system import System
+from cluster.worlds.docker.daemon import connect, require_daemon_here, require_host
+from cluster.worlds.docker.image import node_image
+from cluster.worlds.docker.system_hosts import ContainerHosts
+from cluster.worlds.docker.system_image import ImageSource, system_image
+from cluster.worlds.docker.world import DockerOptions, DockerWorld
+from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.isolated.hosts import IsolatedHosts
+from cluster.worlds.local.world import LocalOptions, LocalWorld
+from cluster.worlds.platforms import require_linux
+from cluster.worlds.process.world import ProcessWorld
+from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.ssh.agent_pool import examine, link_fault_obstacle
+from cluster.worlds.ssh.system_hosts import RemoteHosts
+from cluster.worlds.ssh.world import SshOptions, SshWorld
+from cluster.worlds.system.hosts import SystemHosts
+from commands.campaign.run.cleanup import clean_up_killed_runs
+from commands.campaign.run.plan import Plan
+from commands.campaign.run.shared_plan import node_names
+from commands.campaign.run.ssh_hosts import PORT_MAX, reach_from_environment
+from commands.campaign.systems.images import files_of, image_source
+from harness.errors import RunFailed, UserMistake
+from harness.scenario import Scenario
+
+__all__ = [
+    "PLACES",
+    "PORT_MAX",
+    "Needs",
+    "Say",
+    "make_hosts",
+    "make_world",
+    "prepare_place",
+    "prepared_image",
+    "reach_from_environment",
+]
+
+Say = Callable[[str], None]
+"""Called with a line of text when a step takes long."""
+
+
+class Needs(msgspec.Struct, frozen=True, kw_only=True):
+    """What a run needs of its place."""
+
+    nodes: int
+    image: Callable[[Say], str]
+    """Builds the image of its containers."""
+    links: list[tuple[str, str]]
+    """What hosts must do to links (`link_fault_obstacle`), each with the start of its error message."""
+    abilities: frozenset[str]
+    """What else hosts must have (`cluster.worlds.ssh.abilities`)."""
+    root: bool = False
+
+
+class Place(msgspec.Struct, frozen=True):
+    """One kind of world. Its functions raise WorldMissing and WorldFailed."""
+
+    nodes_are: str
+    """What its nodes are, in the plural."""
+    prepare: Callable[[Needs, SshAccess, Say], object]
+    make: Callable[[Plan, Path, SshAccess, dict[str, Any]], ProcessWorld]
+    """Makes a world of nodes of the reference cluster."""
+    make_hosts: Callable[[Scenario, System, Path, SshAccess, Mapping[str, Any]], SystemHosts]
+    """Makes hosts that run any program."""
+    makes_containers: bool = False
+
+
+def prepare_place(world: str, needs: Needs, say: Say, reach: SshAccess | None = None) -> None:
+    """Make `world` ready: build what it needs, remove what killed runs left, and report both to `say`.
+
+    Without `reach` the environment says how to reach the hosts. Raises RunFailed, and UserMistake
+    with the remedy.
+    """
+    place = PLACES[world]
+    try:
+        place.prepare(needs, reach or reach_from_environment(os.environ), say)
+        for line in clean_up_killed_runs(containers=place.makes_containers):
+            say(line)
+    except WorldMissing as missing:
+        remedy = f"; try: {missing.remedy}" if missing.remedy else ""
+        raise UserMistake(f"the world {world} cannot run here: {missing}{remedy}") from None
+    except WorldFailed as failure:
+        raise RunFailed(str(failure)) from failure
+
+
+def make_world(plan: Plan, directory: Path, reach: SshAccess | None = None) -> ProcessWorld:
+    """Return a world for `plan` with its files in `directory`; nothing is started. Raises
+    WorldFailed.
+    """
+    scenario = plan.scenario
+    compat = scenario.compat if plan.node.encryption else ""
+    options: dict[str, Any] = {
+        "power_disk": scenario.options.get("disk") == "mounted",
+        "wall_clocks": "realtime" in plan.needs,
+    }
+    if plan.surroundings.kek:
+        options["kek"] = plan.surroundings.kek
+    if scenario.bug or compat:
+        options["parts"] = ("cluster.reference.bugs.catalogue", "node_parts", scenario.bug, compat)
+    reach = reach or reach_from_environment(os.environ)
+    return PLACES[scenario.world].make(plan, directory, reach, options)
+
+
+def make_hosts(
+    scenario: Scenario, system: System, directory: Path, reach: SshAccess | None, **options: Any
+) -> SystemHosts:
+    """Return hosts for the nodes of `system`, with their files in `directory`; nothing is started."""
+    reach = reach or reach_from_environment(os.environ)
+    return PLACES[scenario.world].make_hosts(scenario, system, directory, reach, options)
+
+
+_images: dict[ImageSource, str] = {}
+"""The images of systems that this process has built."""
+
+
+def prepared_image(say: Say, source: ImageSource | None = None) -> str:
+    """Return the tag of the image from `source`, by default the image of the reference cluster; build it
+    if it is missing or outdated. Raises WorldMissing and WorldFailed.
+    """
+    require_host()
+    client = connect()
+    try:
+        require_daemon_here(client)
+        base = os.environ.get("REPRISE_BASE_IMAGE", "")
+        if source is None:
+            return node_image(client, base, say)
+        _images[source] = system_image(client, source, base, say)
+        return _images[source]
+    finally:
+        client.close()
+
+
+def _say_nothing(_line: str) -> None:
+    """`prepare_place` has built the image, and reported that, before."""
+
+
+def _local(plan: Plan, directory: Path, _reach: SshAccess, given: dict[str, Any]) -> ProcessWorld:
+    options = LocalOptions(**given)
+    return LocalWorld(plan.test.nodes, directory=directory, config=plan.node, options=options)
+
+
+def _docker(plan: Plan, directory: Path, _reach: SshAccess, given: dict[str, Any]) -> ProcessWorld:
+    options = DockerOptions(image=prepared_image(_say_nothing), seed=plan.scenario.seed, **given)
+    return DockerWorld(plan.test.nodes, directory=directory, config=plan.node, options=options)
+
+
+def _ssh(plan: Plan, directory: Path, reach: SshAccess, given: dict[str, Any]) -> ProcessWorld:
+    options = SshOptions(reach=reach, seed=plan.scenario.seed, **given)
+    return SshWorld(plan.test.nodes, directory=directory, config=plan.node, options=options)
+
+
+def _namespaces(
+    scenario: Scenario,
+    _system: System,
+    directory: Path,
+    _reach: SshAccess,
+    given: Mapping[str, Any],
+) -> SystemHosts:
+    return IsolatedHosts([*node_names(scenario.nodes)], directory, **given)
+
+
+def _containers(
+    scenario: Scenario, system: System, directory: Path, _reach: SshAccess, given: Mapping[str, Any]
+) -> SystemHosts:
+    source = image_source(scenario, system)
+    image = _images.get(source) or prepared_image(_say_nothing, source)
+    nodes = [*node_names(scenario.nodes)]
+    return ContainerHosts(nodes, directory, image=image, files=files_of(scenario, system), **given)
+
+
+def _remote_hosts(
+    scenario: Scenario, system: System, directory: Path, reach: SshAccess, given: Mapping[str, Any]
+) -> SystemHosts:
+    return RemoteHosts(
+        [*node_names(scenario.nodes)],
+        directory,
+        reach=reach,
+        port=system.port,
+        install=system.install,
+        files=files_of(scenario, system),
+        **given,
+    )
+
+
+def _check_hosts(needs: Needs, reach: SshAccess, say: Say) -> None:
+    """Connect to every host, copy the program there, and check that the host has what the run needs."""
+    count = needs.nodes
+    if not reach.hosts:
+        raise UserMistake("the world ssh needs hosts: --hosts user@host:port,... or REPRISE_HOSTS")
+    if len(reach.hosts) < count:
+        raise UserMistake(
+            f"{count} nodes need {count} hosts, but --hosts names {len(reach.hosts)}; try: --nodes"
+        )
+    say(f"reaching {count} hosts")
+    found = dict(zip(node_names(count), examine(reach, count, as_root=needs.root), strict=True))
+    for word, prefix in needs.links:
+        reason, remedy = link_fault_obstacle(found, word)
+        if reason:
+            raise WorldMissing(f"{prefix}{reason}", remedy)
+    for node, host in found.items():
+        for word in sorted(needs.abilities.intersection(host.missing)):
+            reason, remedy = host.missing[word]
+            raise WorldMissing(f"on the host of {node}, {reason}", remedy)
+
+
+PLACES: dict[str, Place] = {
+    "local": Place("real processes", lambda *_given: require_linux(), _local, _namespaces),
+    "docker": Place(
+        "containers",
+        lambda needs, _reach, say: needs.image(say),
+        _docker,
+        _containers,
+        makes_containers=True,
+    ),
+    "ssh": Place("hosts", _check_hosts, _ssh, _remote_hosts),
+}

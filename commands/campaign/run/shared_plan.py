@@ -1,0 +1,173 @@
+"""What the plans of the reference cluster (`plan`) and of systems (`commands.campaign.systems.plan`)
+share: the names of nodes, random and exact faults, the phases of a run and the checkers of its faults.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from types import MappingProxyType
+from typing import Any
+
+import msgspec
+
+from harness.checkers.run.exact_faults import ExactFaults
+from harness.checkers.run.named_faults import NamedFaults
+from harness.checkers.run.wall_clocks import WallClocks
+from harness.errors import UserMistake
+from harness.generator import SECOND_NS, Generatorish, any_of, nemesis, sleep
+from harness.runner.client import Nemesis
+from harness.runner.test import Test, Workload, arrange, exact_faults, triggers_of
+from harness.scenario import ALL_NEMESES, NO_NEMESIS, SURVIVABLE, At, Scenario
+from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES, NEMESIS_CLASSES, OPERATIONS, check_fault
+from nemesis.disk_crash import REJOIN
+from nemesis.exact import ExactNemesis
+from nemesis.last_write import LastWriteNemesis
+from nemesis.membership import MembershipNemesis
+from nemesis.package import Composed, Package, compose
+from nemesis.process import ProcessNemesis
+from nemesis.trigger_validation import check_trigger
+
+__all__ = [
+    "WARM_UP_NS",
+    "Planned",
+    "exact_package",
+    "expand_groups",
+    "make_test",
+    "node_names",
+    "possible_nemeses",
+    "random_packages",
+    "with_ending",
+]
+
+WARM_UP_NS = SECOND_NS // 2
+"""When faults begin. Before a leader is elected all faults have the same effect."""
+
+
+class Planned(msgspec.Struct, frozen=True, kw_only=True):
+    """What is judged at the end of a run: its scenario and test."""
+
+    scenario: Scenario
+    test: Test
+    drawn: dict[str, Any]
+    """The values that were drawn or given, for the results."""
+
+
+def node_names(count: int) -> tuple[str, ...]:
+    """Return ``n1``, ``n2`` ..."""
+    return tuple(f"n{number}" for number in range(1, count + 1))
+
+
+def possible_nemeses(abilities: frozenset[str], options: Mapping[str, Any]) -> list[str]:
+    """Return the nemeses that need no more than `abilities` when they are made with `options`."""
+    return [name for name, make in NEMESES.items() if make(options).needs <= abilities]
+
+
+def expand_groups(named: Iterable[str], possible: list[str]) -> list[str]:
+    """Return each of the `named` nemeses once; ``all`` and ``survivable`` stand for `possible` ones."""
+    groups = {
+        ALL_NEMESES: possible,
+        SURVIVABLE: [name for name in possible if name not in NEED_NOT_SURVIVE],
+    }
+    return list(dict.fromkeys(member for name in named for member in groups.get(name, [name])))
+
+
+def random_packages(
+    names: Iterable[str],
+    options: Mapping[str, Any],
+    intervals_s: Mapping[str, float] = MappingProxyType({}),
+) -> list[Package]:
+    """Return the named nemeses, each at its pace in `intervals_s` unless `options` has ``interval_s``."""
+    return [
+        NEMESES[name](
+            {"interval_s": intervals_s[name], **options} if name in intervals_s else options
+        )
+        for name in names
+        if name != NO_NEMESIS
+    ]
+
+
+def with_ending(
+    packages: Sequence[Package], ending: Sequence[Nemesis], first: Collection[str] = ()
+) -> Package:
+    """Compose `packages` and the nemeses that end a run. Those named in `first` strike at least once."""
+    last = Composed([ExactNemesis(), ProcessNemesis(), *ending])
+    return compose([*packages, Package(name="ending", nemesis=last, generator=None)], first=first)
+
+
+def exact_package(scenario: Scenario, nodes: tuple[str, ...]) -> Package:
+    """Return the package of a scenario's exact faults. Raises UserMistake for an invalid fault."""
+    if set(scenario.nemesis) - {NO_NEMESIS}:
+        raise UserMistake("nemesis and faults: a scenario has either random faults or exact ones")
+    for number, entry in enumerate(scenario.faults):
+        try:
+            check_fault(entry, nodes, scenario.groups)
+            check_trigger(entry, nodes)
+        except UserMistake as mistake:
+            raise UserMistake(f"faults[{number}]: {mistake}") from None
+        if isinstance(entry.when, At) and entry.when.time_s >= scenario.time_limit_s:
+            raise UserMistake(
+                f"faults[{number}]: at {entry.when.time_s:g} s the run is over (time_limit_s is {scenario.time_limit_s:g})"
+            )
+    ending = [{"f": "heal"}, {"f": "disarm"}]
+    if any(entry.f in MembershipNemesis.fs for entry in scenario.faults):
+        ending.append({"f": "settle-membership"})
+    return Package(
+        name="exact",
+        nemesis=Composed([make() for make in (*NEMESIS_CLASSES, LastWriteNemesis)]),
+        generator=None,
+        final_generator=nemesis(ending),
+        needs=frozenset().union(*[OPERATIONS[entry.f] for entry in scenario.faults]),
+    )
+
+
+def make_test(
+    scenario: Scenario,
+    workload: Workload,
+    faults: Package,
+    *,
+    nodes: tuple[str, ...],
+    strikes: Mapping[str, Collection[str]],
+    clocks: WallClocks,
+    listed: Generatorish = None,
+    before_faults: Sequence[Generatorish] = (),
+    after_healing: Sequence[Generatorish] = (),
+    ending: Generatorish = None,
+) -> Test:
+    """Return the test of `scenario`: load and faults, healing, final operations, and `ending`.
+
+    `strikes` has the operations of each nemesis that must strike. `clocks` takes part if a fault changes
+    wall clocks. `listed` is a load that the scenario spells out.
+    """
+    exact = exact_faults(scenario.faults) if scenario.faults else None
+    limit_ns = round(scenario.time_limit_s * SECOND_NS)
+    return Test(
+        name=scenario.name or scenario.workload,
+        workload=scenario.workload,
+        nodes=nodes,
+        concurrency=scenario.concurrency,
+        client=workload.client,
+        nemesis=faults.nemesis,
+        generator=arrange(
+            workload,
+            rate_hz=scenario.rate,
+            time_limit_ns=limit_ns,
+            faults=None
+            if scenario.faults
+            else [*before_faults, sleep(WARM_UP_NS), faults.generator],
+            exact=exact if listed is None else any_of(listed, exact),
+            # Others must serve while a node is down, so somebody has to ask them.
+            outlasts=any(fault.value.get(REJOIN) for fault in scenario.faults),
+            healing=[{"f": "resume"}, faults.final_generator, {"f": "start"}, *after_healing],
+            ending=ending,
+        ),
+        checkers=(
+            *workload.checkers,
+            *([ExactFaults(scenario.faults)] if scenario.faults else ()),
+            *([NamedFaults(strikes)] if strikes else ()),
+            *([clocks] if "realtime" in faults.needs else ()),
+        ),
+        options=workload.options,
+        stimuli={**workload.stimuli, **scenario.stimuli},
+        time_limit_ns=limit_ns,
+        triggers=triggers_of(scenario.faults),
+    )

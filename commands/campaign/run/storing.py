@@ -1,0 +1,54 @@
+"""Store a finished run with the command that repeats it."""
+
+from __future__ import annotations
+
+import shlex
+
+import msgspec
+
+from cluster.command_name import REPRISE
+from cluster.worlds.ssh.addresses import SshAccess
+from commands.campaign.run.differing_rows import with_differing_rows
+from commands.campaign.run.outcome import Finished, store_run
+from harness.run_result import Summary
+from harness.scenario import Scenario
+from harness.store import RunFolder
+
+__all__ = ["command_of", "store_finished"]
+
+
+def command_of(
+    scenario: Scenario,
+    folder: RunFolder,
+    reach: SshAccess | None = None,
+    *,
+    replayable: bool = False,
+) -> str:
+    """Return the command that repeats the run.
+
+    A simulated run is replayed byte for byte, and a `replayable` one several times;
+    any other runs its scenario file again, on the same hosts.
+    """
+    command = [REPRISE, "run", "--scenario", str(folder.scenario)]
+    if scenario.simulated or replayable:
+        command = [REPRISE, "replay", str(folder.path)]
+    if scenario.world == "ssh" and reach is not None:
+        options = {
+            "--hosts": ",".join(reach.hosts),
+            "--ssh-key": reach.key,
+            "--known-hosts": reach.known_hosts,
+            "--node-port": str(reach.node_port or ""),
+        }
+        command += [word for option, value in options.items() if value for word in (option, value)]
+    return shlex.join(command)
+
+
+def store_finished(
+    finished: Finished, folder: RunFolder, reach: SshAccess | None = None
+) -> Summary:
+    """Write the run to `folder`, with the command that repeats it, and return its summary."""
+    finished = with_differing_rows(finished)
+    command = command_of(finished.scenario, folder, reach, replayable=finished.replayable)
+    results = finished.results.replace(command=command, started=folder.start_time)
+    store_run(msgspec.structs.replace(finished, results=results), folder)
+    return Summary.of(results).replace(run=str(folder.path), report=str(folder.report))

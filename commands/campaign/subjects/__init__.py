@@ -1,0 +1,1 @@
+"""What is tested: `interface` is all that commands know of it, and `catalogue` chooses an implementation."""

@@ -1,0 +1,53 @@
+"""Choose the `Subject` of a scenario: the one place that tells the reference cluster from a system."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from commands.campaign.subjects.interface import Subject
+from commands.campaign.subjects.reference import USUAL, ReferenceCluster
+from commands.campaign.subjects.system import SystemUnderTest
+from commands.campaign.systems.execution import found_system
+from harness.scenario import REFERENCE, Scenario
+from harness.store import RunFolder
+from harness.toml_reader import read_toml
+
+__all__ = ["scenario_from_file", "subject_of", "subject_of_run"]
+
+
+def subject_of(system: str | None, sizes: Mapping[str, Mapping[str, Any]] = USUAL) -> Subject:
+    """Return the subject for the key ``system`` of a scenario, None if it has none. Nothing is loaded yet.
+
+    `sizes` are the default sizes of the reference cluster by world.
+    """
+    if system is None or system == REFERENCE:
+        return ReferenceCluster(sizes)
+    return SystemUnderTest(system)
+
+
+def subject_of_run(run: RunFolder) -> Subject:
+    """Return what a stored run tested."""
+    try:
+        return subject_of(str(tomllib.loads(run.read_scenario()).get("system", REFERENCE)))
+    except tomllib.TOMLDecodeError:
+        return subject_of(None)  # `load_scenario` reports the mistake
+
+
+def scenario_from_file(scenario: Scenario, path: Path) -> Scenario:
+    """Return the scenario in the file `path`, with the defaults of its subject where it has no value.
+
+    A system's file is found beside the scenario, and paths in its options are relative to it. Raises
+    UserMistake.
+    """
+    system = found_system(scenario.system, path.parent)
+    subject = subject_of(system)
+    defaults = subject.file_defaults()
+    given = read_toml(path) if defaults else {}
+    missing = {field: value for field, value in defaults.items() if field not in given}
+    options = subject.with_whole_paths(scenario.options, path.parent)
+    return msgspec.structs.replace(scenario, **missing, system=system, options=options)

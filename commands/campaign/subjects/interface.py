@@ -1,0 +1,123 @@
+"""`Subject`: what a scenario tests, as every command sees it.
+
+Commands never ask which kind they have. If they need something that differs between the kinds, add a
+method here. Whether a run repeats exactly depends on its world (`Scenario.simulated`), not on the kind.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from contextlib import AbstractContextManager
+from pathlib import Path
+from typing import Any, Literal, Protocol
+
+import msgspec
+
+from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.tape import Tape
+from commands.campaign.run.outcome import Finished
+from commands.campaign.run.places import Needs, Say
+from harness.scenario import Known, Scenario
+from harness.store import RunFolder
+
+__all__ = ["Conclusion", "Job", "Subject"]
+
+
+class _Progress(Protocol):
+    def at(self, done: int, note: str = "") -> None: ...
+
+
+class Job(msgspec.Struct, frozen=True, kw_only=True):
+    """A stored run to replay or to shrink, and what the command provides for that."""
+
+    run: RunFolder
+    known: Known
+    progress: Callable[[str, int], AbstractContextManager[_Progress]]
+    """Shows the progress of an activity with so many steps (0: unknown)."""
+    prepare: Callable[[Scenario], None]
+    """Makes the world of a scenario ready."""
+    reach: SshAccess | None = None
+
+
+class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of a replay or of shrinking: its `summary` for ``--json``, and the same as `text`."""
+
+    summary: dict[str, Any]
+    text: str
+    end: Literal["confirmed", "unconfirmed", "not deterministic", "interrupted"]
+    quiet_text: str = ""
+    """What is printed even with ``--json --quiet``."""
+    write_pages: Callable[[], object] = lambda: None
+
+
+class Subject(Protocol):
+    """The reference cluster, or a system. Methods raise UserMistake for what the subject cannot do."""
+
+    default_world: str
+
+    # Complete and check a scenario.
+
+    def default_workload(self) -> str:
+        """Return the workload of ``reprise run`` if the user names none."""
+
+    def usual_size(self, world: str, hosts: int = 0) -> Mapping[str, Any]:
+        """Return the default nodes, clients, rate and time in `world`, which has so many `hosts`."""
+
+    def file_defaults(self) -> Mapping[str, Any]:
+        """Return what a scenario file gets for missing keys, where that is not the default of `Scenario`."""
+
+    def with_whole_paths(self, options: dict[str, Any], folder: Path) -> dict[str, Any]:
+        """Return `options` with the paths among them resolved against `folder`."""
+
+    def check(self, scenario: Scenario) -> None:
+        """Raise UserMistake if `scenario` cannot run as written, as far as that shows before a start."""
+
+    # Run it.
+
+    def needs_namespaces(self, world: str) -> bool:
+        """Return whether this process must be root, at least in a user namespace, to run in `world`."""
+
+    def needs(self, scenario: Scenario, say: Say) -> Needs:
+        """Return what a run on real nodes needs of its place; `say` gets warnings."""
+
+    def run_name(self, scenario: Scenario) -> str:
+        """Return the name of the scenario's runs in the store."""
+
+    def describe_nodes(self, scenario: Scenario) -> str:
+        """Return what the workload runs on, for the line of progress."""
+
+    def execute(self, scenario: Scenario, folder: RunFolder, reach: SshAccess | None) -> Finished:
+        """Plan, run and judge `scenario` in its world, with its files in `folder`. Raises RunFailed."""
+
+    # Search.
+
+    def can_search(self, world: str) -> bool:
+        """Return whether many seeds may be run in `world`."""
+
+    def draw_settings(
+        self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool
+    ) -> Scenario:
+        """Return `scenario` with what one seed of a search draws; the fields `chosen` by the user stay."""
+
+    def simulate(
+        self,
+        scenario: Scenario,
+        recorded: Mapping[str, Sequence[int]] | None = None,
+        interrupt: Callable[[], None] | None = None,
+    ) -> Finished:
+        """Plan, simulate and judge one seed of a search, see `commands.campaign.run.simulation`."""
+
+    def needed_facts(self, scenario: Scenario, seeds: int) -> Mapping[str, int]:
+        """Return the smallest sums of facts with which a simulated search of so many seeds passes."""
+
+    # Repeat a stored run.
+
+    def replay(self, job: Job, times: int | None) -> Conclusion:
+        """Repeat the run where it ran; `times` is how often, if the user says so."""
+
+    def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
+        """Return the scenario that repeats `run`, which had `scenario`, in another `world`."""
+
+    def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:
+        """Reduce the failing run to a smaller one that fails for the same cause."""

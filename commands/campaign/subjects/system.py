@@ -1,0 +1,170 @@
+"""A system (``--system``) as a `Subject`. It runs in real time, so its failures are replayed and shrunk
+by repeats. Its default faults and their pace are in `commands.campaign.systems.faults`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from pathlib import Path
+from typing import Any, Final
+
+from cluster.systems.placeholders import NAMES
+from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.tape import Tape
+from commands.campaign.run.outcome import Finished
+from commands.campaign.run.places import Needs, Say, prepared_image
+from commands.campaign.shrink.statistical import describe_shrunk, shrink_system
+from commands.campaign.subjects.interface import Conclusion, Job, Subject
+from commands.campaign.systems.catalogue import absolute_paths, load_system
+from commands.campaign.systems.execution import check_system, execute_system, unknown_placeholders
+from commands.campaign.systems.faults import system_faults
+from commands.campaign.systems.images import image_source
+from commands.campaign.systems.plan import system_with_options
+from commands.campaign.systems.repeats import (
+    TIMES,
+    Failure,
+    describe_repeats,
+    recorded_failure,
+    repeat_failure,
+)
+from harness.errors import UserMistake
+from harness.scenario import Scenario
+from harness.store import RunFolder, folder_name, open_run
+from workloads.on_systems import ON_SYSTEMS
+
+__all__ = ["SystemUnderTest"]
+
+RATE_HZ: Final = 200.0
+TIME_LIMIT_S: Final = 10.0
+CLIENTS_MIN: Final = 5
+SHRINK_BUDGET_S: Final = 300.0
+
+_WARNINGS_MAX: Final = 10
+_LINKS: Final = {
+    "cut": "cut",
+    "cut-clients": "cut",
+    "limits": "limits",
+    "link-faults": "link-faults",
+}
+"""What a fault needs -> what the agent on a host calls it (`cluster.worlds.ssh.abilities`)."""
+
+
+class SystemUnderTest(Subject):
+    """See `Subject`. `name` is a name of the catalogue or a file."""
+
+    default_world = "local"
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def default_workload(self) -> str:
+        raise UserMistake(f"name a workload for the system: {', '.join(ON_SYSTEMS)}")
+
+    def usual_size(self, world: str, hosts: int = 0) -> Mapping[str, Any]:
+        nodes = load_system(self._name).nodes
+        clients = max(CLIENTS_MIN, 2 * nodes)
+        return {
+            "nodes": nodes,
+            "concurrency": clients,
+            "rate": RATE_HZ,
+            "time_limit_s": TIME_LIMIT_S,
+        }
+
+    def file_defaults(self) -> Mapping[str, Any]:
+        return {"world": self.default_world, **self.usual_size(self.default_world)}
+
+    def with_whole_paths(self, options: dict[str, Any], folder: Path) -> dict[str, Any]:
+        return dict(absolute_paths(options, folder))
+
+    def check(self, scenario: Scenario) -> None:
+        check_system(scenario)
+
+    def needs_namespaces(self, world: str) -> bool:
+        return world == "local"
+
+    def needs(self, scenario: Scenario, say: Say) -> Needs:
+        system = system_with_options(load_system(scenario.system), scenario)
+        for name in unknown_placeholders(system, scenario)[:_WARNINGS_MAX]:
+            say(
+                f"{scenario.system}: {{{name}}} is no placeholder, so the program gets it as it stands; "
+                f"placeholders: {', '.join(NAMES)}, n1, n2 ... and options"
+            )
+        needed = system_faults(scenario, system).package.needs
+        return Needs(
+            nodes=scenario.nodes,
+            image=lambda say: prepared_image(say, image_source(scenario, system)),
+            links=[(word, "") for need, word in _LINKS.items() if need in needed],
+            abilities=frozenset({"disk"}),
+            root=True,
+        )
+
+    def run_name(self, scenario: Scenario) -> str:
+        files = f"{Path(scenario.workload).stem}-{Path(scenario.system).stem}"
+        return scenario.name or folder_name(files)
+
+    def describe_nodes(self, scenario: Scenario) -> str:
+        return scenario.system
+
+    def execute(self, scenario: Scenario, folder: RunFolder, reach: SshAccess | None) -> Finished:
+        return execute_system(scenario, folder, reach)
+
+    def can_search(self, world: str) -> bool:
+        return True
+
+    def draw_settings(
+        self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool
+    ) -> Scenario:
+        return scenario
+
+    def simulate(
+        self,
+        scenario: Scenario,
+        recorded: Mapping[str, Sequence[int]] | None = None,
+        interrupt: Callable[[], None] | None = None,
+    ) -> Finished:
+        raise UserMistake(f"{self._name} cannot be simulated: only the reference cluster can")
+
+    def needed_facts(self, scenario: Scenario, seeds: int) -> Mapping[str, int]:
+        return {}
+
+    def replay(self, job: Job, times: int | None) -> Conclusion:
+        failure = _prepared_failure(job)
+        with job.progress("repeating the run", times or TIMES) as bar:
+            summary = repeat_failure(
+                failure,
+                times=times,
+                progress=lambda runs, failed: bar.at(runs, f"{failed} failed again"),
+            )
+        return _concluded(summary, describe_repeats(summary), confirmed=summary["again"])
+
+    def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
+        raise UserMistake(
+            f"only runs of the reference cluster move to another world: this run of {self._name} is "
+            "repeated where it ran, by reprise replay without --world"
+        )
+
+    def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:
+        failure = _prepared_failure(job)
+        with job.progress("shrinking", 0) as bar:
+            budget_s = budget_s or SHRINK_BUDGET_S
+            summary = shrink_system(failure, job.known, budget_s=budget_s, progress=bar.at)
+        return _concluded(summary, describe_shrunk(summary), confirmed=summary["proved"])
+
+
+def _prepared_failure(job: Job) -> Failure:
+    failure = recorded_failure(job.run, job.known, job.reach)
+    job.prepare(failure.scenario)
+    return failure
+
+
+def _concluded(summary: dict[str, Any], text: str, *, confirmed: bool) -> Conclusion:
+    """Return the conclusion of repeats; their `summary` names the scenario of the one that was kept."""
+    from reports.loading import write_report  # noqa: PLC0415 - workers need no pages
+
+    return Conclusion(
+        summary=summary,
+        text=text,
+        end="confirmed" if confirmed else "unconfirmed",
+        write_pages=lambda: write_report(open_run(Path(summary["scenario"]).parent)),
+    )

@@ -1,0 +1,97 @@
+"""The faults of a system's run: which it can have, which it has by default, and at what pace."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+import msgspec
+
+from cluster.systems.system import System
+from cluster.worlds.system.world import abilities
+from commands.campaign.run.requirements import UnsupportedByWorld
+from commands.campaign.run.shared_plan import (
+    exact_package,
+    expand_groups,
+    node_names,
+    possible_nemeses,
+    random_packages,
+    with_ending,
+)
+from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
+from harness.runner.client import Nemesis
+from harness.scenario import NO_NEMESIS, Scenario
+from nemesis.catalogue import NEMESES, REFERENCE_ONLY, strikes_of
+from nemesis.fault_arguments import check_word
+from nemesis.package import Package
+from nemesis.upgrade import UpgradeNemesis
+
+__all__ = ["INTERVALS_S", "SystemFaults", "check_faults", "system_faults"]
+
+INTERVALS_S = {"kill": 2.0, "power": 2.0, "pause": 2.0, "partition": 2.0, "upgrade": 1.0}
+"""The pace of the default faults (`System.faults`): the mean seconds between two faults of each nemesis.
+Other nemeses keep their own pace; the option ``interval_s`` sets one for all.
+"""
+
+
+class SystemFaults(msgspec.Struct, frozen=True):
+    """The faults of a run: the `names` of its random nemeses, all faults as one `package`, and the
+    operations of each nemesis that the scenario names, which must strike.
+    """
+
+    names: list[str]
+    package: Package
+    strikes: dict[str, frozenset[str]]
+
+
+def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> SystemFaults:
+    """Return the faults of `scenario`, with the nemeses that end its run. Raises UserMistake."""
+    nodes = node_names(scenario.nodes)
+    names = check_faults(scenario, system.versions, system.faults)
+    if scenario.faults:
+        return SystemFaults(names, with_ending([exact_package(scenario, nodes)], ending), {})
+    own = {"nodes": nodes, "versions": tuple(system.versions)}
+    options = {"disk_paths": ("",), **scenario.options, **own}
+    strikes = {name: strikes_of(name, options) for name in scenario.nemesis if name in names}
+    package = with_ending(random_packages(names, options, INTERVALS_S), ending, first=strikes)
+    return SystemFaults(names, package, strikes)
+
+
+def check_faults(
+    scenario: Scenario, versions: Collection[str] = (), usual: Collection[str] = System.faults
+) -> list[str]:
+    """Return the random faults of `scenario`, for a system with these `versions`: `usual` unless
+    the scenario names some.
+
+    Raises UserMistake if the system cannot have one.
+    """
+    able = abilities(scenario.nodes, len(versions), scenario.world)
+    if scenario.faults:
+        for fault in scenario.faults:
+            if (version := fault.value.get("version")) and fault.f in UpgradeNemesis.fs:
+                check_word(f"{fault.f}: version", version, versions)
+        lacking = sorted(exact_package(scenario, node_names(scenario.nodes)).needs - able)
+        if lacking:
+            raise UnsupportedByWorld(
+                f"{scenario.system} cannot have these faults in the world {scenario.world}: "
+                f"they need {', '.join(lacking)}"
+            )
+        return []
+    about = {"nodes": node_names(scenario.nodes)}
+    possible = [name for name in possible_nemeses(able, about) if name not in REFERENCE_ONLY]
+    if not scenario.nemesis:
+        for name in usual:
+            check_word("faults of the system:", name, NEMESES)
+        mixed = {"upgrade"} if FIRST_VERSIONS in scenario.options else set()
+        return [name for name in usual if name in possible and name not in mixed]
+    named = [name for name in expand_groups(scenario.nemesis, possible) if name != NO_NEMESIS]
+    for name in named:
+        if name not in possible:
+            lacking = sorted(NEMESES[name](about).needs - able)
+            reason = f"it needs {', '.join(lacking)}" if lacking else "it is for our own cluster"
+            if VERSIONS in lacking:
+                reason += " (-o versions=old=PROGRAM,new=PROGRAM)"
+            raise UnsupportedByWorld(
+                f"nemesis {name}: {reason}; {scenario.system} with {scenario.nodes} "
+                f"node{'s'[: scenario.nodes != 1]} can have: {', '.join(possible)}"
+            )
+    return named
