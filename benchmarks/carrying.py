@@ -48,8 +48,8 @@ def found_and_shrunk(
     if not found.found:
         return "no failing seed"
     wrong = get(bug)
-    assert wrong.way is not None, "only bugs with a scenario are looked for"
-    kept = run_seed(scenario_of(wrong, wrong.way, found.seed), store, f"found-{bug}")
+    assert wrong.scenario is not None, "only bugs with a scenario are looked for"
+    kept = run_seed(scenario_of(wrong, wrong.scenario, found.seed), store, f"found-{bug}")
     try:
         summary = shrink(
             open_run(Path(kept["run"])), known(), budget_s=budget_s, jobs=1, progress=_silence

@@ -41,8 +41,8 @@ def measure(bug: str, budget_s: float, jobs: int) -> dict[str, Any]:
     if not found.found:
         return {"bug": bug, "found": False}
     wrong = get(bug)
-    assert wrong.way is not None, "only bugs with a scenario are looked for"
-    scenario = scenario_of(wrong, wrong.way, found.seed)
+    assert wrong.scenario is not None, "only bugs with a scenario are looked for"
+    scenario = scenario_of(wrong, wrong.scenario, found.seed)
     with tempfile.TemporaryDirectory(prefix="reprise-shrinking-") as folder:
         kept = run_seed(scenario, Store(Path(folder)), "begun")
         about = {"bug": bug, "found": True, "workload": scenario.workload, "seed": scenario.seed}
@@ -136,7 +136,7 @@ def main() -> int:
     parser.add_argument("--json", action="store_true")
     arguments = parser.parse_args()
     rows = []
-    for bug in arguments.bug or [bug.id for bug in CATALOGUE.values() if bug.way is not None]:
+    for bug in arguments.bug or [bug.id for bug in CATALOGUE.values() if bug.scenario is not None]:
         rows.append(measure(bug, arguments.budget, arguments.jobs))
         print(_line(rows[-1]), file=sys.stderr if arguments.json else sys.stdout, flush=True)
     result = summary_of(rows)

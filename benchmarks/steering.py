@@ -40,7 +40,7 @@ SEEDS_APART = 1_000_000
 
 def hunt(bug: str, manner: str, number: int, runs: int) -> dict[str, Any]:
     """One search for one bug: in how many runs it was found (0: not at all), and what that took."""
-    way = CATALOGUE[bug].way
+    way = CATALOGUE[bug].scenario
     assert way is not None, "only bugs with a scenario are looked for"
     seed = (number + 1) * SEEDS_APART
     found = search(
@@ -130,7 +130,7 @@ def summed(hunts: Sequence[dict[str, Any]]) -> dict[str, Any]:
 def main() -> None:
     """Search, and print a line for each pair and the ratios."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    everything = [bug.id for bug in CATALOGUE.values() if bug.way is not None]
+    everything = [bug.id for bug in CATALOGUE.values() if bug.scenario is not None]
     parser.add_argument("--bugs", type=lambda text: text.split(","), default=everything)
     parser.add_argument("--searches", type=int, default=3, help="pairs of searches for each bug")
     parser.add_argument("--runs", type=int, default=200, help="budget of each search")

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-__all__ = ["MODULES", "NAMES", "PACKAGES"]
+__all__ = ["ARGUMENTS", "MODULES", "NAMES", "PACKAGES"]
 
 PACKAGES: Final = {
     "cluster.bugs": "cluster.reference.bugs",
@@ -20,6 +20,26 @@ PACKAGES: Final = {
     "harness.templates": "commands.templates",
 }
 """A package or module that moved whole, with everything in it -> its new name."""
+
+ARGUMENTS: Final = {
+    "cluster.reference.bugs.bug": {"way": "scenario"},
+    "cluster.reference.node.recovery": {"shelf": "stored_snapshots"},
+    "cluster.worlds.docker.client_connection": {"line": "connection"},
+    "cluster.worlds.host.files": {"shelf": "copies"},
+    "cluster.worlds.ssh.agent_pool": {"line": "agent"},
+    "cluster.worlds.ssh.site": {"line": "agent"},
+    "workloads.bank": {"line": "connection"},
+    "workloads.counter": {"line": "connection"},
+    "workloads.kv_client": {"line": "connection"},
+    "workloads.lock": {"line": "connection"},
+    "workloads.queue": {"line": "connection"},
+    "workloads.register": {"line": "connection"},
+    "workloads.registry": {"line": "connection"},
+    "workloads.session": {"line": "connection"},
+    "workloads.set": {"line": "connection"},
+    "workloads.transactions": {"line": "connection"},
+}
+"""Module -> old and new names of arguments, in every function and method of it that has the new one."""
 
 MODULES: Final = {
     "cluster.ask": "cluster.reference.query_cli",

@@ -1,4 +1,4 @@
-"""The import hook that finds packages, modules and names in their old place.
+"""The import hook that finds packages, modules, names and arguments under their old names.
 
 `cluster.moved_names` has the tables. A package that moved whole is one module under both names;
 a module or name that was renamed gives a `DeprecationWarning`. The hook lives in `cluster` because
@@ -7,18 +7,19 @@ every package may import that one, and does.
 
 from __future__ import annotations
 
+import functools
 import importlib.util
 import sys
 import warnings
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec, PathFinder
-from types import CodeType, ModuleType
+from types import CodeType, FunctionType, ModuleType
 from typing import Any, Final
 
-from cluster.moved_names import MODULES, NAMES, PACKAGES
+from cluster.moved_names import ARGUMENTS, MODULES, NAMES, PACKAGES
 
-__all__ = ["MODULES", "NAMES", "install", "moved_from"]
+__all__ = ["MODULES", "NAMES", "install", "moved_from", "with_new_names"]
 
 _RENAMED_IN: Final = frozenset(name.partition(":")[0] for name in NAMES)
 
@@ -45,6 +46,33 @@ def install() -> None:
     """Let imports of old modules find the new ones."""
     if not any(isinstance(finder, _Finder) for finder in sys.meta_path):
         sys.meta_path.insert(0, _Finder())
+
+
+def with_new_names(module: str, keywords: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the keyword arguments of a call into `module`, with old names replaced."""
+    return {ARGUMENTS[module].get(name, name): value for name, value in keywords.items()}
+
+
+def _accept_old_arguments(owner: ModuleType | type, module: str) -> None:
+    """Let the public functions and methods that `module` defines take the old names of arguments."""
+
+    def wrapped(function: FunctionType) -> Callable[..., Any]:
+        @functools.wraps(function)
+        def call(*values: Any, **keywords: Any) -> Any:
+            return function(*values, **with_new_names(module, keywords))
+
+        return call
+
+    for name, member in list(vars(owner).items()):
+        if getattr(member, "__module__", "") != module or (name[0] == "_" and name != "__init__"):
+            continue
+        if isinstance(member, type):
+            _accept_old_arguments(member, module)
+        elif isinstance(member, FunctionType):
+            code = member.__code__
+            arguments = code.co_varnames[: code.co_argcount + code.co_kwonlyargcount]
+            if any(new in arguments for new in ARGUMENTS[module].values()):
+                setattr(owner, name, wrapped(member))
 
 
 def _after_move(module: str) -> str:
@@ -75,7 +103,7 @@ class _Finder(MetaPathFinder):
         if new != fullname and (spec := importlib.util.find_spec(new)):
             is_package = spec.submodule_search_locations is not None
             return ModuleSpec(fullname, _Moved(new), is_package=is_package)
-        if fullname in _RENAMED_IN:
+        if fullname in _RENAMED_IN or fullname in ARGUMENTS:
             return _with_old_names(PathFinder.find_spec(fullname, path, target))
         return None
 
@@ -88,7 +116,10 @@ def _with_old_names(spec: ModuleSpec | None) -> ModuleSpec | None:
 
     def exec_module(module: ModuleType) -> None:
         execute(module)
-        vars(module).setdefault("__getattr__", moved_from(module.__name__))
+        if module.__name__ in _RENAMED_IN:
+            vars(module).setdefault("__getattr__", moved_from(module.__name__))
+        if module.__name__ in ARGUMENTS:
+            _accept_old_arguments(module, module.__name__)
 
     vars(spec.loader)["exec_module"] = exec_module
     return spec

@@ -134,8 +134,8 @@ class Applied(_Fact, frozen=True, tag="applied"):
     `replay` is true when the index is at or below the highest one ever applied by this data
     directory. `decision`: ``noop_entry`` (empty), ``configuration``, ``kv``, ``lease``,
     ``rejected`` (error response, the index advances), ``insert``, ``advance``, ``noop`` (equal
-    epoch, R4), ``noop_older`` (R5a), ``keys`` (a bootstrap or rotation took effect), ``skipped``
-    (an operator has told the replica to), ``halt``.
+    epoch), ``noop_older`` (an old entry, replayed), ``keys`` (a bootstrap or rotation took effect),
+    ``skipped`` (an operator has told the replica to), ``halt``.
 
     For registrations `dek_id`, `full_node_id` and `epoch_entry` come from the entry, `epoch_row` is
     the last seen epoch of the row before (-1: no row), `row_index` the Raft index of the row's last
@@ -308,7 +308,7 @@ class Passed(_Fact, frozen=True, tag="passed"):
 
 
 class FalseClaim(_Fact, frozen=True, tag="false_claim"):
-    """A node claimed durability while data or directory entries below `path` were not synced (I12).
+    """A node claimed durability while data or directory entries below `path` were not synced.
 
     `missing` describes the missing fsync (file and byte range, or directory and entry). `index` is
     the entry being processed (0: none).
@@ -329,7 +329,7 @@ class Stopped(_Fact, frozen=True, tag="stopped"):
 
 
 class WorkLost(_Fact, frozen=True, tag="work_lost"):
-    """A power loss took what a program other than our own node had not fsynced.
+    """A power loss took what the program of a system had not fsynced.
 
     `files` has (path, first byte, end) of each file, `names` the paths that were created, renamed
     or removed.
@@ -340,7 +340,7 @@ class WorkLost(_Fact, frozen=True, tag="work_lost"):
 
 
 class Logged(_Fact, frozen=True, tag="logged"):
-    """A program other than our own node wrote a line that reports an error into its log."""
+    """The program of a system wrote a line that reports an error into its log."""
 
     line: str
 

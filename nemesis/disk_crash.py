@@ -3,9 +3,9 @@
 ``disk-crash`` arms the crash on its targets, waits until the operation comes, and starts the nodes
 again. With `power` everything that was not synced is lost. With `restart` the targets are restarted
 first, so that the operations of their start count. With `rejoin` the others of a cluster must serve
-before a target starts again, and the target must serve before the next fault.
-It works for any program on a mounted disk; ``crash-point`` does the same at named points in the code
-of our own cluster.
+before a target starts again, and the target must serve before the next fault. It works for any
+program on a mounted disk; ``crash-point`` does the same at named points in the code of the
+reference cluster.
 """
 
 from __future__ import annotations

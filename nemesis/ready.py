@@ -1,4 +1,4 @@
-"""Waits of the nemesis, for systems other than our own cluster.
+"""Waits of the nemesis, for systems.
 
 ``await-service``, before the first fault, ends when a request of a client succeeded: a fault that comes
 earlier tests nothing. ``catch-up``, between healing all faults and the final reads, ends when every

@@ -80,7 +80,7 @@ async def resolve_all(
 
 
 async def _until_led(world: World) -> None:
-    """Wait until another system than our own cluster has a leader. Raises LookupError after a while: a fault
+    """Wait until a system has a leader. Raises LookupError after a while: a fault
     that hits another node would prove nothing.
     """
     end_ns = world.now_ns() + LEADER_WAIT_NS

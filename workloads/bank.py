@@ -38,23 +38,23 @@ class BankClient(KeyValueClient):
 
     values: ClassVar[Mapping[str, Any]] = {"read": dict[str, int]}
 
-    async def ask(self, line: KeyValueConnection, operation: Operation) -> Operation:
+    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
         """See `KeyValueClient`."""
         if operation.f == "read":
             accounts = list(operation.value)
-            completed, results = await line.transact(operation, _reads(accounts))
+            completed, results = await connection.transact(operation, _reads(accounts))
             if completed.type != "ok":
                 return completed
             balances = dict(zip(accounts, map(_balance, results), strict=True))
             return msgspec.structs.replace(completed, value=balances)
         source, target, amount = (operation.value[name] for name in ("from", "to", "amount"))
-        completed, seen = await line.transact(operation, _reads([source, target]))
+        completed, seen = await connection.transact(operation, _reads([source, target]))
         if completed.type != "ok":
             return completed
         if _balance(seen[0]) < amount:
             return operation.completed("fail", error="overdrawn", node=completed.node)
         value = {**operation.value, "seen": seen}
-        completed, _ = await line.transact(operation, _transfer(value))
+        completed, _ = await connection.transact(operation, _transfer(value))
         return msgspec.structs.replace(completed, value=value)
 
 

@@ -34,12 +34,12 @@ class CounterClient(KeyValueClient):
 
     values: ClassVar[Mapping[str, Any]] = {"read": int}
 
-    async def ask(self, line: KeyValueConnection, operation: Operation) -> Operation:
+    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
         """See `KeyValueClient`."""
         if operation.f == "add":
-            completed, _ = await line.transact(operation, _addition(operation.value))
+            completed, _ = await connection.transact(operation, _addition(operation.value))
             return completed
-        completed, seen = await line.read(operation, KEY)
+        completed, seen = await connection.read(operation, KEY)
         if completed.type != "ok":
             return completed
         return msgspec.structs.replace(completed, value=seen or 0)

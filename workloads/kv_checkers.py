@@ -1,4 +1,4 @@
-"""Checkers that all workloads on our own cluster share: what the cluster guarantees whatever its
+"""Checkers that all workloads on the reference cluster share: what the cluster guarantees whatever its
 clients do.
 
 A workload adds a checker for its own operations. It also says which log request belongs to an

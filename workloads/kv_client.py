@@ -56,12 +56,12 @@ _NOT_UNDERSTOOD = (
 
 
 @contextmanager
-def answers_understood(line: KeyValueConnection | LeaderConnection) -> Iterator[None]:
+def answers_understood(connection: KeyValueConnection | LeaderConnection) -> Iterator[None]:
     """Turn the errors of a client that cannot interpret the last answer into WrongAnswer."""
     try:
         yield
     except _NOT_UNDERSTOOD as error:
-        node, answer = line.last
+        node, answer = connection.last
         if not node:
             raise
         raise WrongAnswer(
@@ -122,7 +122,9 @@ class KeyValueConnection:
         process has seen.
         """
         body = {"key": key, "stale": True, "at_least": self.index}
-        return await self._read(operation, self._request("get", key, body), self._leader.line(node))
+        return await self._read(
+            operation, self._request("get", key, body), self._leader.connection_to(node)
+        )
 
     async def read_as_of(
         self, operation: Operation, keys: Sequence[str], at: int, *, alone: bool = False
@@ -164,11 +166,11 @@ class KeyValueConnection:
         ), None
 
     async def _read(
-        self, operation: Operation, request: Request, line: Connection | None = None
+        self, operation: Operation, request: Request, connection: Connection | None = None
     ) -> tuple[Operation, Any]:
-        line = line or self._read_connection
-        node = line.node
-        reply = await line.call(request, TIMEOUT_NS)
+        connection = connection or self._read_connection
+        node = connection.node
+        reply = await connection.call(request, TIMEOUT_NS)
         self.last = (node, reply.value)
         if reply.status != "ok":
             return _unsuccessful(operation, reply, node, "fail"), None
@@ -195,8 +197,10 @@ class KeyValueClient:
 
     values: ClassVar[Mapping[str, Any]] = {}
 
-    def __init__(self, line: KeyValueConnection | None = None, *, insists: bool = False) -> None:
-        self._line = line
+    def __init__(
+        self, connection: KeyValueConnection | None = None, *, insists: bool = False
+    ) -> None:
+        self._connection = connection
         self._insists = insists
 
     async def open(self, world: World, node: str, process: int) -> Self:
@@ -205,21 +209,21 @@ class KeyValueClient:
 
     async def invoke(self, operation: Operation) -> Operation:
         """See `Client`."""
-        assert self._line is not None, "open it first"
-        with answers_understood(self._line):
-            completed = await self.ask(self._line, operation)
+        assert self._connection is not None, "open it first"
+        with answers_understood(self._connection):
+            completed = await self.ask(self._connection, operation)
             if completed.type == "ok" and operation.f in self.values:
                 msgspec.convert(completed.value, self.values[operation.f])
         return completed
 
-    async def ask(self, line: KeyValueConnection, operation: Operation) -> Operation:
-        """Carry out `operation` through `line` and return its completion."""
+    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
+        """Carry out `operation` through `connection` and return its completion."""
         raise NotImplementedError
 
     def close(self) -> None:
         """See `Client`."""
-        if self._line is not None:
-            self._line.close()
+        if self._connection is not None:
+            self._connection.close()
 
 
 def _unsuccessful(operation: Operation, reply: Reply, node: str, kind: Any) -> Operation:

@@ -1,4 +1,4 @@
-"""The connection of a client to the leader of our cluster; it finds the leader and retries.
+"""The connection of a client to the leader of the reference cluster; it finds the leader and retries.
 
 A request is retried only after a *definite* refusal by a node that is unavailable or not the
 leader: the refusal had no effect, so the retry is still the same operation. After an unknown
@@ -42,7 +42,7 @@ class LeaderConnection:
         """
         nodes = self._world.nodes
         self.node = self._leaders.get(request.group, self.node)
-        reply = await self.line(self.node).call(request, timeout_ns)
+        reply = await self.connection_to(self.node).call(request, timeout_ns)
         for attempt in range(ATTEMPTS_MAX):
             if reply.status != "refused" or reply.code not in _RETRYABLE:
                 break
@@ -53,18 +53,20 @@ class LeaderConnection:
                 self.node = nodes[(place + 1) % len(nodes)]
                 if attempt >= len(nodes) - 1:
                     await self._world.sleep(PAUSE_NS)
-            reply = await self.line(self.node).call(request, timeout_ns)
+            reply = await self.connection_to(self.node).call(request, timeout_ns)
         self._leaders[request.group] = self.node
         self.last = (self.node, reply.value)
         return reply
 
-    def line(self, node: str) -> Connection:
+    def connection_to(self, node: str) -> Connection:
         """Return this process's connection to `node`, whether or not it leads."""
         connection = self._connections.get(node)
         if connection is None:
             connection = self._world.connect(node)
             self._connections[node] = connection
         return connection
+
+    line = connection_to
 
     def close(self) -> None:
         """Close all connections."""

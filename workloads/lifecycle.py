@@ -100,12 +100,12 @@ _SOMEBODY = full_node_id("n1")
 class _HiddenRegisters(RegisterClient):
     """Sends values that only the harness can read (`harness.run_keys`); the history names them."""
 
-    async def ask(self, line: KeyValueConnection, operation: Operation) -> Operation:
+    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
         """See `KeyValueClient`."""
         key, value = operation.value
         sent = [hidden(one) for one in value] if operation.f == "cas" else hidden(value)
         asked = msgspec.structs.replace(operation, value=[key, sent])
-        completed = await super().ask(line, asked)
+        completed = await super().ask(connection, asked)
         seen = revealed(completed.value[1]) if operation.f == "read" else value
         return msgspec.structs.replace(completed, value=[key, seen])
 
@@ -116,11 +116,11 @@ class LifecycleClient:
     def __init__(
         self,
         registers: RegisterClient | None = None,
-        line: LeaderConnection | None = None,
+        connection: LeaderConnection | None = None,
         guessed_epoch: int = 0,
     ) -> None:
         self._registers = registers or _HiddenRegisters()
-        self._line = line
+        self._connection = connection
         self._guessed_epoch = guessed_epoch
         self._writers = RegistryClient()
         self._nodes: tuple[str, ...] = ()
@@ -139,18 +139,20 @@ class LifecycleClient:
             return await self._writers.invoke(operation)
         if operation.f not in _KEY_CHANGES:
             return await self._registers.invoke(operation)
-        line = self._line
-        assert line is not None
+        connection = self._connection
+        assert connection is not None
         for request in self._requests(operation):
-            reply = await line.ask(request, TIMEOUT_NS)
-        with answers_understood(line):
+            reply = await connection.ask(request, TIMEOUT_NS)
+        with answers_understood(connection):
             if reply.status == "ok":
                 done = {name: reply.value[name] for name in ("index", "decision")}
-                return operation.completed("ok", done, node=line.node)
+                return operation.completed("ok", done, node=connection.node)
         if operation.f == "mistake" and reply.code == _REJECTED:
-            return operation.completed("ok", error=reply.message, node=line.node)
+            return operation.completed("ok", error=reply.message, node=connection.node)
         kind: Any = "fail" if reply.definite else "info"
-        return operation.completed(kind, error=f"{reply.code}: {reply.message}", node=line.node)
+        return operation.completed(
+            kind, error=f"{reply.code}: {reply.message}", node=connection.node
+        )
 
     def _requests(self, operation: Operation) -> list[Request]:
         if operation.f == "mistake":
@@ -163,8 +165,8 @@ class LifecycleClient:
         """See `Client`."""
         self._registers.close()
         self._writers.close()
-        if self._line is not None:
-            self._line.close()
+        if self._connection is not None:
+            self._connection.close()
 
 
 def _request(operation: Operation) -> Request:
@@ -279,7 +281,7 @@ def _steps(early: int, rotations: int, groups: int) -> list[dict[str, Any]]:
         *rotate[:early],
         {"f": "enable-storage"},
         *rotate[early : early + rotations],
-        *[_ENABLE_RAFT][groups > 1 :],
+        *([_ENABLE_RAFT] if groups == 1 else []),
         *rotate[early + rotations :],
     ]
 
@@ -300,7 +302,7 @@ def _completion(groups: int) -> Generator:
     steps: list[dict[str, Any]] = [
         {"f": "bootstrap", "value": list(FIRST_KEYS)},
         {"f": "enable-storage"},
-        *[_ENABLE_RAFT][groups > 1 :],
+        *([_ENABLE_RAFT] if groups == 1 else []),
     ]
     mistakes = MISTAKES if groups == 1 else MISTAKES + MISTAKES_OF_GROUPS
     steps += [{"f": "mistake", "value": kind} for kind in mistakes]

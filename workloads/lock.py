@@ -39,15 +39,17 @@ NOBODY = 0
 class LockClient(KeyValueClient):
     """Acquires, releases, and writes the resource that the lock protects."""
 
-    async def ask(self, line: KeyValueConnection, operation: Operation) -> Operation:
+    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
         """See `KeyValueClient`."""
         token = operation.value
         if operation.f == "write":
-            completed, _ = await line.transact(operation, _transaction("write", operation.value))
+            completed, _ = await connection.transact(
+                operation, _transaction("write", operation.value)
+            )
             return completed
         if operation.f == "acquire" or token is None:
             looking = [["r", HOLDER, None], ["r", FENCE, None]]
-            completed, seen = await line.transact(operation, looking)
+            completed, seen = await connection.transact(operation, looking)
             if completed.type != "ok":
                 return completed
             holder, fence = seen
@@ -55,7 +57,7 @@ class LockClient(KeyValueClient):
                 error = "free" if holder is None else f"held with token {holder}"
                 return operation.completed("fail", error=error, node=completed.node)
             token = (fence or 0) + 1 if operation.f == "acquire" else holder
-        completed, _ = await line.transact(operation, _transaction(operation.f, token))
+        completed, _ = await connection.transact(operation, _transaction(operation.f, token))
         return msgspec.structs.replace(
             completed, value=token if completed.type == "ok" else operation.value
         )

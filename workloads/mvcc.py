@@ -47,25 +47,25 @@ class MvccClient(KeyValueClient):
 
     def __init__(
         self,
-        line: KeyValueConnection | None = None,
+        connection: KeyValueConnection | None = None,
         *,
         keys: Sequence[str] = (),
         seen: list[int] | None = None,
     ) -> None:
-        super().__init__(line)
+        super().__init__(connection)
         self._keys = keys
         self._seen: list[int] = [] if seen is None else seen
 
     async def open(self, world: World, node: str, process: int) -> MvccClient:
         """See `Client`."""
-        line = KeyValueConnection(world, node, process)
-        return MvccClient(line, keys=self._keys, seen=self._seen)
+        connection = KeyValueConnection(world, node, process)
+        return MvccClient(connection, keys=self._keys, seen=self._seen)
 
-    async def ask(self, line: KeyValueConnection, operation: Operation) -> Operation:
+    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
         """See `KeyValueClient`."""
         if operation.f == "write":
             writes, ttl_ms = operation.value
-            completed, _ = await line.transact(operation, _steps(writes), ttl_ms=ttl_ms)
+            completed, _ = await connection.transact(operation, _steps(writes), ttl_ms=ttl_ms)
             return completed
         at, alone = 0, False
         if operation.f == "read-past":
@@ -73,7 +73,9 @@ class MvccClient(KeyValueClient):
                 return operation.completed("fail", error="no read has succeeded yet")
             steps = operation.value
             at, alone = self._seen[-min(steps, len(self._seen))], steps % 2 == 0
-        completed, (at, values) = await line.read_as_of(operation, self._keys, at, alone=alone)
+        completed, (at, values) = await connection.read_as_of(
+            operation, self._keys, at, alone=alone
+        )
         if completed.type != "ok":
             return completed
         if operation.f == "read":

@@ -1,8 +1,8 @@
 """The workloads on other systems: which method of a client carries out which operation.
 
-Our own cluster has a client of its own for each workload. Any other system has one client, whose
+The reference cluster has a client of its own for each workload. Any other system has one client, whose
 methods are called here; `ON_SYSTEMS` lists the methods that each workload needs. Load and checkers
-are those of the workload, except for checkers that need the trace of our own cluster.
+are those of the workload, except for checkers that need the trace of the reference cluster.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ from workloads.drain import DrainedQueue, drain
 if TYPE_CHECKING:
     from cluster.worlds.system.connection import SystemConnection
 
-__all__ = ["ANY_METHODS", "ON_SYSTEMS", "OnSystem", "SystemClient", "on_system", "way_for"]
+__all__ = ["ANY_METHODS", "ON_SYSTEMS", "OnSystem", "SystemClient", "on_system", "variant_for"]
 
 RETRY_NS = SECOND_NS // 5
 """Time between two attempts of a final read."""
@@ -384,38 +384,40 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
         ),
     ),
 }
-"""Workload -> the ways to run it, the best first."""
+"""Workload -> its variants, the best first."""
 
 
-def way_for(workload: str, methods: Collection[str]) -> OnSystem:
+def variant_for(workload: str, methods: Collection[str]) -> OnSystem:
     """Return how `workload` runs with a client that has `methods`. Raises UserMistake with the methods that are missing."""
     if workload not in ON_SYSTEMS:
         raise UserMistake(
-            f"the workload {workload!r} runs on our own cluster only; on other systems run: "
+            f"the workload {workload!r} runs on the reference cluster only; on other systems run: "
             f"{', '.join(ON_SYSTEMS)}"
         )
-    for way in ON_SYSTEMS[workload]:
-        if all(method in methods for method in way.methods):
-            return way
+    for variant in ON_SYSTEMS[workload]:
+        if all(method in methods for method in variant.methods):
+            return variant
     lacking = [
-        ", ".join(method for method in way.methods if method not in methods)
-        for way in reversed(ON_SYSTEMS[workload])
+        ", ".join(method for method in variant.methods if method not in methods)
+        for variant in reversed(ON_SYSTEMS[workload])
     ]
-    ways = " or ".join(dict.fromkeys(lacking))
+    missing = " or ".join(dict.fromkeys(lacking))
     can = [name for name in ON_SYSTEMS if _runs(name, methods)]
     raise UserMistake(
-        f"the workload {workload!r} needs more methods of the client: {ways}; "
+        f"the workload {workload!r} needs more methods of the client: {missing}; "
         f"with those that it has run: {', '.join(can) or 'none'}"
     )
 
 
 def _runs(workload: str, methods: Collection[str]) -> bool:
-    return any(all(method in methods for method in way.methods) for way in ON_SYSTEMS[workload])
+    return any(
+        all(method in methods for method in variant.methods) for variant in ON_SYSTEMS[workload]
+    )
 
 
 def on_system(
     workload: Workload,
-    way: OnSystem,
+    variant: OnSystem,
     *,
     promise: str,
     may_exit: bool,
@@ -425,27 +427,29 @@ def on_system(
     limits: RecoveryLimits | None = None,
 ) -> tuple[Workload, tuple[str, ...]]:
     """Return `workload` for a system that promises `promise`, and the names of the checkers that
-    step aside because they need the trace of our own cluster.
+    step aside because they need the trace of the reference cluster.
 
     `limits` are the times in which it must recover; by default they follow from `first_start_ns`, the
     time of its first start.
     """
     limits = limits or recovery_limits(System, first_start_ns)
     timeouts = ClientTimeouts(timeout_ns) if isinstance(timeout_ns, int) else timeout_ns
-    final = workload.final_generator if way.final is None else way.final(timeouts.final_ns)
+    final = workload.final_generator if variant.final is None else variant.final(timeouts.final_ns)
     own = {checker.name: checker for checker in workload.checkers}
     aside = tuple(name for name, checker in own.items() if getattr(checker, "needs_trace", False))
-    kept = {name: checker for name, checker in own.items() if name not in {*aside, *way.without}}
-    stimuli = way.stimuli or workload.stimuli
-    if way.checker is not None:
-        judge = way.checker(promise)
+    kept = {
+        name: checker for name, checker in own.items() if name not in {*aside, *variant.without}
+    }
+    stimuli = variant.stimuli or workload.stimuli
+    if variant.checker is not None:
+        judge = variant.checker(promise)
         kept[judge.name] = judge
         if judge.name == "linearizable":  # whatever the object is
             stimuli = {"operations_judged": 1}
     kept |= {
         "crashes": CrashFacts(),
         "errors": UnexpectedExits(),
-        "stats": Stats(way.may_fail),
+        "stats": Stats(variant.may_fail),
         "log": LoggedErrors(),
     }
     kept["availability"] = Recovery(limits.serve_ns)
@@ -454,7 +458,7 @@ def on_system(
         kept.pop("errors", None)
     adapted = msgspec.structs.replace(
         workload,
-        client=SystemClient(way.carry, timeouts),
+        client=SystemClient(variant.carry, timeouts),
         checkers=tuple(kept.values()),
         final_generator=generator(_last_reads(final, nodes, limits.serve_ns)),
         stimuli=stimuli,

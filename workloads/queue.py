@@ -45,9 +45,9 @@ class QueueClient(KeyValueClient):
 
     values: ClassVar[Mapping[str, Any]] = {"dequeue": int | None}
 
-    async def ask(self, line: KeyValueConnection, operation: Operation) -> Operation:
+    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
         """See `KeyValueClient`."""
-        completed, results = await line.transact(operation, _transaction(operation))
+        completed, results = await connection.transact(operation, _transaction(operation))
         if completed.type != "ok" or operation.f == "enqueue":
             return completed
         return msgspec.structs.replace(completed, value=results[0])

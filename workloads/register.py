@@ -31,16 +31,16 @@ __all__ = ["RegisterClient", "register_load", "swarm", "workload"]
 class RegisterClient(KeyValueClient):
     """Carries out reads, writes and compare-and-sets."""
 
-    async def ask(self, line: KeyValueConnection, operation: Operation) -> Operation:
+    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
         """See `KeyValueClient`."""
         key, value = operation.value
         if operation.f == "read":
-            completed, seen = await line.read(operation, key)
+            completed, seen = await connection.read(operation, key)
             return msgspec.structs.replace(completed, value=[key, seen])
         if operation.f == "cas":
             old, new = value
-            return await line.change(operation, op="cas", key=key, expected=old, value=new)
-        return await line.change(operation, op="put", key=key, value=value)
+            return await connection.change(operation, op="cas", key=key, expected=old, value=new)
+        return await connection.change(operation, op="put", key=key, value=value)
 
 
 class _Load(msgspec.Struct, frozen=True):

@@ -64,7 +64,7 @@ _MS = 1_000_000
 TIMEOUT_NS = 1000 * _MS
 
 COLLIDING = ("n498", "n784")
-"""Two names whose identities have the same low 16 bits (specification §2.1)."""
+"""Two names whose identities have the same low 16 bits."""
 
 POISONS = (
     "none",
@@ -98,9 +98,12 @@ class RegistryClient:
     """Registers through the inspection port, and writes like any client."""
 
     def __init__(
-        self, line: LeaderConnection | None = None, world: World | None = None, process: int = 0
+        self,
+        connection: LeaderConnection | None = None,
+        world: World | None = None,
+        process: int = 0,
     ) -> None:
-        self._line = line
+        self._connection = connection
         self._world = world
         self._groups = groups_of(world)
         self._process = process
@@ -112,19 +115,19 @@ class RegistryClient:
 
     async def invoke(self, operation: Operation) -> Operation:
         """See `Client`."""
-        line, world = self._line, self._world
-        assert line is not None
+        connection, world = self._connection, self._world
+        assert connection is not None
         assert world is not None
         if operation.f == "read-rows":
             return await self._read_rows(world, operation)
-        reply = await line.ask(self._request(operation), TIMEOUT_NS)
-        with answers_understood(line):
-            return _complete(operation, reply, line.node)
+        reply = await connection.ask(self._request(operation), TIMEOUT_NS)
+        with answers_understood(connection):
+            return _complete(operation, reply, connection.node)
 
     def close(self) -> None:
         """See `Client`."""
-        if self._line is not None:
-            self._line.close()
+        if self._connection is not None:
+            self._connection.close()
 
     def _request(self, operation: Operation) -> Request:
         if operation.f in _WRITES:

@@ -32,18 +32,20 @@ __all__ = ["OPTIONS", "SessionClient", "swarm", "workload"]
 class SessionClient(KeyValueClient):
     """Writes, and reads from a different node each time."""
 
-    def __init__(self, line: KeyValueConnection | None = None, *, insists: bool = False) -> None:
-        super().__init__(line, insists=insists)
+    def __init__(
+        self, connection: KeyValueConnection | None = None, *, insists: bool = False
+    ) -> None:
+        super().__init__(connection, insists=insists)
         self._reads = 0
 
-    async def ask(self, line: KeyValueConnection, operation: Operation) -> Operation:
+    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
         """See `KeyValueClient`."""
         key, value = operation.value
         if operation.f == "write":
-            return await line.change(operation, op="put", key=key, value=value)
+            return await connection.change(operation, op="put", key=key, value=value)
         self._reads += 1
-        node = line.nodes[(operation.process + self._reads) % len(line.nodes)]
-        completed, seen = await line.read_at(operation, key, node)
+        node = connection.nodes[(operation.process + self._reads) % len(connection.nodes)]
+        completed, seen = await connection.read_at(operation, key, node)
         return msgspec.structs.replace(completed, value=[key, seen])
 
 

@@ -47,14 +47,14 @@ class SetClient(KeyValueClient):
 
     values: ClassVar[Mapping[str, Any]] = {"read": list[int]}
 
-    async def ask(self, line: KeyValueConnection, operation: Operation) -> Operation:
+    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
         """See `KeyValueClient`."""
         if operation.f == "add":
-            key = _part(operation.value, line.groups)
-            return await line.change(operation, op="append", key=key, value=operation.value)
+            key = _part(operation.value, connection.groups)
+            return await connection.change(operation, op="append", key=key, value=operation.value)
         found: list[int] = []
-        for group in range(line.groups):
-            completed, seen = await line.read(operation, _part(group, line.groups))
+        for group in range(connection.groups):
+            completed, seen = await connection.read(operation, _part(group, connection.groups))
             if completed.type != "ok":
                 return completed
             found += seen or []

@@ -52,10 +52,10 @@ class TransactionClient(KeyValueClient):
 
     values: ClassVar[Mapping[str, Any]] = {"txn": list[tuple[str, int, int | list[int] | None]]}
 
-    async def ask(self, line: KeyValueConnection, operation: Operation) -> Operation:
+    async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
         """See `KeyValueClient`."""
-        completed, results = await line.transact(
-            operation, _requested(operation.value, line.groups)
+        completed, results = await connection.transact(
+            operation, _requested(operation.value, connection.groups)
         )
         if completed.type != "ok":
             return completed

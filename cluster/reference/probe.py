@@ -58,8 +58,9 @@ class Probe(Protocol):
     def claim(self, durable_id: str, path: str) -> None:
         """Claim that everything written below `path` so far is on stable storage.
 
-        `durable_id` names the entry of the durable-write catalogue (``"D1"`` ... ``"D9"``). The
-        disk's ledger decides whether the claim is true; a false claim violates I12.
+        `durable_id` says what was written (`harness.checkers.invariant_names.DURABLE_WRITES`). The
+        disk's ledger decides whether the claim is true; a false one violates
+        ``durable-means-fsynced``.
         """
 
     def emit(self, event: Event) -> None:

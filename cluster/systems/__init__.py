@@ -1,4 +1,4 @@
-"""Programs that Reprise can test besides its own cluster, one short file each.
+"""Programs that Reprise can test besides the reference cluster, one short file each.
 
 `system` holds the base class, `catalogue` the names. docs/systems.md is
 the reference.

@@ -124,7 +124,7 @@ class _Described(System):
 
 
 class _WithProtocol(_Described):
-    """The same with a client of ours."""
+    """The same with a client that ships."""
 
     async def ready(self, node: Node) -> None:
         """Connect, and read a key."""

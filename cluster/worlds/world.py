@@ -261,10 +261,10 @@ class World(Timeline, Protocol):
         """Return a new connection to a node; it opens at the first call."""
 
     async def inspect(self, node: str, group: int = 0) -> dict[str, Any] | None:
-        """Return the node's live state (O6), or None if it does not reply."""
+        """Return the node's live state, or None if it does not reply."""
 
     async def disk_dump(self, node: str) -> dict[str, Any]:
-        """Return the content of the stopped node's disk without recovering it (O5)."""
+        """Return the content of the stopped node's disk without recovering it."""
 
     def trace(self) -> Sequence[Event]:
         """Return all events so far, in order of time."""

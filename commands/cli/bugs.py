@@ -54,7 +54,9 @@ def list_bugs(json: bool) -> int:
     width = max(len(bug_id) for bug_id in CATALOGUE)
     for bug in CATALOGUE.values():
         scenario = (
-            f"workload {bug.way.workload}, {bug.way.seeds} seeds" if bug.way else "no scenario"
+            f"workload {bug.scenario.workload}, {bug.scenario.seeds} seeds"
+            if bug.scenario
+            else "no scenario"
         )
         click.echo(f"{bug.id:<{width}}  {bug.title} ({bug.source})")
         click.echo(f"{'':<{width}}    occurs with: {bug.shows}")
@@ -110,7 +112,7 @@ def score_bugs(
 
     check_store(store)
     bugs = _selected(only)
-    total = sum(bug.way is not None for bug in bugs)
+    total = sum(bug.scenario is not None for bug in bugs)
     done = 0
     with (
         progress("searching for bugs", total, quiet=quiet) as bar,
@@ -155,9 +157,9 @@ def _selected(only: tuple[str, ...] | None) -> list[Bug]:
 def _row(bug: Bug) -> dict[str, Any]:
     """Return the fields of a bug without its code."""
     return {
-        name: msgspec.to_builtins(getattr(bug, name))
-        for name in bug.__struct_fields__
-        if name != "parts"
+        field.encode_name: msgspec.to_builtins(getattr(bug, field.name))
+        for field in msgspec.structs.fields(bug)
+        if field.name != "parts"
     }
 
 

@@ -1,4 +1,4 @@
-"""Upgrades of our own cluster: nodes of an older checkout are replaced by nodes of this one.
+"""Upgrades of the reference cluster: nodes of an older checkout are replaced by nodes of this one.
 
     git worktree add ../older REVISION
     ./reprise run append --system examples/systems/own_cluster.py -o older=../older --nemesis upgrade

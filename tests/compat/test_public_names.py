@@ -16,6 +16,8 @@ from pathlib import Path
 import pytest
 from signatures import PACKAGES, parameters
 
+from cluster.moved_names import ARGUMENTS
+
 ROOT = Path(__file__).parents[2]
 RECORDED = [Path(__file__).with_name(f"public_names_{one}.txt") for one in ("1", "0c2c3e5")]
 PLAIN = re.compile(r"\w+=?$")
@@ -28,6 +30,12 @@ def recorded(package: str) -> Iterator[tuple[str, str, str | None]]:
         name, bracket, told = rest.partition("(")
         if module.split(".")[0] == package:
             yield module, name, told.removesuffix(")") if bracket else None
+
+
+def renamed(told: str, called: object) -> str:
+    """Return the recorded parameters under the names that `ARGUMENTS` gives them in `called`."""
+    names = ARGUMENTS.get(called.__module__, {})
+    return re.sub(r"\w+", lambda name: names.get(name[0], name[0]), told)
 
 
 def problem(old: str, new: str) -> str:
@@ -68,7 +76,11 @@ def test_every_promised_name_works_in_its_old_place(package: str) -> None:
                 broken.append(f"{module} {name}: {error}")
                 continue
             now = parameters(found) if told is not None else None
-            if told is not None and now is not None and (wrong := problem(told, now)):
+            if (
+                told is not None
+                and now is not None
+                and (wrong := problem(renamed(told, found), now))
+            ):
                 broken.append(f"{module} {name}: {wrong}")
 
     assert broken == []
@@ -120,3 +132,16 @@ def test_a_module_of_a_moved_package_is_the_same_under_both_names() -> None:
     assert old.__spec__.name == "cluster.reference.raft.core"
     with pytest.raises(ModuleNotFoundError, match=r"cluster\.raft\.nothing"):
         importlib.import_module("cluster.raft.nothing")
+
+
+def test_an_argument_that_was_renamed_is_taken_under_its_old_name() -> None:
+    """So it is by functions, methods and structs, and it can be read under both names."""
+    bugs = importlib.import_module("cluster.bugs.bug")
+    scenario = bugs.BugScenario(workload="set")
+    about = {"source": "", "shows": "", "caught_by": (), "way": scenario}
+    bank = importlib.import_module("workloads.bank")
+
+    assert bugs.Bug(id="", title="", parts={}, **about).scenario is scenario
+    assert bugs.bug_of(problem, **about).way is scenario
+    assert bank.BankClient(line=scenario)._connection is scenario
+    bank.BankClient().ask(line=None, operation=None).close()

@@ -16,7 +16,9 @@ SEED = 6
 def test_rows_that_a_replica_lost_are_named(tmp_path):
     """A replica that skipped an entry after a power loss lacks what the entry added (R-B1)."""
     bug = get("R-B1")
-    results = run_seed(scenario_of(bug, bug.way, SEED), Store(tmp_path), "20260101T000000.000Z")
+    results = run_seed(
+        scenario_of(bug, bug.scenario, SEED), Store(tmp_path), "20260101T000000.000Z"
+    )
     first = results["checkers"]["agreement"]["evidence"][0]
     [row] = first["rows"]
     assert row["key"] == "set"

@@ -69,7 +69,7 @@ def test_a_cutover_that_lost_its_place_in_the_log_is_not_waited_for():
 
     bug = get("E-3")
     tape = Tape(0)
-    plan = make_plan(scenario_of(bug, bug.way, 0), tape)
+    plan = make_plan(scenario_of(bug, bug.scenario, 0), tape)
     plan = msgspec.structs.replace(plan, parts=Components(replica=HadACutover))
 
     assert simulate_plan(plan, tape).results["valid"] is True

@@ -18,7 +18,7 @@ from commands.cli.options import known
 from harness.checkers.raft.invariants import RaftInvariants
 from harness.scenario import check_names, check_values
 
-SCORED = {bug_id: bug for bug_id, bug in CATALOGUE.items() if bug.way is not None}
+SCORED = {bug_id: bug for bug_id, bug in CATALOGUE.items() if bug.scenario is not None}
 
 MISSED = ("R-D2", "R-E1", "R-E2")
 """Bugs that count as misses. The tests of Raft alone show that they are bugs."""
@@ -38,7 +38,7 @@ def test_the_catalogue_is_as_large_as_it_says():
 def test_every_scenario_can_be_run(bug_id):
     """Names, values, options and faults of each way are right, and the checkers that must catch the bug judge that run."""
     bug = SCORED[bug_id]
-    scenario = scenario_of(bug, bug.way, 0)
+    scenario = scenario_of(bug, bug.scenario, 0)
     check_values(scenario)
     check_names(scenario, known())
     plan = make_plan(scenario, Tape(0))
@@ -60,7 +60,7 @@ def test_a_seeded_bug_is_found(bug_id):
 def test_the_scenario_convicts_nobody_without_its_bug(bug_id):
     """The seed that convicts the bug is not invalid when nothing is planted."""
     bug = SCORED[bug_id]
-    scenario = scenario_of(bug, bug.way, search_bug(bug_id, None).seed)
+    scenario = scenario_of(bug, bug.scenario, search_bug(bug_id, None).seed)
     clean = simulate(msgspec.structs.replace(scenario, bug="")).results
     assert clean["valid"] is not False, clean["evidence"][:1]
 

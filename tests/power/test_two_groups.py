@@ -60,8 +60,8 @@ def test_a_halt_in_one_group_spares_the_other(workload: str, poison: str) -> Non
 def test_a_finding_names_its_group() -> None:
     """Entry 40 exists in both logs."""
     bug = get("P13")
-    assert bug.way is not None
-    results = simulate(scenario_of(bug, bug.way, 0)).results
+    assert bug.scenario is not None
+    results = simulate(scenario_of(bug, bug.scenario, 0)).results
 
     found = results["checkers"]["data keys"]["evidence"][0]
     assert found["group"] == 1

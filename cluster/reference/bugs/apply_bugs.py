@@ -154,7 +154,7 @@ BUGS = (
         IndexBeforeEffect,
         shows="a crash between the two batches",
         caught_by=("agreement", "set", "durability"),
-        way=BugScenario(
+        scenario=BugScenario(
             workload="set", nemesis=_STRIKES, options={**_REPLAYING, "durability": "data"}
         ),
         replay="data or every",
@@ -164,7 +164,7 @@ BUGS = (
         EffectBeforeIndex,
         shows="a crash between the two batches",
         caught_by=("agreement", "isolation", "counter"),
-        way=BugScenario(
+        scenario=BugScenario(
             workload="append", nemesis=_STRIKES, options={**_REPLAYING, "durability": "data"}
         ),
         replay="data or every",
@@ -174,14 +174,14 @@ BUGS = (
         SessionsLeftOut,
         shows="a replica that is rebuilt from a snapshot",
         caught_by=("agreement",),
-        way=BugScenario(workload="append", options={"snapshot_threshold": 8}),
+        scenario=BugScenario(workload="append", options={"snapshot_threshold": 8}),
         machine=SessionsLeftOut,
     ),
     bug_of(
         LastEntryTwice,
         shows="a restart after a snapshot",
         caught_by=("agreement", "isolation"),
-        way=BugScenario(
+        scenario=BugScenario(
             workload="append", nemesis=("kill",), options={**_REPLAYING, "durability": "data"}
         ),
         replay="data or every",
@@ -191,7 +191,7 @@ BUGS = (
         AppliedNotSeeded,
         shows="a restart some entries after a snapshot",
         caught_by=("agreement", "isolation"),
-        way=BugScenario(
+        scenario=BugScenario(
             workload="append", nemesis=("kill",), options={**_REPLAYING, "durability": "data"}
         ),
         replay="data or every",
@@ -201,14 +201,14 @@ BUGS = (
         ResultsDiffer,
         shows="replicas that batch differently",
         caught_by=("agreement",),
-        way=BugScenario(workload="set"),
+        scenario=BugScenario(workload="set"),
         machine=ResultsDiffer,
     ),
     bug_of(
         ScratchCopy,
         shows="a change of leader",
         caught_by=("agreement", "set"),
-        way=BugScenario(workload="set"),
+        scenario=BugScenario(workload="set"),
         machine=ScratchCopy,
         replica=LeaderAwareReplica,
     ),
@@ -216,7 +216,7 @@ BUGS = (
         IndexFallsBack,
         shows="a crash right after a snapshot that took longer than an entry",
         caught_by=("agreement", "isolation", "raft"),
-        way=BugScenario(
+        scenario=BugScenario(
             workload="append",
             nemesis=("crash-replay", "snapshot"),
             options={"interval_s": 0.1, "durability": "data", "snapshot_threshold": 8},
@@ -228,7 +228,7 @@ BUGS = (
         BatchNotSynced,
         shows="any power loss; the disk's ledger shows it without one",
         caught_by=("durability",),
-        way=BugScenario(workload="set", nemesis=("power",)),
+        scenario=BugScenario(workload="set", nemesis=("power",)),
         machine=BatchNotSynced,
     ),
 )

@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 
 from cluster.reference.machine.components import Components
+from cluster.reference.old_fields import OldFields
 
 __all__ = ["Bug", "BugScenario", "Pending", "bug_of"]
 
@@ -33,14 +34,14 @@ class BugScenario(msgspec.Struct, frozen=True, kw_only=True):
     time_limit_s: float = 6.0
 
 
-class Bug(msgspec.Struct, frozen=True, kw_only=True):
+class Bug(msgspec.Struct, frozen=True, kw_only=True, metaclass=OldFields):
     """One seeded bug.
 
     `title` says in one sentence what is broken, `source` where that mistake was made or is
     described, `shows` what must happen in a run to show the bug. At least one of the checkers in
     `caught_by` must report it. `replay` and `guard` are the durability of the applied index and the
     guard of registry rows that it needs. `parts` maps fields of `Components` to the faulty factory.
-    Without a `way` no scenario can show the bug; `shows` then names its own test.
+    `scenario` is None if no scenario can show the bug; `shows` then names its own test.
     """
 
     id: str
@@ -48,10 +49,12 @@ class Bug(msgspec.Struct, frozen=True, kw_only=True):
     source: str
     shows: str
     caught_by: tuple[str, ...]
-    way: BugScenario | None
+    scenario: BugScenario | None = msgspec.field(name="way")
     parts: dict[str, Any]
     replay: str = "any"
     guard: str = "any"
+
+    way = property(lambda self: self.scenario)
 
     def planted_in(self, parts: Components) -> Components:
         """Return `parts` with this bug."""
@@ -73,7 +76,7 @@ def bug_of(
     *,
     shows: str,
     caught_by: tuple[str, ...],
-    way: BugScenario | None,
+    scenario: BugScenario | None,
     source: str = "",
     replay: str = "any",
     guard: str = "any",
@@ -94,7 +97,7 @@ def bug_of(
         source=source,
         shows=shows,
         caught_by=caught_by,
-        way=way,
+        scenario=scenario,
         parts=parts,
         replay=replay,
         guard=guard,

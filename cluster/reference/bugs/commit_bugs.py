@@ -143,14 +143,14 @@ BUGS = (
         AloneWithoutSync,
         shows="a power loss in a single-node cluster",
         caught_by=("set", "durability", "raft"),
-        way=BugScenario(workload="set", nemesis=("power",), nodes=1, options=_PACE),
+        scenario=BugScenario(workload="set", nemesis=("power",), nodes=1, options=_PACE),
         raft=AloneWithoutSync,
     ),
     bug_of(
         OldTermsByCount,
         shows="three leaders in turn, each cut off before its own entry is replicated everywhere",
         caught_by=("raft", "errors", "set"),
-        way=BugScenario(
+        scenario=BugScenario(
             workload="set",
             nemesis=("kill", "partition"),
             options={
@@ -169,56 +169,58 @@ BUGS = (
         CommitsOwnTail,
         shows="a follower with entries of an old leader, and an append that ends before them",
         caught_by=("raft", "errors", "set"),
-        way=BugScenario(workload="set", nemesis=("partition", "kill"), options=_PACE, seeds=60),
+        scenario=BugScenario(
+            workload="set", nemesis=("partition", "kill"), options=_PACE, seeds=60
+        ),
         raft=CommitsOwnTail,
     ),
     bug_of(
         SentIsHeld,
         shows="lost appends",
         caught_by=("raft", "errors"),
-        way=BugScenario(workload="set", nemesis=("partition", "kill"), options=_PACE),
+        scenario=BugScenario(workload="set", nemesis=("partition", "kill"), options=_PACE),
         raft=SentIsHeld,
     ),
     bug_of(
         SlowestDecides,
         shows="a node that does not come back, and a checker that expects progress without it",
         caught_by=("availability", "liveness"),
-        way=BugScenario(workload="set", faults=_LOST_NODE, nodes=3),
+        scenario=BugScenario(workload="set", faults=_LOST_NODE, nodes=3),
         raft=SlowestDecides,
     ),
     bug_of(
         ChangesBeforeOwnCommit,
         shows="two leaders in turn that each change one voter, the first while it is cut off",
         caught_by=("raft", "errors", "set"),
-        way=BugScenario(workload="set", nemesis=("membership",), options=_CHANGING, seeds=120),
+        scenario=BugScenario(workload="set", nemesis=("membership",), options=_CHANGING, seeds=120),
         raft=ChangesBeforeOwnCommit,
     ),
     bug_of(
         ChangesOverlap,
         shows="two changes of voters at once, while the leader is cut off from the old majority",
         caught_by=("raft", "errors", "set"),
-        way=BugScenario(workload="set", nemesis=("membership",), options=_CHANGING, seeds=120),
+        scenario=BugScenario(workload="set", nemesis=("membership",), options=_CHANGING, seeds=120),
         raft=ChangesOverlap,
     ),
     bug_of(
         LearnersCount,
         shows="a learner beside voters that lag",
         caught_by=("raft",),
-        way=BugScenario(workload="set", nemesis=("membership",), options=_CHANGING, seeds=300),
+        scenario=BugScenario(workload="set", nemesis=("membership",), options=_CHANGING, seeds=300),
         raft=LearnersCount,
     ),
     bug_of(
         RemovedLeaderCounts,
         shows="a leader that is removed while a follower lags",
         caught_by=("raft",),
-        way=BugScenario(workload="set", nemesis=("membership",), options=_CHANGING, seeds=300),
+        scenario=BugScenario(workload="set", nemesis=("membership",), options=_CHANGING, seeds=300),
         raft=RemovedLeaderCounts,
     ),
     bug_of(
         NewHalfDecides,
         shows="a voter that is replaced while others lag",
         caught_by=("raft",),
-        way=BugScenario(workload="set", nemesis=("membership",), options=_CHANGING, seeds=300),
+        scenario=BugScenario(workload="set", nemesis=("membership",), options=_CHANGING, seeds=300),
         raft=NewHalfDecides,
     ),
 )

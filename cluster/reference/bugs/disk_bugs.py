@@ -161,28 +161,28 @@ BUGS = (
         GoesOnAfterFailedSync,
         shows="EIO at an fsync of the log",
         caught_by=("durability", "raft", "set"),
-        way=BugScenario(workload="set", nemesis=("disk",), options=_PACE),
+        scenario=BugScenario(workload="set", nemesis=("disk",), options=_PACE),
         replica=GoesOnAfterFailedSync,
     ),
     bug_of(
         HalfWrites,
         shows="a disk that fills up under the log, and a restart",
         caught_by=("durability", "raft", "set", "errors"),
-        way=BugScenario(workload="set", nemesis=("disk",), options=_PACE, seeds=80),
+        scenario=BugScenario(workload="set", nemesis=("disk",), options=_PACE, seeds=80),
         replica=HalfWrites,
     ),
     bug_of(
         SegmentNameNotSynced,
         shows="a power loss after a new segment was begun; the disk's ledger shows it without one",
         caught_by=("durability", "raft", "set", "errors"),
-        way=BugScenario(workload="set", nemesis=("power",), options=_PACE),
+        scenario=BugScenario(workload="set", nemesis=("power",), options=_PACE),
         replica=SegmentNameNotSynced,
     ),
     bug_of(
         StoreSwapNotSynced,
         shows="a power loss just after a store was replaced; the disk's ledger shows it without one",
         caught_by=("durability",),
-        way=BugScenario(
+        scenario=BugScenario(
             workload="set",
             nemesis=("kill",),
             time_limit_s=3.0,
@@ -195,14 +195,16 @@ BUGS = (
         TornTailKept,
         shows="a torn frame, and two restarts",
         caught_by=("errors", "raft", "restart loop"),
-        way=BugScenario(workload="set", nemesis=("crash-replay", "power"), options=_PACE, seeds=80),
+        scenario=BugScenario(
+            workload="set", nemesis=("crash-replay", "power"), options=_PACE, seeds=80
+        ),
         journal=TornTailKept,
     ),
     bug_of(
         DamageTakenForTornTail,
         shows="a damaged byte in the middle of the log, in a cluster without another copy",
         caught_by=("set", "durability"),
-        way=BugScenario(
+        scenario=BugScenario(
             workload="set",
             nodes=1,
             options={"durability": "snapshot", "snapshot_threshold": 100_000},
@@ -219,7 +221,7 @@ BUGS = (
         AppliedBehindCommitRefused,
         shows="any restart before the commit index is written",
         caught_by=("errors",),
-        way=BugScenario(workload="set", nemesis=("kill",)),
+        scenario=BugScenario(workload="set", nemesis=("kill",)),
         raft=AppliedBehindCommitRefused,
     ),
 )

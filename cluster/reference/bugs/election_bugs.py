@@ -45,7 +45,7 @@ class VoteBeforeSync(Raft):
 
     def _promise(self, message: Message) -> None:
         if isinstance(message, VoteReply):
-            self._say(message)
+            self._send_now(message)
         else:
             super()._promise(message)
 
@@ -117,21 +117,21 @@ BUGS = (
         VoteForgotten,
         shows="a voter that restarts within a term with two candidates",
         caught_by=_CAUGHT,
-        way=_KILLS_WHILE_ELECTING,
+        scenario=_KILLS_WHILE_ELECTING,
         raft=VoteForgotten,
     ),
     bug_of(
         TermForgotten,
         shows="restarts soon after elections",
         caught_by=_CAUGHT,
-        way=_KILLS_WHILE_ELECTING,
+        scenario=_KILLS_WHILE_ELECTING,
         raft=TermForgotten,
     ),
     bug_of(
         VoteBeforeSync,
         shows="a power loss between a vote and its fsync, and another candidate in that term",
         caught_by=_CAUGHT,
-        way=BugScenario(
+        scenario=BugScenario(
             workload="set",
             nodes=3,
             faults=_power_losses_while_voting(),
@@ -149,21 +149,21 @@ BUGS = (
         StateWithoutEntriesLost,
         shows="a voter that restarts before it gets an entry of the new term",
         caught_by=_CAUGHT,
-        way=_KILLS_WHILE_ELECTING,
+        scenario=_KILLS_WHILE_ELECTING,
         raft=StateWithoutEntriesLost,
     ),
     bug_of(
         CandidateVotesAgain,
         shows="two candidates in one term",
         caught_by=_CAUGHT,
-        way=_KILLS_WHILE_ELECTING,
+        scenario=_KILLS_WHILE_ELECTING,
         raft=CandidateVotesAgain,
     ),
     bug_of(
         OwnVoteSuffices,
         shows="two candidates in one term",
         caught_by=_CAUGHT,
-        way=_KILLS_WHILE_ELECTING,
+        scenario=_KILLS_WHILE_ELECTING,
         raft=OwnVoteSuffices,
     ),
 )

@@ -137,7 +137,7 @@ BUGS = (
         source=_SOURCE,
         shows="a bootstrap proposed in another group than 0",
         caught_by=("data keys", "registry"),
-        way=_LIFECYCLE,
+        scenario=_LIFECYCLE,
         key_applier=OtherGroupWritesKeys,
     ),
     bug_of(
@@ -145,7 +145,7 @@ BUGS = (
         source=_SOURCE,
         shows="an entry that halts one of two groups",
         caught_by=("restart loop",),
-        way=_POISONED,
+        scenario=_POISONED,
         replica=HaltEndsNode,
     ),
     bug_of(
@@ -153,7 +153,7 @@ BUGS = (
         source=_SOURCE,
         shows="a damaged log of the second group",
         caught_by=("liveness",),
-        way=_DAMAGED,
+        scenario=_DAMAGED,
         replica=OpensWithoutGroup,
     ),
     bug_of(
@@ -161,7 +161,7 @@ BUGS = (
         source=_SOURCE,
         shows="writes to another group after the storage cutover",
         caught_by=("data keys",),
-        way=_LIFECYCLE,
+        scenario=_LIFECYCLE,
         key_applier=CachePerGroup,
     ),
 )

@@ -460,12 +460,12 @@ _KEYS: Final = ("data keys",)
 _HALTS: Final = ("registry", "restart loop", "errors")
 
 
-def _bug(part: Any, way: BugScenario | None, shows: str, caught_by: tuple[str, ...]) -> Bug:
+def _bug(part: Any, scenario: BugScenario | None, shows: str, caught_by: tuple[str, ...]) -> Bug:
     factory = "key_applier" if issubclass(part, KeyApplier) else "keys"
     if issubclass(part, Replica):
         factory = "replica"
     return bug_of(
-        part, source=_SOURCE, shows=shows, caught_by=caught_by, way=way, **{factory: part}
+        part, source=_SOURCE, shows=shows, caught_by=caught_by, scenario=scenario, **{factory: part}
     )
 
 
@@ -490,6 +490,6 @@ BUGS = (
     _bug(EqualEpochRefused, _REPLAYS, "a restart of a registered node", _HALTS),
     _bug(OnlyOldLeaderEncrypts, _LEADERS, "a change of leader after the raft cutover", (*_KEYS, *_HALTS)),
     _bug(RollbackIgnored, _ROLLBACK, "a registration past the leader's check with a smaller epoch", ("registry",)),
-    bug_of(RefusedCutoverAwaited, source="this cluster had it", shows="a raft cutover during a transfer of leadership that fails", caught_by=("availability",), way=_TRANSFER_FAILS, replica=RefusedCutoverAwaited),
+    bug_of(RefusedCutoverAwaited, source="this cluster had it", shows="a raft cutover during a transfer of leadership that fails", caught_by=("availability",), scenario=_TRANSFER_FAILS, replica=RefusedCutoverAwaited),
     _bug(ClearAfterRestart, _REPLAYS, "a restart after the storage cutover, then writes", _KEYS),
 )  # fmt: skip

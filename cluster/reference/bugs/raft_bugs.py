@@ -28,7 +28,7 @@ class AppendBeforeSync(Raft):
 
     def _promise(self, message: Message) -> None:
         if isinstance(message, AppendReply):
-            self._say(message)
+            self._send_now(message)
         else:
             super()._promise(message)
 
@@ -140,70 +140,72 @@ BUGS = (
         AppendBeforeSync,
         shows="power losses of a majority right after acknowledgements",
         caught_by=("raft", "durability", "set"),
-        way=BugScenario(workload="set", seeds=80),
+        scenario=BugScenario(workload="set", seeds=80),
         raft=AppendBeforeSync,
     ),
     bug_of(
         VotesForAnyLog,
         shows="an election while some nodes lack entries",
         caught_by=("raft", "set"),
-        way=BugScenario(workload="set", seeds=80),
+        scenario=BugScenario(workload="set", seeds=80),
         raft=VotesForAnyLog,
     ),
     bug_of(
         PreviousNotChecked,
         shows="a follower whose log differs from its leader's",
         caught_by=("raft", "errors", "set"),
-        way=BugScenario(workload="set", seeds=80),
+        scenario=BugScenario(workload="set", seeds=80),
         raft=PreviousNotChecked,
     ),
     bug_of(
         LateAppendTruncates,
         shows="appends that arrive out of order",
         caught_by=("raft", "errors"),
-        way=BugScenario(workload="set", seeds=80),
+        scenario=BugScenario(workload="set", seeds=80),
         raft=LateAppendTruncates,
     ),
     bug_of(
         CommitOnOneAcknowledgement,
         shows="the loss of the two nodes that hold an entry",
         caught_by=("raft",),
-        way=BugScenario(workload="set", seeds=80),
+        scenario=BugScenario(workload="set", seeds=80),
         raft=CommitOnOneAcknowledgement,
     ),
     bug_of(
         VotesTwice,
         shows="two candidates in one term",
         caught_by=("raft", "errors"),
-        way=BugScenario(workload="set", seeds=80),
+        scenario=BugScenario(workload="set", seeds=80),
         raft=VotesTwice,
     ),
     bug_of(
         LateVotesCount,
         shows="late votes of an abandoned election",
         caught_by=("raft", "errors"),
-        way=BugScenario(workload="set", seeds=80),
+        scenario=BugScenario(workload="set", seeds=80),
         raft=LateVotesCount,
     ),
     bug_of(
         NothingKept,
         shows="restarts within a term, or after acknowledgements",
         caught_by=("raft", "errors", "set", "durability"),
-        way=BugScenario(workload="set", nemesis=("kill",), options={"interval_s": 0.3}, seeds=80),
+        scenario=BugScenario(
+            workload="set", nemesis=("kill",), options={"interval_s": 0.3}, seeds=80
+        ),
         raft=NothingKept,
     ),
     bug_of(
         EarlierTermsTaken,
         shows="a replaced leader that still sends messages",
         caught_by=("raft", "errors", "set"),
-        way=BugScenario(workload="set", nemesis=("partition",), options=_CUT_OFF, seeds=300),
+        scenario=BugScenario(workload="set", nemesis=("partition",), options=_CUT_OFF, seeds=300),
         raft=EarlierTermsTaken,
     ),
     bug_of(
         ReadBeforeFirstCommit,
         shows="a read right after a change of leader",
         caught_by=("linearizable", "raft"),
-        way=BugScenario(workload="register", seeds=80),
+        scenario=BugScenario(workload="register", seeds=80),
         raft=ReadBeforeFirstCommit,
     ),
 )

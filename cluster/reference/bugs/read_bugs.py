@@ -119,35 +119,37 @@ BUGS = (
         ReadsWhileRecovering,
         shows="a read at a node that just started",
         caught_by=("linearizable", "raft"),
-        way=BugScenario(workload="register", nemesis=("kill",), options=_CUT_OFF, seeds=80),
+        scenario=BugScenario(workload="register", nemesis=("kill",), options=_CUT_OFF, seeds=80),
         replica=ReadsWhileRecovering,
     ),
     bug_of(
         LeaderTrustsItself,
         shows="a leader that notices late that it was replaced",
         caught_by=("linearizable", "raft"),
-        way=_SLOW_LEADER,
+        scenario=_SLOW_LEADER,
         raft=LeaderTrustsItself,
     ),
     bug_of(
         LeaseByOwnClock,
         shows="a leader whose clock is slow, cut off from the others",
         caught_by=("linearizable", "raft"),
-        way=_SLOW_LEADER,
+        scenario=_SLOW_LEADER,
         raft=LeaseByOwnClock,
     ),
     bug_of(
         NeverStepsDown,
         shows="a leader that is cut off while another is elected",
         caught_by=("linearizable", "raft"),
-        way=BugScenario(workload="register", nemesis=("partition",), options=_CUT_OFF, seeds=80),
+        scenario=BugScenario(
+            workload="register", nemesis=("partition",), options=_CUT_OFF, seeds=80
+        ),
         raft=NeverStepsDown,
     ),
     bug_of(
         AnsweredByIndex,
         shows="a leader that loses uncommitted entries to another",
         caught_by=("durability", "set", "stats", "errors"),
-        way=BugScenario(workload="set", nemesis=("partition",), options=_CUT_OFF, seeds=80),
+        scenario=BugScenario(workload="set", nemesis=("partition",), options=_CUT_OFF, seeds=80),
         replica=AnsweredByIndex,
     ),
 )

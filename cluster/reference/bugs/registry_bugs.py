@@ -1,7 +1,7 @@
 """Seeded bugs of the writer registry and its applier, each a small override of one part.
 
-Each class or function is wrong in one way that the design's bug catalogue (§1.3) describes. `BUGS`
-says with which replay mode and guard each one shows.
+Each class or function is wrong in one way, as the registry that this one models once was or could
+be. `BUGS` says with which replay mode and guard each one shows.
 """
 
 from __future__ import annotations
@@ -173,7 +173,7 @@ BUGS = (
         title="an equal epoch halts",
         source=_SOURCE,
         caught_by=("registry",),
-        way=_REGISTERING,
+        scenario=_REGISTERING,
         replay="data or snapshot",
         shows="durability data or snapshot; a replayed registration without a later data entry",
         parts={"applier": EqualEpochHalts},
@@ -183,7 +183,7 @@ BUGS = (
         title="a rollback is accepted and overwrites the row",
         source=_SOURCE,
         caught_by=("registry",),
-        way=_REGISTERING,
+        scenario=_REGISTERING,
         shows="any durability and guard; a new entry with a smaller epoch",
         parts={"applier": SmallerEpochOverwrites},
     ),
@@ -192,7 +192,7 @@ BUGS = (
         title="an equal epoch writes the row",
         source=_SOURCE,
         caught_by=("registry",),
-        way=_REGISTERING,
+        scenario=_REGISTERING,
         shows="any guard; an equal epoch, replayed or registered twice",
         parts={"applier": EqualEpochWrites},
     ),
@@ -201,7 +201,7 @@ BUGS = (
         title="the registry accepts an unsupported store",
         source=_SOURCE,
         caught_by=(),
-        way=None,
+        scenario=None,
         shows="a node with a memory store, only in tests/unit/machine/test_registry_bugs.py",
         parts={"registry": _any_store_accepted},
     ),
@@ -210,7 +210,7 @@ BUGS = (
         title="an error at the end of a read is ignored",
         source=_SOURCE,
         caught_by=("registry",),
-        way=_REGISTERING,
+        scenario=_REGISTERING,
         shows="reg.close_error armed",
         parts={"registry": _close_error_ignored},
     ),
@@ -219,7 +219,7 @@ BUGS = (
         title="the epoch is tested before the identity",
         source=_SOURCE,
         caught_by=("registry",),
-        way=_REGISTERING,
+        scenario=_REGISTERING,
         shows="two node ids that share 16 bits, the second with an equal epoch",
         parts={"applier": EpochBeforeIdentity},
     ),
@@ -228,7 +228,7 @@ BUGS = (
         title="identities are not compared",
         source=_SOURCE,
         caught_by=("registry",),
-        way=_REGISTERING,
+        scenario=_REGISTERING,
         shows="two node ids that share 16 bits, the second with a larger epoch",
         parts={"applier": IdentityIgnored},
     ),
@@ -237,7 +237,7 @@ BUGS = (
         title="bootstrap and rotation without a key are skipped",
         source=_SOURCE,
         caught_by=("registry",),
-        way=_REGISTERING,
+        scenario=_REGISTERING,
         shows="a raw bootstrap or rotation entry",
         parts={"applier": MissingKekSkips},
     ),
@@ -246,7 +246,7 @@ BUGS = (
         title="the row is not synced",
         source=_SOURCE,
         caught_by=("durability",),
-        way=_REGISTERING,
+        scenario=_REGISTERING,
         shows="the false claim D1 in the ledger; a replay repairs the data",
         parts={"registry": _unsynced_row},
     ),
@@ -255,7 +255,7 @@ BUGS = (
         title="rows of different data keys are mixed",
         source=_SOURCE,
         caught_by=("registry",),
-        way=_REGISTERING,
+        scenario=_REGISTERING,
         shows="one node registered under two data keys",
         parts={"applier": KeyWithoutDek},
     ),
@@ -264,7 +264,7 @@ BUGS = (
         source=_SOURCE,
         shows="a restart with two registrations of one writer and no later data entry",
         caught_by=("registry",),
-        way=_REGISTERING,
+        scenario=_REGISTERING,
         replay="data or snapshot",
         guard="epoch",
         applier=RowsWithoutIndex,
@@ -274,7 +274,7 @@ BUGS = (
         source=_SOURCE,
         shows="a request for a smaller epoch while a larger one is not applied yet",
         caught_by=("registry",),
-        way=msgspec.structs.replace(_REGISTERING, seeds=80),
+        scenario=msgspec.structs.replace(_REGISTERING, seeds=80),
         replica=TailNotForeseen,
     ),
     bug_of(
@@ -282,7 +282,7 @@ BUGS = (
         source=_SOURCE,
         shows="a smaller epoch or a colliding identity",
         caught_by=("registry",),
-        way=_REGISTERING,
+        scenario=_REGISTERING,
         replica=RegistrationsUnchecked,
     ),
 )

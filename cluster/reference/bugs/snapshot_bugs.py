@@ -91,35 +91,37 @@ BUGS = (
         LogDroppedFirst,
         shows="a crash while a snapshot is written",
         caught_by=_BOOT,
-        way=BugScenario(workload="set", nemesis=_CRASHES, options=_STRIKES, seeds=80),
+        scenario=BugScenario(workload="set", nemesis=_CRASHES, options=_STRIKES, seeds=80),
         replica=LogDroppedFirst,
     ),
     bug_of(
         RecordBeforeSnapshot,
         shows="a crash while a snapshot is written",
         caught_by=_BOOT,
-        way=BugScenario(workload="set", nemesis=_CRASHES, options=_STRIKES, seeds=80),
+        scenario=BugScenario(workload="set", nemesis=_CRASHES, options=_STRIKES, seeds=80),
         replica=RecordBeforeSnapshot,
     ),
     bug_of(
         InstallUnrecorded,
         shows="a follower that received a snapshot and restarts",
         caught_by=_BOOT,
-        way=BugScenario(workload="set", nemesis=_CRASHES, options=_STRIKES, seeds=80),
+        scenario=BugScenario(workload="set", nemesis=_CRASHES, options=_STRIKES, seeds=80),
         journal=InstallUnrecorded,
     ),
     bug_of(
         ReleasesTooMuch,
         shows="a restart after a segment was dropped",
         caught_by=_BOOT,
-        way=BugScenario(workload="set", nemesis=("kill", "snapshot"), options=_STRIKES, seeds=80),
+        scenario=BugScenario(
+            workload="set", nemesis=("kill", "snapshot"), options=_STRIKES, seeds=80
+        ),
         journal=ReleasesTooMuch,
     ),
     bug_of(
         SnapshotWithoutTerm,
         shows="followers whose logs end at a snapshot, and a checker that expects progress",
         caught_by=("liveness", "availability", "livelock"),
-        way=BugScenario(
+        scenario=BugScenario(
             workload="set",
             nemesis=("partition", "kill", "snapshot"),
             options={
@@ -135,7 +137,7 @@ BUGS = (
         PurgesTooMuch,
         shows="a crash between a snapshot and its record in the log",
         caught_by=_BOOT,
-        way=BugScenario(workload="set", nemesis=_CRASHES, options=_STRIKES, seeds=80),
+        scenario=BugScenario(workload="set", nemesis=_CRASHES, options=_STRIKES, seeds=80),
         snapshots=PurgesTooMuch,
     ),
 )

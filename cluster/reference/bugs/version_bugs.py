@@ -239,10 +239,10 @@ _TORN: Final = _replace(_LOAD, nemesis=("crash-replay",), options=_with(interval
 _JUDGE: Final = ("timestamp reads",)
 
 
-def _bug(part: Any, way: BugScenario, shows: str, source: str = _SOURCE, **more: Any) -> Bug:
+def _bug(part: Any, scenario: BugScenario, shows: str, source: str = _SOURCE, **more: Any) -> Bug:
     field = "replica" if issubclass(part, Replica) else "machine"
     more = {"caught_by": _JUDGE, field: part, **more}
-    return bug_of(part, source=source, shows=shows, way=way, **more)
+    return bug_of(part, source=source, shows=shows, scenario=scenario, **more)
 
 
 BUGS = (

@@ -3,7 +3,7 @@
 For a registration it reads one row, decides (`decide`), computes the new row (`row_after`) and
 writes it. Each entry is one call, and the caller serialises the calls. Bootstrap and rotation halt
 the replica: they need a key-encryption key, and a node with one uses `key_applier`. All state is in
-the registry. Source: design §3.2 (steps R0-R6), §3.10 rule 2 (the index guard).
+the registry. A row keeps the index of its last change, so that a replayed entry is recognised.
 """
 
 from __future__ import annotations
@@ -149,7 +149,7 @@ class EncryptionApplier:
     def decide(
         self, row: RegistryRow | None, registration: Registration, index: int, row_index: int
     ) -> Decision:
-        """Return the decision by the rules R1 and R3-R6 of the design; the first match counts.
+        """Return the decision of the first rule that matches.
 
         The identity is compared before the epoch, because an equal epoch of another node is not a
         replay. An equal epoch comes before the index guard, so that a replay of the newest entry is
@@ -177,7 +177,7 @@ class EncryptionApplier:
         return None
 
     def _read(self, key: bytes, value: bytes | None) -> tuple[RegistryRow | None, RowSeen]:
-        """Decode a stored row. Raise RegistryValueMalformed (R2) or RegistryStorageFailed."""
+        """Decode a stored row. Raise RegistryValueMalformed or RegistryStorageFailed."""
         if value is None:
             return None, RowSeen()
         try:

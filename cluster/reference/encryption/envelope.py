@@ -1,4 +1,4 @@
-"""Encrypted envelopes, and how raft entries are wrapped in them (spec §2.6).
+"""Encrypted envelopes, and how raft entries are wrapped in them.
 
 Layout: ``version 0x01 ‖ flags 0x00 ‖ key id u32be ‖ nonce 12 ‖ ciphertext ‖ tag 16``. The associated
 data binds an envelope to its layer; `stored_values` binds those of values to their place as well.

@@ -1,8 +1,8 @@
 """The exceptions of encryption entries and the writer registry.
 
-An `EncryptionApplyError` halts the replica that applies the entry (design §4.1, appendix B): the
-applied index stays below the entry, so every restart applies it again. Other errors prevent a
-start. The messages are part of traces, so changing one changes fingerprints.
+An `EncryptionApplyError` halts the replica that applies the entry: the applied index stays below
+the entry, so every restart applies it again. Other errors prevent a start. The messages are part of
+traces, so changing one changes fingerprints.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Writer ids: the 64-bit id derived from a raft id, and its low 16 bits, which are part of nonces.
 
-Source: Fowler, Noll and Vo's FNV-1a (64 bit); the encryption design, §2.1.
+Source: Fowler, Noll and Vo's FNV-1a (64 bit).
 """
 
 from __future__ import annotations

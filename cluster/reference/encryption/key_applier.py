@@ -1,7 +1,7 @@
 """`KeyApplier`: applies bootstraps, rotations and cutovers to the replicated keystore.
 
 Order of durable writes: the rows of the writers and the row of the keystore in one batch, then the
-sidecar; the applied index moves last (spec §3.10). Everything is checked before the first of them.
+sidecar; the applied index moves last. Everything is checked before the first of them.
 An invalid entry is rejected, the same on every replica; only a failure of this replica halts it.
 """
 

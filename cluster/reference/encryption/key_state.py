@@ -3,7 +3,7 @@
 Pure decisions: the state and an entry give the next state, the same on every replica. The state is
 one row of the replicated store, so snapshots carry it; `node_keys` keeps each node's own copy. An
 entry that was applied before changes nothing, also when the row is ahead of the applied index: the
-state then holds exactly what the entry would install (spec §3.10).
+state then holds exactly what the entry would install.
 """
 
 from __future__ import annotations

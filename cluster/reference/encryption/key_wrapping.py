@@ -1,4 +1,4 @@
-"""The key-encryption key: what its file must be like, and data keys wrapped by it (spec §2.8).
+"""The key-encryption key: what its file must be like, and data keys wrapped by it.
 
 `cluster.reference.node.key_file` opens the file.
 """

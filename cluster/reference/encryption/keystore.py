@@ -1,4 +1,4 @@
-"""`Keystore`: the unwrapped data keys of a node, in memory only (spec §2.9)."""
+"""`Keystore`: the unwrapped data keys of a node, in memory only."""
 
 from __future__ import annotations
 

@@ -6,7 +6,7 @@ keystore is durable first, then the sidecar (`adopt`), then the applied index. S
 older than the store, which the next start repairs, or newer, which changes nothing.
 
 A process begins an epoch of its own, durably, before its first nonce and never earlier, so a node
-that cannot start does not use up epochs (HZ-13). Source: spec §2.7, §3.10, §5.
+that cannot start does not use up epochs.
 """
 
 from __future__ import annotations

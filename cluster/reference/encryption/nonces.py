@@ -1,4 +1,4 @@
-"""`NonceFactory`: the nonces of one process for one layer, storage or raft (spec §2.5).
+"""`NonceFactory`: the nonces of one process for one layer, storage or raft.
 
 Layout: ``node16 u16be ‖ local_epoch u16be ‖ write_count u64be``. No nonce repeats under one key,
 because the writer registry gives (key, node16) to one node, and that node makes a larger epoch

@@ -1,8 +1,8 @@
 """Encoding of encryption entries: the bytes after the opcode.
 
 Only codecs, so checkers may use them. Decoders are strict: an unknown version, a missing byte and
-an extra byte are errors, because replicas that interpret bytes differently would diverge. Layouts:
-design §2.4; all integers are big-endian.
+an extra byte are errors, because replicas that interpret bytes differently would diverge. All
+integers are big-endian.
 """
 
 from __future__ import annotations

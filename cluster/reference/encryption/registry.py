@@ -1,6 +1,6 @@
 """Storage of the writer registry: two reads and one durable write.
 
-`WriterRegistryStore` is the interface (design §1.1, §3.10), `StateStoreRegistry` the implementation
+`WriterRegistryStore` is the interface, `StateStoreRegistry` the implementation
 on a `StateStore`, and `writer_registry_for` creates it. `applier` decides what to write. Every
 failure of the store becomes `RegistryStorageFailed`, which halts the replica. The crash points
 ``reg.*_error`` and ``reg.row_corrupt`` inject such failures here.
@@ -50,7 +50,7 @@ class WriterRegistryStore(Protocol):
 
 
 class StateStoreRegistry:
-    """A `WriterRegistryStore` on a `StateStore`; `path` is the path in the durability claim D1."""
+    """A `WriterRegistryStore` on a `StateStore`; `path` is where it claims that rows are durable."""
 
     def __init__(self, store: StateStore, probe: Probe, path: str) -> None:
         self.row_writes = 0

@@ -2,8 +2,8 @@
 
 Only codecs, so checkers may use them. A row stores which node uses a data key, and its epochs. It
 is replicated like user data, under another prefix. The *index record* of a row stores the raft
-index of its last change, so that a replayed old entry is recognised (design §2.2, §3.10). Ids are
-raw binary and may contain ``|``, so a key is decoded by offset, not split.
+index of its last change, so that a replayed old entry is recognised. Ids are raw binary and may
+contain ``|``, so a key is decoded by offset, not split.
 """
 
 from __future__ import annotations

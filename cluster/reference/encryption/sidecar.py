@@ -1,4 +1,4 @@
-"""Encoding of the sidecar ``keys.json``: a node's wrapped data keys and cutovers (spec §2.7).
+"""Encoding of the sidecar ``keys.json``: a node's wrapped data keys and cutovers.
 
 Only the codec and its checks; no file is touched here. `created` and `local_epoch` belong to one
 node, everything else is equal on all nodes of a cluster.

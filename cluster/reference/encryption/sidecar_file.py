@@ -1,4 +1,4 @@
-"""Read and replace the sidecar on the disk of a node (spec §2.7)."""
+"""Read and replace the sidecar on the disk of a node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Encoding of stored values: a header, then the value as cleartext or as an envelope (spec §2.6).
+"""Encoding of stored values: a header, then the value as cleartext or as an envelope.
 
 Header: ``flags u8 ‖ expire_at u64le``. Flag bit 0 marks a tombstone, bits 1 and 2 are the state: 0
 cleartext, 1 envelope. An envelope is bound to header and key, so that it cannot be moved.

@@ -1,7 +1,7 @@
-"""The public admin methods of encryption, which refuse every change at this stage.
+"""The public admin methods of encryption, which refuse every change on a node without keys.
 
-A mutator checks leadership, then the gate, then its arguments (design §6.2). The gate is closed at
-this stage: every mutator is refused before its arguments are checked, so no client can put an
+A mutator checks leadership, then the gate, then its arguments. This gate is always closed:
+every mutator is refused before its arguments are checked, so no client can put an
 encryption entry into the log. Every answer is definite: nothing was proposed.
 """
 

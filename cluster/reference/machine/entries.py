@@ -1,7 +1,7 @@
 """Encoding of log entries: the proposal frame, the opcodes, and the lease.
 
 This module only encodes and decodes, so checkers may use it. Frame: ``0x01 ‖ proposal id u64be ‖
-payload``, payload: ``opcode u8 ‖ body`` (design §2.3). An entry without this frame is a no-op for
+payload``, payload: ``opcode u8 ‖ body``. An entry without this frame is a no-op for
 the state machine.
 
 The opcodes 0x03-0x07 are reserved for encryption: a replica halts at one that it does not know,

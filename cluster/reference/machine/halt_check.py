@@ -4,7 +4,7 @@ A committed epoch rollback or identity collision halts every replica. The leader
 the registry row, from the stored row and all unapplied registrations in its log (one writer may
 have two in flight), and refuses a registration that would halt. A refusal is definite: nothing was
 proposed. An admitted registration follows exactly these entries in the log, so it cannot halt when
-it is applied. Source: design, head ("Rollbacks and identity collisions halt").
+it is applied.
 
 The check is valid only on the leader, after it has applied the no-op of its own term. Before that
 the caller raises `NotReady`.

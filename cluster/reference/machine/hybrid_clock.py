@@ -2,7 +2,7 @@
 
 Timestamps lie at the *ceiling*, which the leader leases ahead of its wall clock with log entries
 (opcode 0x02). Only the counter grows between two leases, so a clock that is set back or that differs
-between nodes cannot make timestamps fall. Pure: the wall clock is an argument. Source: spec §8.
+between nodes cannot make timestamps fall. Pure: the wall clock is an argument.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The replicated state machine: it applies committed entries and makes their effects durable.
 
-Durability (design §3.7). Key-value entries are staged; `flush` commits all of them in one synced
+Durability. Key-value entries are staged; `flush` commits all of them in one synced
 batch with the applied index, so they are never replayed over their own effects. A registration
 makes its row durable at once. `MachineConfig.durability` defines what advances the durable applied
 index:
@@ -9,10 +9,10 @@ index:
 * ``data``: key-value batches only, so registrations are replayed after a restart;
 * ``snapshot``: like ``data``, but the node rebuilds the store from the snapshot at every start.
 
-Halting (design §4, HZ-23). A failure of this replica's store, an invalid encryption entry and a
-request for the other kind of store (with versions or without) halt the replica: `applied` stays
-below the entry, and no further entry is applied. Any other invalid entry is invalid on every
-replica; it gets an error response, and the index advances.
+Halting. A failure of this replica's store, an invalid encryption entry and a request for the other
+kind of store (with versions or without) halt the replica: `applied` stays below the entry, and no
+further entry is applied. Any other invalid entry is invalid on every replica; it gets an error
+response, and the index advances.
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ Durability = Literal["every", "data", "snapshot"]
 
 
 class MachineConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """Settings. `store_path` is the path in the durability claims D3 and D4."""
+    """Settings. `store_path` is where batches and the applied index are claimed to be durable."""
 
     durability: Durability = "data"
     store_path: str = ""
@@ -199,7 +199,7 @@ class StateMachine:
                 return  # `apply` rejected it too
 
     def flush(self) -> Outcome | None:
-        """Commit the staged entries in one synced batch with their applied index (D3).
+        """Commit the staged entries in one synced batch with their applied index.
 
         Return None, or the outcome of a halt: then `applied` is below the first staged entry, and
         none of them may be answered.
@@ -241,7 +241,7 @@ class StateMachine:
         self._probe.claim("D3", self.config.store_path)
 
     def set_durable_applied_index(self, index: int) -> None:
-        """Raise the durable applied index to `index`, with a sync (D4).
+        """Raise the durable applied index to `index`, with a sync.
 
         Call `flush` first, because the index also covers the staged entries. Raise StoreFailed.
         """

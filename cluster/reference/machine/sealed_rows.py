@@ -1,6 +1,6 @@
 """`SealedRows`: a store whose values are in envelopes, seen as if they were not.
 
-Versions are encrypted as spec §2.6 says: behind their header, which tells whether they are, and bound
+Versions are encrypted behind their header, which tells whether they are, and bound
 to header, key and timestamp. Other rows have no header and begin with `SEALED`.
 """
 

@@ -1,6 +1,6 @@
 """Encoding of snapshots: a header with the clock ceiling and the cutover index, then all rows.
 
-Only codecs; files and checksums are in `cluster.reference.storage.snapshot_files`. Layout (design §2.10):
+Only codecs; files and checksums are in `cluster.reference.storage.snapshot_files`. Layout:
 
 * header v1, 16 bytes: ``EKVTHLC1 ‖ ceiling_ms u64be``, written while the cutover is 0;
 * header v2, 26 bytes: ``EKVTHLC2 ‖ length u16be ‖ ceiling_ms u64be ‖ cutover u64be``; a longer
@@ -10,7 +10,7 @@ Only codecs; files and checksums are in `cluster.reference.storage.snapshot_file
   value)``.
 
 An `OSError` of the reader is not caught: otherwise an unreadable stream could pass for an empty
-one, as in the original bug P48, which started with an empty store.
+one, as in a bug of the original, which started with an empty store.
 """
 
 from __future__ import annotations

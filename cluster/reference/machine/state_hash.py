@@ -1,8 +1,8 @@
 """The hash of the replicated state, updated row by row.
 
 The hash is the sum modulo 2**64 of the row hashes, so the order of changes does not matter and a
-change costs the hash of one row. Replicas at the same applied index must have equal hashes (I6),
-and so must a snapshot and the state restored from it (I25). Rows that may differ between replicas
+change costs the hash of one row. Replicas at the same applied index must have equal hashes,
+and so must a snapshot and the state restored from it. Rows that may differ between replicas
 are left out: meta keys and the raft index records of registry rows. Each replica deletes old versions
 when it likes, so they stay in the hash: a meta key has the part of those that are gone.
 """

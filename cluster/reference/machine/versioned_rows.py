@@ -2,7 +2,7 @@
 
 Every write adds a version, and a deletion adds a tombstone. What a read sees follows from its
 timestamp alone: the newest version that is not later, unless that is a tombstone or has expired.
-`timestamps` are in memory, values in the store. Source: spec §2.6 and §8.
+`timestamps` are in memory, values in the store.
 
 Old versions are deleted up to a watermark (`compact`). It is durable before the first deletion, as
 *pending*, and older reads are refused from then on; it is *final* after the last one.

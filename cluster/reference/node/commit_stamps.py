@@ -3,7 +3,7 @@
 Only the leader stamps, and only after it has applied the first entry of its term. By then it has
 applied everything that earlier leaders committed, so its timestamps are later: they increase along
 the log. A lease counts as soon as it is in the leader's log, because an entry behind it is committed
-only with it. Source: spec §3.10 (5) and §8.
+only with it.
 """
 
 from __future__ import annotations

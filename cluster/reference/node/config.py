@@ -37,7 +37,7 @@ class NodeConfig(msgspec.Struct, frozen=True, kw_only=True):
     force_restore_on_start: bool = False
     """Rebuild the store from the newest snapshot at this start, even if the store is newer."""
     store: Literal["sqlite", "memory"] = "sqlite"
-    """``memory`` is refused where encryption entries may come; it exists to test this (B-S2)."""
+    """``memory`` is refused where encryption entries may come; it exists to test this."""
     snapshot_threshold: int = 10_000
     """Take a snapshot after this many applied entries; 0: never."""
     snapshots_kept: int = 3

@@ -1,14 +1,13 @@
 """The list of crash points, and the probe that strikes at them.
 
-Names follow the specification's §3.8.1 (every entry), §3.8.2 (registration), §3.8.3 to §3.8.6
-(data keys: `KEY_POINTS`), §8 (versions: `VERSION_POINTS`), §3.8.7 (local snapshot), §3.8.8
-(installing a received snapshot) and §3.8.9 (change of membership). What a strike does is up to
-the world, which provides a `Strike`. To add a crash point, add it to `CATALOGUE` and call
-`probe.reach` there.
+A name begins with the path that passes it: every entry, a registration, data keys (`KEY_POINTS`),
+versions (`VERSION_POINTS`), a local snapshot, the installation of a received one, or a change of
+membership. What a strike does is up to the world, which provides a `Strike`. To add a crash point,
+add it to `CATALOGUE` and call `probe.reach` there.
 
-The order of the `inst.*` points differs from the specification on purpose: the Raft snapshot record
-is saved before the store is replaced, so that a crash between them leads to another restore, never
-to an applied index beyond the log.
+The order of the `inst.*` points matters: the Raft snapshot record is saved before the store is
+replaced, so that a crash between them leads to another restore, never to an applied index beyond
+the log.
 """
 
 from __future__ import annotations

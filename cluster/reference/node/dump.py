@@ -1,4 +1,4 @@
-"""Read a stopped node's disk without recovering it (observation O5).
+"""Read a stopped node's disk without recovering it.
 
 Everything is opened on a copy in memory, so that reading changes nothing: a torn log tail stays
 torn, an interrupted replacement of the store stays interrupted. The result is plain data;

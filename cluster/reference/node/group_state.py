@@ -36,7 +36,7 @@ class GroupState:
         self.parts = parts
         self.disk = disk
         self.journal = opened.journal
-        self.shelf = opened.shelf
+        self.stored_snapshots = opened.stored_snapshots
         self.directory = opened.directory
         self.machine = opened.machine
         self.raft: Raft = opened.raft

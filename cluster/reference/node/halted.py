@@ -21,7 +21,7 @@ SAME_EVERYWHERE: Final = (
 class NodeHalted(Exception):
     """A replica halted while applying an entry: the process must exit with code 78.
 
-    See specification §4. `line` is the JSON object for the last line of standard error.
+    `line` is the JSON object for the last line of standard error.
     """
 
     exit_code = 78

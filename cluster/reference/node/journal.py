@@ -98,12 +98,12 @@ class Journal:
             self._highest = entries[-1].index
 
     def save_snapshot(self, meta: SnapshotMeta) -> None:
-        """Record that the snapshot at `meta` is complete (D7), durably."""
+        """Record that the snapshot at `meta` is complete, durably."""
         self._snapshot = meta
         self._log.append(self._snapshot_records(SNAPSHOT), sync=True)
 
     def reset(self, meta: SnapshotMeta) -> None:
-        """Record that a received snapshot replaces the whole log (D7), durably."""
+        """Record that a received snapshot replaces the whole log, durably."""
         self._snapshot = meta
         self._log.append(self._snapshot_records(RESET), sync=True)
         self._highest = meta.index

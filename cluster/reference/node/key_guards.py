@@ -1,9 +1,9 @@
 """The checks of data keys before a node opens its groups, and the keys that they load.
 
-They run in the order of spec §5, and a refusal changes nothing on the disk. Where a check of the
-original would keep a healthy node down, it is made elsewhere: whether the sidecar is behind the
-store, and whether this node's epochs are, is decided when the store is open (`key_applier`), and an
-epoch begins with the first nonce (`node_keys`).
+A refusal changes nothing on the disk. Where a check of the original would keep a healthy node down,
+it is made elsewhere: whether the sidecar is behind the store, and whether this node's epochs are,
+is decided when the store is open (`key_applier`), and an epoch begins with the first nonce
+(`node_keys`).
 """
 
 from __future__ import annotations

@@ -1,10 +1,9 @@
-"""Administration of data keys: the methods of spec §6 on a node with encryption.
+"""Administration of data keys: the ``admin.*`` methods of a node with encryption.
 
-Each change is checked by the leader in the order of §6.2 and proposed only if no replica would
-reject it or halt. The leader fills in what an operator would have to guess: the epochs of the
-writers, and the active key of a cutover. Nodes register themselves (`writer_registration`), so the
-public RegisterEncryptionWriter does not exist. `machine.admin_gate` answers on nodes without
-encryption.
+Each change is checked by the leader and proposed only if no replica would reject it or halt. The
+leader fills in what an operator would have to guess: the epochs of the writers, and the active key
+of a cutover. Nodes register themselves (`writer_registration`), so the public
+RegisterEncryptionWriter does not exist. `machine.admin_gate` answers on nodes without encryption.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """One node as a process: ``python -m cluster.reference.node.main --config FILE``.
 
-The only module that ends a process. The exit codes are an interface (specification §4.1):
+The only module that ends a process. The exit codes are an interface:
 
 ====  ============================================================================================
 0     stopped cleanly after SIGTERM

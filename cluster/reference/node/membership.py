@@ -1,13 +1,11 @@
 """Requests for membership changes and leadership transfer, and the membership file of a replica.
 
-Which change is allowed when is decided in `cluster.reference.raft.membership` and `cluster.reference.raft.transfer`;
-this module reads requests and makes replies. The file (durable write D8) is written when a
-configuration is applied, for people who inspect a disk. The valid configuration is the one in log
-and snapshot.
+Which change is allowed when is decided in `cluster.reference.raft.membership` and
+`cluster.reference.raft.transfer`; this module reads requests and makes replies. The file is written
+when a configuration is applied, for people who inspect a disk. The valid configuration is the one
+in log and snapshot.
 
-Specification §3.8.9 registers a new node's writer before the change. Encryption is never active
-here, so there is nothing to register, and of its crash points only those around the change itself
-exist.
+A change registers no writer: a new node registers itself (`writer_registration`).
 """
 
 from __future__ import annotations

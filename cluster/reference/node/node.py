@@ -1,10 +1,10 @@
 """All Raft groups of one process; deterministic.
 
 `Node.open` locks the data directory, then opens group after group. If group k fails, groups 1..k-1
-are closed and the lock is released (B-S3), so that the same process may try again.
+are closed and the lock is released, so that the same process may try again.
 
 A group that halts ends the process, because a restart repairs what was wrong with this node only. If
-the cause is the entry, the next start serves the other groups without this one (HZ-22).
+the cause is the entry, the next start serves the other groups without this one.
 """
 
 from __future__ import annotations
@@ -148,7 +148,7 @@ class Node:
         return earliest_ns
 
     def state(self, group: int) -> dict[str, Any] | None:
-        """Return the live state (O6) of one group, or None if it has halted."""
+        """Return the live state of one group, or None if it has halted."""
         return self._handlers.state(group) if group in self.replicas else None
 
     def arm(self, order: CrashOrder) -> None:

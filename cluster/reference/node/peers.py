@@ -1,4 +1,4 @@
-"""The membership file: the owner of a data directory and its peers (durable write D8).
+"""The membership file: the owner of a data directory and its peers.
 
 It prevents a node that is started on another node's disk from voting twice. It also shows the
 newest configuration to people who inspect the disk; the valid one is in the log.

@@ -80,7 +80,7 @@ class ProcessConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     parent: int = 0
     """Process id of the harness; this process ends with it. 0: no such process."""
     parts: tuple[str, ...] = ("cluster.reference.machine.components", "Components")
-    """Module, callable and arguments that create the replica's `Parts`."""
+    """Module, callable and arguments that create the replica's `Components`."""
 
 
 def read_process_config(path: str) -> ProcessConfig:

@@ -1,9 +1,9 @@
 """Start of one Raft group from its disk.
 
-Specification §3.6 defines the order: cut off the log's torn tail, find the newest usable snapshot,
-compare it with the store's durable applied index, and either keep the store or rebuild it from the
-snapshot. `replica` then replays committed entries. If recovery refuses to start, nothing on disk
-has changed but the torn tail.
+The order: cut off the log's torn tail, find the newest usable snapshot, compare it with the store's
+durable applied index, and either keep the store or rebuild it from the snapshot. `replica` then
+replays committed entries. If recovery refuses to start, nothing on disk has changed but the torn
+tail.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from cluster.reference.node.peers import Peers, check_peers, save_peers
 from cluster.reference.node.skipped_entries import read_skipped
 from cluster.reference.node.snapshot_source import StoredSnapshots
 from cluster.reference.node.trace_events import reconfigured
+from cluster.reference.old_fields import OldFields
 from cluster.reference.raft.config import RaftConfig, Restored
 from cluster.reference.raft.core import Raft
 from cluster.reference.raft.messages import SnapshotMeta
@@ -47,15 +48,17 @@ __all__ = ["RecoveredGroup", "open_group", "open_machine"]
 NO_SNAPSHOT = SnapshotMeta(index=0, term=0, voters=())
 
 
-class RecoveredGroup(msgspec.Struct, frozen=True, kw_only=True):
+class RecoveredGroup(msgspec.Struct, frozen=True, kw_only=True, metaclass=OldFields):
     """The parts of a replica after recovery."""
 
     journal: Journal
-    shelf: StoredSnapshots
+    stored_snapshots: StoredSnapshots
     directory: StoreDirectory
     machine: StateMachine
     raft: Raft
     snapshot_index: int
+
+    shelf = property(lambda self: self.stored_snapshots)
 
 
 def open_group(
@@ -76,7 +79,7 @@ def open_group(
     """
     root = f"g{group}"
     if config.store == "memory":
-        # Checked before anything is written: a refused start leaves the disk unchanged (B-S2).
+        # Checked before anything is written: a refused start leaves the disk unchanged.
         parts.registry(MemoryStore(), probe, f"{root}/store")
     make_directories(disk, root)
     peers_file = check_peers(disk, root, Peers(node=config.name, voters=config.peers), probe)
@@ -118,12 +121,12 @@ def _open_after_log(
     """Open snapshots, store, state machine and Raft core."""
     root = f"g{group}"
     make_files = parts.snapshots or SnapshotFiles
-    shelf = StoredSnapshots(make_files(disk, f"{root}/snap", probe))
+    stored_snapshots = StoredSnapshots(make_files(disk, f"{root}/snap", probe))
     recovered = journal.recovered
     base = _newest_snapshot(
-        shelf, recovered.snapshot, recovered.entries[0].index if recovered.entries else 0
+        stored_snapshots, recovered.snapshot, recovered.entries[0].index if recovered.entries else 0
     )
-    shelf.put(base)
+    stored_snapshots.put(base)
     directory = StoreDirectory(disk, f"{root}/store", probe)
     with ExitStack() as on_failure:
         on_failure.callback(directory.abandon)
@@ -131,7 +134,7 @@ def _open_after_log(
             config=config,
             group=group,
             directory=directory,
-            shelf=shelf,
+            stored_snapshots=stored_snapshots,
             base=base,
             parts=parts,
             probe=probe,
@@ -151,10 +154,10 @@ def _open_after_log(
             hard_state=recovered.hard_state, snapshot=base, entries=entries, applied=machine.applied
         )
         make_raft = parts.raft or Raft
-        raft = make_raft(_raft_config(config), restored_log, shelf, below, now_ns)
+        raft = make_raft(_raft_config(config), restored_log, stored_snapshots, below, now_ns)
         opened = RecoveredGroup(
             journal=journal,
-            shelf=shelf,
+            stored_snapshots=stored_snapshots,
             directory=directory,
             machine=machine,
             raft=raft,
@@ -233,7 +236,7 @@ def open_machine(
 
 
 def _newest_snapshot(
-    shelf: StoredSnapshots, recorded: SnapshotMeta, first_entry: int
+    stored_snapshots: StoredSnapshots, recorded: SnapshotMeta, first_entry: int
 ) -> SnapshotMeta:
     """Return the newest usable snapshot that the log records and continues.
 
@@ -244,11 +247,11 @@ def _newest_snapshot(
     failure: SnapshotUnusable = SnapshotMissing(
         f"the log names a snapshot at {recorded.index}; its files are gone"
     )
-    for index in sorted(shelf.files.indexes(), reverse=True):
+    for index in sorted(stored_snapshots.files.indexes(), reverse=True):
         if index > recorded.index:
             continue
         try:
-            pair = shelf.files.check(index)
+            pair = stored_snapshots.files.check(index)
         except SnapshotUnusable as error:
             failure = error
             continue
@@ -262,12 +265,13 @@ def _open_store(
     config: NodeConfig,
     group: int,
     directory: StoreDirectory,
-    shelf: StoredSnapshots,
+    stored_snapshots: StoredSnapshots,
     base: SnapshotMeta,
     parts: Components,
     probe: NodeProbe,
 ) -> tuple[StateMachine, int, bool]:
-    """Open the store; rebuild it from the snapshot at `base` where specification §3.6 requires it.
+    """Open the store; rebuild it from the snapshot at `base` if it is behind that, or
+    if the configuration says so.
 
     Return the state machine with `applied` set, the durable applied index found, and whether the
     store was rebuilt.
@@ -282,7 +286,7 @@ def _open_store(
     ceiling_ms = 0
     pairs: Iterable[tuple[bytes, bytes]] = ()
     if base.index:
-        header, pairs = restore_pairs(io.BytesIO(shelf.files.load(base.index)).read)
+        header, pairs = restore_pairs(io.BytesIO(stored_snapshots.files.load(base.index)).read)
         ceiling_ms = header.hlc_ceiling_ms
     if restore:
         store = directory.replace(pairs)

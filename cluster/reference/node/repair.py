@@ -1,4 +1,4 @@
-"""Repairs of a stopped node that cannot start: what to write in which file (spec §4.4).
+"""Repairs of a stopped node that cannot start: what to write in which file.
 
 The `plan` functions read a copy of the disk and write nothing. Each returns a `Repair` or raises
 RepairRefused; `carry_out` writes it and keeps a copy of the file that it replaces.

@@ -1,9 +1,8 @@
 """One Raft group of a node: the order of work between Raft, disk, state machine and outbox.
 
-The order is the safety argument: `cluster.reference.raft.ready` explains it, specification §3.5 lists what is
-durable when, and only this module carries it out. Deterministic: every call passes the time, and
-effects go to the outbox as soon as they are allowed, so a crash keeps what was sent and loses the
-rest.
+The order is the safety argument: `cluster.reference.raft.ready` explains it, and only this module
+carries it out. Deterministic: every call passes the time, and effects go to the outbox as soon as
+they are allowed, so a crash keeps what was sent and loses the rest.
 
 A call from outside only steps Raft; `work` then does everything that became ready. That is how
 requests that arrive together share one fsync.
@@ -394,7 +393,7 @@ class Replica(GroupState):
         for message in ready.messages_now:
             send(group, message)
         for chunk in ready.chunks:
-            self.shelf.files.spool_write(chunk.meta.index, chunk.offset, chunk.data)
+            self.stored_snapshots.files.spool_write(chunk.meta.index, chunk.offset, chunk.data)
         if ready.install is not None:
             self._abandon_proposals()
             self._drop_jobs()
@@ -577,7 +576,7 @@ class Replica(GroupState):
 
     def _release(self) -> None:
         self._drop_jobs()
-        self.shelf.files.close()
+        self.stored_snapshots.files.close()
         self.journal.close()
 
 

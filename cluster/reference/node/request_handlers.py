@@ -198,7 +198,7 @@ class RequestHandlers:
         )
 
     def state(self, group: int) -> dict[str, Any]:
-        """Return the live state O6 of one group as plain data."""
+        """Return the live state of one group as plain data."""
         replica = self._replicas[group]
         raft = replica.raft
         machine = replica.machine
@@ -327,7 +327,7 @@ class RequestHandlers:
     ) -> Reply | None:
         """Propose a registration if the leader's check allows it.
 
-        See "Who may register" at the head of the specification.
+        The check (`halt_check`) refuses a registration that would halt the replicas.
         """
         registration = Registration(
             dek_id=int(body["dek_id"]),

@@ -1,13 +1,13 @@
 """Taking a local snapshot, and installing one that a leader sent: two sequences of durable steps.
 
-Specification §3.8.7, local snapshot: file complete and durable (D6), durable applied index at or
-above it (D4), Raft snapshot record (D7), log record (D7), then compaction and purge. In this order
-a crash at any point leaves the older complete snapshot or the new one, and the durable applied
-index never covers effects that are not durable.
+A local snapshot: file complete and durable, durable applied index at or above it, Raft snapshot
+record, log record, then compaction and purge. In this order a crash at any point leaves the older
+complete snapshot or the new one, and the durable applied index never covers effects that are not
+durable.
 
-Specification §3.8.8, received snapshot, in corrected order: the file is verified and durable, the
-log records it (D7), then the store is replaced (D9). A crash between the last two leaves an applied
-index below the snapshot, hence a full restore at the next start.
+A received snapshot: the file is verified and durable, the log records it, then the store is
+replaced. A crash between the last two leaves an applied index below the snapshot, hence a full
+restore at the next start.
 """
 
 from __future__ import annotations
@@ -39,7 +39,8 @@ def take_snapshot(replica: GroupState) -> Generator[None, None, None]:
 
     Close the generator to abandon the snapshot.
     """
-    probe, machine, raft, files = replica.probe, replica.machine, replica.raft, replica.shelf.files
+    probe, machine, raft = replica.probe, replica.machine, replica.raft
+    files = replica.stored_snapshots.files
     probe.reach("snap.trigger")
     index = machine.applied
     meta = raft.meta_at(index)
@@ -58,7 +59,7 @@ def take_snapshot(replica: GroupState) -> Generator[None, None, None]:
     probe.reach("snap.raft_snap_file_written")
     replica.journal.save_snapshot(meta)
     probe.reach("snap.wal_snap_record_saved")
-    replica.shelf.put(meta)
+    replica.stored_snapshots.put(meta)
     replica.snapshot_index = index
     if probe.tracing:
         probe.emit(
@@ -93,7 +94,7 @@ def install_received(replica: GroupState, meta: SnapshotMeta) -> None:
     with values under data keys that this node does not have yet: it gets them through group 0, and
     the leader sends a snapshot again.
     """
-    probe, files, keys = replica.probe, replica.shelf.files, replica.machine.keys
+    probe, files, keys = replica.probe, replica.stored_snapshots.files, replica.machine.keys
     try:
         token = files.spool_finish()
     except SnapshotUnusable:
@@ -119,7 +120,7 @@ def install_received(replica: GroupState, meta: SnapshotMeta) -> None:
     replica.machine.set_durable_applied_index(meta.index)
     save_configuration(replica, meta.configuration)
     probe.reach("inst.peers_saved")
-    replica.shelf.put(meta)
+    replica.stored_snapshots.put(meta)
     replica.snapshot_index = meta.index
     if probe.tracing:
         probe.emit(

@@ -1,4 +1,4 @@
-"""Replace the data keys once after a start, when this node leads (spec §6.5).
+"""Replace the data keys once after a start, when this node leads.
 
 An administrator inside the node's process: it asks the node over its own port, as anybody would. If
 another node leads, the wish stays in memory until this one does or its process ends.
@@ -29,20 +29,20 @@ async def rotate_once(config: ProcessConfig, kek: bytes) -> None:
     """Create a data key for each purpose that has one; return when both are in use."""
     host, port = config.listen
     own_address = ("127.0.0.1" if host == _ANY_ADDRESS else host, port)
-    line = NodeConnection(config.node.name, own_address, config.cluster, "rotation at start")
+    connection = NodeConnection(config.node.name, own_address, config.cluster, "rotation at start")
     try:
         for purpose in _PURPOSES:
             done = False
             while not done:
                 await asyncio.sleep(_RETRY_S)
-                done = await _rotate(line, purpose, kek)
+                done = await _rotate(connection, purpose, kek)
     finally:
-        line.close()
+        connection.close()
 
 
-async def _rotate(line: NodeConnection, purpose: str, kek: bytes) -> bool:
+async def _rotate(connection: NodeConnection, purpose: str, kek: bytes) -> bool:
     """Try once. After an unknown outcome the next try may create one more key, which is harmless."""
-    present = await line.call(Request("admin.GetSidecarState", {}), _TIMEOUT_NS)
+    present = await connection.call(Request("admin.GetSidecarState", {}), _TIMEOUT_NS)
     if present.status != "ok" or not present.value["wrapped_deks_by_id"]:
         return False
     wrapped = wrap_key(kek, os.urandom(NONCE_BYTES), os.urandom(KEY_BYTES))
@@ -51,5 +51,5 @@ async def _rotate(line: NodeConnection, purpose: str, kek: bytes) -> bool:
         "new_dek_id": max(map(int, present.value["wrapped_deks_by_id"])) + 1,
         "wrapped_new_dek": b64encode(wrapped).decode(),
     }
-    reply = await line.call(Request("admin.RotateDEK", body), _TIMEOUT_NS)
+    reply = await connection.call(Request("admin.RotateDEK", body), _TIMEOUT_NS)
     return reply.status == "ok"

@@ -34,13 +34,13 @@ from cluster.trace import (
 __all__ = ["TraceEmitter", "reconfigured"]
 
 
-def reconfigured(configuration: Configuration, *, applied: bool, **life: Any) -> Reconfigured:
+def reconfigured(configuration: Configuration, *, applied: bool, **origin: Any) -> Reconfigured:
     """Return the event of a configuration that is in force, or `applied`.
 
-    `life` holds the fields that all events have.
+    `origin` holds the fields that all events have.
     """
     return Reconfigured(
-        **life,
+        **origin,
         index=configuration.index,
         voters=configuration.voters,
         outgoing=configuration.outgoing,

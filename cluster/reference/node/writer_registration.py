@@ -3,7 +3,6 @@
 After each start, rotation and cutover the node's row for the active data key must have the epoch
 that the process uses. A leader proposes the registration itself, another node asks the leader, both
 again and again until the row is applied here: an attempt whose outcome is unknown may have succeeded.
-Source: spec §5, "Registration".
 """
 
 from __future__ import annotations

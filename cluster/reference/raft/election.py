@@ -167,7 +167,7 @@ class Election(Peer):
                 self.id, name, term, pre, log.last_index, log.last_term, self.by_transfer
             )
             # A vote request implies a vote for itself, which must be durable; a pre-vote does not.
-            (self._say if pre else self._promise)(request)
+            (self._send_now if pre else self._promise)(request)
         self._count_votes(now_ns)
 
     def _become_leader(self, now_ns: int) -> None:

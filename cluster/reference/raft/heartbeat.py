@@ -49,7 +49,7 @@ class Heartbeats(Peer):
             if detect_loss:
                 progress.note_heartbeat(self._round)
             commit = min(progress.match, self.commit)
-            self._say(Heartbeat(self.id, progress.name, self.term, commit, self._round))
+            self._send_now(Heartbeat(self.id, progress.name, self.term, commit, self._round))
 
     def _on_heartbeat_reply(self, message: HeartbeatReply, now_ns: int) -> None:
         progress = self._progress.get(message.sender)

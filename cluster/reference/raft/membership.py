@@ -121,4 +121,4 @@ class Membership(Peer):
         """Ask the voter with the highest match index to start an election at once."""
         voters = [self._progress[name] for name in configuration.voters]
         newest = max(voters, key=lambda progress: progress.match)
-        self._say(TimeoutNow(self.id, newest.name, self.term))
+        self._send_now(TimeoutNow(self.id, newest.name, self.term))

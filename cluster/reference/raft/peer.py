@@ -5,7 +5,7 @@ The mixins in `election`, `heartbeat`, `replication`, `snapshot_transfer`, `read
 from another are declared here. `core.Raft` combines them. They have no state of their own, so that
 a test or a seeded bug can override any single decision in a subclass of `Raft`.
 
-There are two ways to send a message. `_say` sends before this node's disk has written (thesis
+There are two ways to send a message. `_send_now` sends before this node's disk has written (thesis
 section 10.2.1). `_promise` sends after the write: for votes, acknowledgements and replies in a new
 term.
 """
@@ -247,7 +247,7 @@ class Peer:
 
     # Basic operations.
 
-    def _say(self, message: Message) -> None:
+    def _send_now(self, message: Message) -> None:
         """Send `message` without waiting for this node's disk (`Ready.messages_now`)."""
         self._messages_now.append(message)
 

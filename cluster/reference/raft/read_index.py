@@ -38,7 +38,7 @@ class Reads(Peer):
             self._queue_read(self.id, request)
         elif self.leader and len(self._forwarded) < READS_HELD_MAX:
             self._forwarded[request] = None
-            self._say(ReadRequest(self.id, self.leader, self.term, request))
+            self._send_now(ReadRequest(self.id, self.leader, self.term, request))
         else:
             self._lost_reads.append(request)
 
@@ -110,13 +110,13 @@ class Reads(Peer):
         if requester == self.id:
             self._confirmed_reads.append(ReadState(request, index))
         else:
-            self._say(ReadReply(self.id, requester, self.term, request, index))
+            self._send_now(ReadReply(self.id, requester, self.term, request, index))
 
     def _refuse_read(self, requester: str, request: int) -> None:
         if requester == self.id:
             self._lost_reads.append(request)
         else:
-            self._say(ReadReply(self.id, requester, self.term, request, 0))
+            self._send_now(ReadReply(self.id, requester, self.term, request, 0))
 
     # Follower.
 

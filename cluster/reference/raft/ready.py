@@ -5,7 +5,7 @@ else:
 
 1. send `messages_now` – a leader may replicate in parallel with its own disk (thesis §10.2.1);
 2. spool `chunks`; when `install` is set the spooled snapshot is complete: verify it, save the raft
-   snapshot record (D7), then swap the store (D9);
+   snapshot record, then swap the store;
 3. write `entries` to the log (an entry at an existing index replaces it and everything after it),
    then `hard_state`; fsync when `must_sync`;
 4. send `messages_after` – votes and acknowledgements, which claim that the writes of step 3 are

@@ -47,7 +47,7 @@ class Replication(Peer):
                 self._start_snapshot(progress)
                 return
             entries = log.take(first, log.last_index, self.config.append_bytes_max)
-            self._say(
+            self._send_now(
                 Append(
                     self.id,
                     progress.name,

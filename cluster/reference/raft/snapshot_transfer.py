@@ -73,7 +73,7 @@ class SnapshotTransfer(Peer):
             progress.snapshot_total,
             data,
         )
-        self._say(chunk)
+        self._send_now(chunk)
 
     def _on_snapshot_reply(self, message: SnapshotReply, now_ns: int) -> None:
         progress = self._progress.get(message.sender)

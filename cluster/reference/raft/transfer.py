@@ -58,7 +58,7 @@ class LeadershipTransfer(Peer):
         progress = self._progress.get(self.transferee)
         if progress is not None and self._has_whole_log(progress):
             self.summoned = True
-            self._say(TimeoutNow(self.id, progress.name, self.term))
+            self._send_now(TimeoutNow(self.id, progress.name, self.term))
 
     def _has_whole_log(self, progress: Progress) -> bool:
         return progress.match == self.log.last_index

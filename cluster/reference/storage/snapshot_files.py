@@ -2,7 +2,7 @@
 
 The content of the stream is encoded in `cluster.reference.machine.snapshot_stream`, the metadata by the node.
 
-Files, formats as in spec §2.10 (integers big-endian):
+Files (integers big-endian):
 
 * ``<index, 16 hex digits>.fsm``: stream, CRC-32C u32 of the stream;
 * ``<index>.snap``: the raft snapshot record: the 17-byte token ``EKVT``, 0x01, index u64, CRC-32C
@@ -10,9 +10,8 @@ Files, formats as in spec §2.10 (integers big-endian):
   last. A snapshot is usable if both files are complete and the token matches the stream;
 * ``*.tmp`` and ``*.spool``: unfinished files, removed by the constructor.
 
-Every file is written under a temporary name, synced and renamed; then its directory is synced (D6,
-D7). An I/O error during a search is raised, so that an unreadable snapshot never counts as a
-missing one.
+Every file is written under a temporary name, synced and renamed; then its directory is synced. An
+I/O error during a search is raised, so that an unreadable snapshot never counts as a missing one.
 """
 
 from __future__ import annotations
@@ -121,7 +120,7 @@ class SnapshotWriter:
         self._files.probe.reach("snap.tmp_partial")
 
     def finish(self) -> bytes:
-        """Complete the file and make it durable under its final name (D6); return its token."""
+        """Complete the file and make it durable under its final name; return its token."""
         files = self._files
         probe = files.probe
         path = files.stream_path(self.index)
@@ -181,7 +180,7 @@ class SnapshotFiles:
         return SnapshotWriter(self, index, file)
 
     def save_record(self, token: bytes, meta: bytes) -> None:
-        """Write the raft snapshot record for the stream with `token`, durably (D7)."""
+        """Write the raft snapshot record for the stream with `token`, durably."""
         index, _ = decode_token(token)
         path = self.record_path(index)
         body = token + _WORD.pack(len(meta)) + meta

@@ -11,7 +11,7 @@ from typing import Protocol
 __all__ = ["APPLIED_INDEX_KEY", "StateStore", "StoreFailed", "StoreRefused"]
 
 APPLIED_INDEX_KEY = b"_meta_applied_index"
-"""The key of the durable applied index, a little-endian u64 (spec §2.10)."""
+"""The key of the durable applied index, a little-endian u64."""
 
 
 class StoreFailed(Exception):
@@ -43,7 +43,7 @@ class StateStore(Protocol):
         """Apply deletes, then puts, then the applied index, in one atomic transaction.
 
         With `sync` this batch and all earlier ones are durable on return. `applied_index` raises
-        the stored applied index; a lower value is ignored (spec §7.4). `crash_point` is reached
+        the stored applied index; a lower value is ignored. `crash_point` is reached
         between the write to the store's log and its fsync.
         """
 

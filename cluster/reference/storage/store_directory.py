@@ -1,9 +1,8 @@
 """`StoreDirectory`: the directory of a state store, and the replacement of the whole store.
 
-A replacement (spec §3.8.8, D9) fills ``<path>.tmp`` and syncs it, renames the live directory to
-``<path>.backup`` and the new one to ``<path>``, syncs the parent, and removes the backup. After a
-crash at any step, either the live directory or the backup is a complete store, and `open` uses that
-one.
+A replacement fills ``<path>.tmp`` and syncs it, renames the live directory to ``<path>.backup`` and
+the new one to ``<path>``, syncs the parent, and removes the backup. After a crash at any step,
+either the live directory or the backup is a complete store, and `open` uses that one.
 """
 
 from __future__ import annotations

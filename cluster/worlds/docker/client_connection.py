@@ -18,18 +18,18 @@ __all__ = ["ContainerConnection"]
 class ContainerConnection:
     """Implements `cluster.worlds.world.Connection`."""
 
-    def __init__(self, line: NodeConnection, running: Callable[[], bool]) -> None:
+    def __init__(self, connection: NodeConnection, running: Callable[[], bool]) -> None:
         """`running` returns whether the node's process exists."""
-        self.node = line.node
-        self._line = line
+        self.node = connection.node
+        self._connection = connection
         self._running = running
 
     async def call(self, request: Request, timeout_ns: int) -> Reply:
         """See `Connection`."""
         if not self._running():
             return refused("Unavailable", f"{self.node} is down")
-        return await self._line.call(request, timeout_ns)
+        return await self._connection.call(request, timeout_ns)
 
     def close(self) -> None:
         """See `Connection`."""
-        self._line.close()
+        self._connection.close()

@@ -40,7 +40,7 @@ The first process of a container cannot kill itself with a signal, so it exits w
 class ContainerProcess:
     """The process of a container that was just started.
 
-    Implements `Life`; create it in the event loop.
+    Implements `ProcessHandle`; create it in the event loop.
     """
 
     def __init__(self, container: Container, ended: ExitCallback) -> None:
@@ -61,13 +61,13 @@ class ContainerProcess:
             asyncio.get_running_loop().add_reader(self._descriptor, self._exited)
 
     async def signal(self, number: signal.Signals) -> None:
-        """See `Life`. Does nothing if the process has exited."""
+        """See `ProcessHandle`. Does nothing if the process has exited."""
         if self._descriptor >= 0:
             with contextlib.suppress(ProcessLookupError):
                 signal.pidfd_send_signal(self._descriptor, number)
 
     async def wait(self, timeout_s: float | None = None) -> int | None:
-        """See `Life`."""
+        """See `ProcessHandle`."""
         try:
             await asyncio.wait_for(self._finished.wait(), timeout_s)
         except TimeoutError:

@@ -158,10 +158,10 @@ class DockerHost:
     async def start(self, config: ProcessConfig, ended: ExitCallback) -> ContainerProcess:
         """See `Host`."""
         await asyncio.to_thread(self._start, config)
-        life = ContainerProcess(self.container, ended)
-        place = NodeInterface(address=self.address[0], namespace=f"/proc/{life.pid}/ns/net")
+        process = ContainerProcess(self.container, ended)
+        place = NodeInterface(address=self.address[0], namespace=f"/proc/{process.pid}/ns/net")
         await asyncio.to_thread(self._moved, place)
-        return life
+        return process
 
     async def lose_power(self) -> None:
         """See `Host`."""

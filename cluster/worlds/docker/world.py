@@ -60,7 +60,7 @@ class DockerWorld(SameHostWorld):
 
     def connect(self, node: str) -> ContainerConnection:
         """See `World`; only after `up`."""
-        return ContainerConnection(self._line(node), lambda: self.running(node))
+        return ContainerConnection(self._connect(node), lambda: self.running(node))
 
     async def start(self, node: str, **changes: Any) -> None:
         """See `World`. A restarted container has a new control group."""
@@ -97,12 +97,12 @@ class DockerWorld(SameHostWorld):
         self._limit(node)
         self._fault("limit", node)
 
-    def _apply_limits(self, node: str, life: ProcessHandle, limits: Limits) -> None:
-        super()._apply_limits(node, life, limits)
+    def _apply_limits(self, node: str, process: ProcessHandle, limits: Limits) -> None:
+        super()._apply_limits(node, process, limits)
         if node not in self._groups:
             assert self._docker.changes is not None
             try:
-                group = group_of(Path(f"/proc/{life.pid}/cgroup").read_text())
+                group = group_of(Path(f"/proc/{process.pid}/cgroup").read_text())
             except (FileNotFoundError, ProcessLookupError):
                 return
             self._groups[node] = GroupLimits(group, self._docker.changes)

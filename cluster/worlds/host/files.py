@@ -1,4 +1,4 @@
-"""`DirectoryTree`: a real directory as the `Tree` that `cluster.worlds.damage` changes.
+"""`DirectoryTree`: a real directory as the `DamageTarget` that `cluster.worlds.damage` changes.
 
 It works on any directory that the harness can write, also of other databases. Every change is
 fsynced. If the directory has an undo log (`cluster.reference.storage.undo_file`), that is removed first:
@@ -21,14 +21,14 @@ _TEMPORARY = ".reprise-swap"
 
 
 class DirectoryTree:
-    """The tree below `root`. `shelf` is a directory elsewhere for the copies that `keep` makes."""
+    """The tree below `root`. `copies` is a directory elsewhere for the copies that `keep` makes."""
 
-    def __init__(self, root: Path, shelf: Path) -> None:
+    def __init__(self, root: Path, copies: Path) -> None:
         self._root = root
-        self._copies = shelf
+        self._copies = copies
 
     def files(self) -> dict[str, int]:
-        """See `Tree`: regular files. Makes all un-synced work durable."""
+        """See `DamageTarget`: regular files. Makes all un-synced work durable."""
         shutil.rmtree(self._root / UNDO_DIRECTORY, ignore_errors=True)
         _sync_below(self._root)
         return {
@@ -38,7 +38,7 @@ class DirectoryTree:
         }
 
     def flip(self, path: str, offset: int, bit: int) -> None:
-        """See `Tree`."""
+        """See `DamageTarget`."""
         with (self._root / path).open("r+b") as file:
             file.seek(offset)
             [byte] = file.read(1)
@@ -48,20 +48,20 @@ class DirectoryTree:
             os.fsync(file.fileno())
 
     def truncate(self, path: str, size: int) -> None:
-        """See `Tree`."""
+        """See `DamageTarget`."""
         with (self._root / path).open("r+b") as file:
             file.truncate(size)
             os.fsync(file.fileno())
 
     def keep(self, path: str) -> None:
-        """See `Tree`."""
+        """See `DamageTarget`."""
         copy = self._copy_of(path)
         _remove(copy)
         copy.parent.mkdir(parents=True, exist_ok=True)
         _copy(self._root / path, copy)
 
     def restore(self, path: str) -> None:
-        """See `Tree`."""
+        """See `DamageTarget`."""
         shutil.rmtree(self._root / UNDO_DIRECTORY, ignore_errors=True)
         self.remove(path)
         (self._root / path).parent.mkdir(parents=True, exist_ok=True)
@@ -69,7 +69,7 @@ class DirectoryTree:
         _sync_below(self._root)
 
     def remove(self, path: str) -> None:
-        """See `Tree`. Of a directory only the content is removed."""
+        """See `DamageTarget`. Of a directory only the content is removed."""
         target = self._root / path
         if target.is_dir():
             for child in target.iterdir():

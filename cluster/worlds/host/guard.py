@@ -31,8 +31,9 @@ class Guard:
 
     def __init__(self, *, containers: bool = False) -> None:
         """With `containers` it also removes those, and their networks."""
+        options = [_CONTAINERS] if containers else []
         self._process = subprocess.Popen(
-            [sys.executable, "-m", "cluster.worlds.host.guard", *[_CONTAINERS] * containers],
+            [sys.executable, "-m", "cluster.worlds.host.guard", *options],
             stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,

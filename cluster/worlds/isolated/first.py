@@ -46,7 +46,7 @@ if TYPE_CHECKING:
         """Limit of open files; 0: that of the harness."""
         directory: str
         """Where the program starts."""
-        ways: list[tuple[str, str]]
+        passages: list[tuple[str, str]]
         """(folder that the user may not enter, folder below it that the program needs). The first is
         replaced by one that leads only to such folders."""
         program: str
@@ -97,7 +97,7 @@ def main() -> int:
 def _run_first(order: Order) -> NoReturn:
     """Be process 1 of the namespace."""
     try:
-        _say(os.readlink("/proc/self"))
+        _write_line(os.readlink("/proc/self"))
         _mount_all(order)
         awake, wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         signal.set_wakeup_fd(wake, warn_on_full_buffer=False)
@@ -113,18 +113,18 @@ def _run_first(order: Order) -> NoReturn:
                 if code == 0 and _others_run():
                     os.write(2, f"\n{LEFT_RUNNING}\n".encode())
                 if code is not None:
-                    _say(str(code))
+                    _write_line(str(code))
                     os._exit(0)
             if 0 in ready:
                 line = _read_line()
                 if not line:
                     os._exit(0)
                 _signal_all(int(line))
-                _say("")
+                _write_line("")
     except BaseException as error:  # noqa: BLE001 - process 1 must not go on
         sys.stderr.write(f"{order['host']}: cannot start {order['command'][0]}: {error}\n")
         sys.stderr.flush()
-        _say(str(_NOT_STARTED))
+        _write_line(str(_NOT_STARTED))
         os._exit(0)
 
 
@@ -136,8 +136,8 @@ def _mount_all(order: Order) -> None:
     for file, path in order["binds"]:
         if os.path.exists(path):
             _mount(file, path, "", _MS_BIND)
-    needed = [(os.open(path, os.O_PATH | os.O_DIRECTORY), path) for _, path in order["ways"]]
-    for closed in {closed for closed, _ in order["ways"]}:
+    needed = [(os.open(path, os.O_PATH | os.O_DIRECTORY), path) for _, path in order["passages"]]
+    for closed in {closed for closed, _ in order["passages"]}:
         _mount("way", closed, "tmpfs", _MS_NOSUID | _MS_NODEV)
     for directory, path in needed:
         os.makedirs(path, exist_ok=True)
@@ -226,7 +226,7 @@ def _read_line() -> str:
     return line.decode()
 
 
-def _say(text: str) -> None:
+def _write_line(text: str) -> None:
     try:
         os.write(1, f"{text}\n".encode())
     except BrokenPipeError:

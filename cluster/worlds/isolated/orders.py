@@ -76,7 +76,9 @@ def make_order(
         "groups": surroundings.groups,
         "open_files": open_files,
         "directory": str(data),
-        "ways": [] if owner is None or alias else _ways([data, *_installed(searched)], owner),
+        "passages": []
+        if owner is None or alias
+        else _passages([data, *_installed(searched)], owner),
         "program": str(Path(program).absolute()),
         "command": list(command),
         "environment": {**variables, "PATH": os.pathsep.join(searched)},
@@ -103,14 +105,14 @@ def _installed(searched: Sequence[str]) -> Iterator[Path]:
         yield from filter(Path.is_dir, [folder, *(folder.parent / name for name in beside)])
 
 
-def _ways(folders: Iterable[Path], owner: tuple[int, int, list[int]]) -> list[tuple[str, str]]:
+def _passages(folders: Iterable[Path], owner: tuple[int, int, list[int]]) -> list[tuple[str, str]]:
     """Return those of `folders` that the user cannot reach, each behind the folder that is closed."""
     user, _, groups = owner
-    ways = {
+    passages = {
         str(folder.absolute()): _closed_folder(folder.absolute(), user, groups)
         for folder in folders
     }
-    return [(closed, folder) for folder, closed in ways.items() if closed]
+    return [(closed, folder) for folder, closed in passages.items() if closed]
 
 
 def _closed_folder(path: Path, user: int, groups: Sequence[int]) -> str:

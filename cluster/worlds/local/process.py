@@ -21,7 +21,7 @@ class NodeProcess:
     """A running ``python -m cluster.reference.node.main``, in its own process group so that Ctrl-C does not
     reach it.
 
-    Implements `cluster.worlds.process.host.Life`.
+    Implements `cluster.worlds.process.host.ProcessHandle`.
     """
 
     def __init__(
@@ -55,12 +55,12 @@ class NodeProcess:
         asyncio.get_running_loop().add_reader(self._descriptor, self._exited)
 
     async def signal(self, number: signal.Signals) -> None:
-        """See `Life`."""
+        """See `ProcessHandle`."""
         if self.exit_code is None:
             self._popen.send_signal(number)
 
     async def wait(self, timeout_s: float | None = None) -> int | None:
-        """See `Life`."""
+        """See `ProcessHandle`."""
         try:
             await asyncio.wait_for(self._has_ended.wait(), timeout_s)
         except TimeoutError:

@@ -28,7 +28,7 @@ class NodeRecord:
         self.trace = directory / "trace.jsonl"
         self.launching = asyncio.Lock()
         """Held while a process is being started; to end that process, wait for this lock."""
-        self.life: ProcessHandle | None = None
+        self.process: ProcessHandle | None = None
         self.intent = ""
         """Why the harness ended this process: kill, power, stop; ``""``: it did not."""
         self.paused = False
@@ -44,10 +44,10 @@ class NodeRecord:
         self.orders: list[CrashOrder] = []
         """Crash orders given while the node was stopped; they hold from its next start on."""
         self.exit_code: int | None = None
-        self.line: NodeConnection | None = None
+        self.connection: NodeConnection | None = None
         """The world's own connection to the node."""
 
-    def begin_life(self) -> None:
+    def begin_incarnation(self) -> None:
         """Count the next incarnation and reset the state of the last one."""
         self.incarnation += 1
         self.exit_code = None
@@ -62,11 +62,14 @@ class NodeRecord:
         Wait for one that is being started.
         """
         async with self.launching:
-            return self.life
+            return self.process
 
-    def last_words(self) -> str:
+    def last_output(self) -> str:
         """Return the last lines that this incarnation wrote to the log."""
         return log_tail(self.log, self.log_start)
+
+    begin_life, last_words = begin_incarnation, last_output
+    life = property(lambda self: self.process)
 
 
 def log_tail(log: Path, start: int = 0) -> str:
@@ -85,7 +88,7 @@ def exit_cause(node: NodeRecord, exit_code: int, strike: str) -> tuple[str, str]
 
     `strike` is the action of the crash point that struck, or ``""``.
     """
-    last_line = node.last_words().rpartition("\n")[2]
+    last_line = node.last_output().rpartition("\n")[2]
     if exit_code == NodeHalted.exit_code:
         return "halt", last_line
     if exit_code == -signal.SIGKILL:

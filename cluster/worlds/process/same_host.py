@@ -160,7 +160,7 @@ class SameHostWorld(ProcessWorld):
 
     def _limit(self, node: str) -> None:
         """Apply a node's limits, if it is running; otherwise its next start does."""
-        process = self._nodes[node].life
+        process = self._nodes[node].process
         if process is not None and node in self._limits:
             self._apply_limits(node, process, self._limits[node])
 

@@ -57,7 +57,7 @@ class ProcessOptions(msgspec.Struct, frozen=True, kw_only=True):
     start_timeout_ns: int = 30 * _SECOND_NS
     """How long a node may take to serve or end after its start."""
     parts: tuple[str, ...] = ("cluster.reference.machine.components", "Components")
-    """Module, callable and arguments that create the replica's `Parts` (see `ProcessConfig`)."""
+    """Module, callable and arguments that create the replica's `Components` (see `ProcessConfig`)."""
 
 
 class ProcessWorld(WallTimeline):
@@ -115,11 +115,11 @@ class ProcessWorld(WallTimeline):
         folders = {name: node.directory for name, node in self._nodes.items()}
         self._hosts = await self._site.open(self._cluster, folders)
         for node in self._nodes.values():
-            node.line = self._line(node.name)
+            node.connection = self._connect(node.name)
         await asyncio.gather(*(self.start(name) for name in self.members))
         for name in self.members:
             node = self._nodes[name]
-            if node.life is None:
+            if node.process is None:
                 raise WorldFailed(f"{name} did not come up:\n{log_tail(node.log)}")
 
     async def down(self) -> None:
@@ -129,12 +129,12 @@ class ProcessWorld(WallTimeline):
         finally:
             self._site.close()
             for node in self._nodes.values():
-                if node.line is not None:
-                    node.line.close()
+                if node.connection is not None:
+                    node.connection.close()
 
     def running(self, node: str) -> bool:
         """See `World`."""
-        return self._nodes[node].life is not None
+        return self._nodes[node].process is not None
 
     async def start(self, node: str, **changes: Any) -> None:
         """See `World`. Raises WorldFailed if the node neither serves nor ends in time."""
@@ -148,11 +148,11 @@ class ProcessWorld(WallTimeline):
     async def _start(self, node: str, changes: Mapping[str, Any]) -> None:
         assert self._hosts, "`up` comes first"
         real = self._nodes[node]
-        if real.life is not None or real.launching.locked():
+        if real.process is not None or real.launching.locked():
             return
         async with real.launching:
             real.changes = {**real.changes, **changes}
-            real.begin_life()
+            real.begin_incarnation()
             cut_at_start, drift_at_start_ppm = self._cut, real.drift_ppm
             config = self._process_config(real)
             real.changes.pop("force_restore_on_start", None)
@@ -160,27 +160,27 @@ class ProcessWorld(WallTimeline):
             process = await self._hosts[node].start(
                 config, lambda exit_code, ended_ns: self._ended(real, exit_code, ended_ns)
             )
-            real.life = process
+            real.process = process
         await self._wait_until_serving(real, process)
-        if self._cut != cut_at_start and real.life is process:
+        if self._cut != cut_at_start and real.process is process:
             await self._send_cuts(real)
-        if real.drift_ppm != drift_at_start_ppm and real.life is process:
+        if real.drift_ppm != drift_at_start_ppm and real.process is process:
             await self._send_clock_rate(real)
 
     async def _wait_until_serving(self, real: NodeRecord, process: ProcessHandle) -> None:
-        assert real.line is not None
+        assert real.connection is not None
         deadline_ns = self.now_ns() + self._options.start_timeout_ns
         groups = cycle(range(self.groups))
         while process.exit_code is None:
             # One group answers for the node: another may have halted.
             status = Request(kind="status", body={}, group=next(groups))
-            reply = await _reply_or_end(process, real.line.call(status, _ADMIN_TIMEOUT_NS))
+            reply = await _reply_or_end(process, real.connection.call(status, _ADMIN_TIMEOUT_NS))
             real.served = reply is not None and reply.status == "ok"
             if reply is None or real.served:
                 return
             if self.now_ns() > deadline_ns:
                 raise WorldFailed(
-                    f"{real.name} neither serves nor ends: {reply.message}\n{real.last_words()}"
+                    f"{real.name} neither serves nor ends: {reply.message}\n{real.last_output()}"
                 )
             await process.wait(_STATUS_INTERVAL_S)
 
@@ -239,7 +239,7 @@ class ProcessWorld(WallTimeline):
 
     def _ended(self, real: NodeRecord, exit_code: int, ended_ns: int) -> None:
         """Record the end of a process, and its cause as far as it is known."""
-        real.life = None
+        real.process = None
         real.exit_code = exit_code
         cause, message = exit_cause(real, exit_code, self._strike_action(real))
         self._trace.append(
@@ -361,10 +361,10 @@ class ProcessWorld(WallTimeline):
         A paused or stalled node handles it as soon as it continues. Raises WorldFailed if the node
         refuses, because it was not started for such requests.
         """
-        if real.life is None or real.line is None:
+        if real.process is None or real.connection is None:
             return False
         timeout_ns = _PAUSED_TIMEOUT_NS if real.paused else _ADMIN_TIMEOUT_NS
-        reply = await real.line.call(Request(kind, body, group), timeout_ns)
+        reply = await real.connection.call(Request(kind, body, group), timeout_ns)
         if reply.status == "refused" and reply.code != "Unavailable":
             raise WorldFailed(f"{real.name} refuses {kind}: {reply.message}")
         return reply.status != "refused"
@@ -373,14 +373,14 @@ class ProcessWorld(WallTimeline):
 
     def connect(self, node: str) -> Connection:
         """See `World`. Only after `up`."""
-        return self._line(node)
+        return self._connect(node)
 
     async def inspect(self, node: str, group: int = 0) -> dict[str, Any] | None:
         """See `World`."""
         real = self._nodes[node]
-        if real.life is None or real.paused or real.line is None:
+        if real.process is None or real.paused or real.connection is None:
             return None
-        reply = await real.line.call(Request("inspect.state", {}, group), _ADMIN_TIMEOUT_NS)
+        reply = await real.connection.call(Request("inspect.state", {}, group), _ADMIN_TIMEOUT_NS)
         return reply.value if reply.status == "ok" else None
 
     async def disk_dump(self, node: str) -> dict[str, Any]:
@@ -407,7 +407,7 @@ class ProcessWorld(WallTimeline):
         """
         return {}
 
-    def _line(self, node: str) -> NodeConnection:
+    def _connect(self, node: str) -> NodeConnection:
         return NodeConnection(node, self._hosts[node].address, self._cluster)
 
     def _capabilities(self, config: NodeConfig, options: ProcessOptions) -> frozenset[str]:

@@ -1,4 +1,4 @@
-"""A simulated disk as a `Tree` to be damaged; see `cluster.worlds.damage`.
+"""A simulated disk as a `DamageTarget` to be damaged; see `cluster.worlds.damage`.
 
 Damage takes no simulated time, and the disk's active faults do not affect it.
 """
@@ -23,7 +23,7 @@ class SimTree:
         """Path -> saved files at and below it: content by path, None for a directory."""
 
     def files(self) -> dict[str, int]:
-        """See `Tree`. Also syncs everything."""
+        """See `DamageTarget`. Also syncs everything."""
         with self._without_faults() as disk:
             found = _contents(disk, "")
             for path, content in {"": None, **found}.items():
@@ -31,11 +31,11 @@ class SimTree:
         return {path: len(content) for path, content in found.items() if content is not None}
 
     def flip(self, path: str, offset: int, bit: int) -> None:
-        """See `Tree`."""
+        """See `DamageTarget`."""
         self._place.disk.flip_bit(path, offset, bit)
 
     def truncate(self, path: str, size: int) -> None:
-        """See `Tree`."""
+        """See `DamageTarget`."""
         with self._without_faults() as disk:
             file = disk.open(path)
             file.truncate(size)
@@ -43,12 +43,12 @@ class SimTree:
             file.close()
 
     def keep(self, path: str) -> None:
-        """See `Tree`."""
+        """See `DamageTarget`."""
         with self._without_faults() as disk:
             self._kept[path] = _contents_of(disk, path)
 
     def restore(self, path: str) -> None:
-        """See `Tree`."""
+        """See `DamageTarget`."""
         with self._without_faults() as disk:
             if disk.exists(path):
                 _remove(disk, path)
@@ -60,7 +60,7 @@ class SimTree:
         self.files()
 
     def remove(self, path: str) -> None:
-        """See `Tree`. A directory itself stays."""
+        """See `DamageTarget`. A directory itself stays."""
         with self._without_faults() as disk:
             _remove(disk, path)
         self.files()

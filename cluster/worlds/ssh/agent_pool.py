@@ -50,27 +50,27 @@ def open_agents(
 
     Raises WorldMissing and WorldFailed; then no agent is left running.
     """
-    places = host_addresses(reach)
-    if len(places) < len(listeners):
+    addresses = host_addresses(reach)
+    if len(addresses) < len(listeners):
         raise WorldMissing(
-            f"{len(listeners)} nodes need as many hosts, but --hosts has {len(places)}"
+            f"{len(listeners)} nodes need as many hosts, but --hosts has {len(addresses)}"
         )
     opened: list[AgentClient] = []
     cache = _BundleCache()
 
     def start(number: int) -> AgentClient:
-        line = _start(places[number], reach, cache, listeners[number], as_root=as_root)
-        opened.append(line)
-        return line
+        agent = _start(addresses[number], reach, cache, listeners[number], as_root=as_root)
+        opened.append(agent)
+        return agent
 
     try:
-        lines = on_each(start, range(len(listeners)))
-        _check_distinct(lines)
+        agents = on_each(start, range(len(listeners)))
+        _check_distinct(agents)
     except BaseException:
-        for line in opened:
-            line.close()
+        for agent in opened:
+            agent.close()
         raise
-    return lines
+    return agents
 
 
 def examine(reach: SshAccess, nodes: int, *, as_root: bool = False) -> list[HostAbilities]:
@@ -78,18 +78,18 @@ def examine(reach: SshAccess, nodes: int, *, as_root: bool = False) -> list[Host
 
     No agent is left running. With `as_root` agents use sudo where that needs no password.
     """
-    lines = open_agents(reach, [Listener(_unexpected, _ignore_loss)] * nodes, as_root=as_root)
+    agents = open_agents(reach, [Listener(_unexpected, _ignore_loss)] * nodes, as_root=as_root)
     try:
-        return on_each(examined, lines)
+        return on_each(examined, agents)
     finally:
-        for line in lines:
-            line.close()
+        for agent in agents:
+            agent.close()
 
 
-def examined(line: AgentClient) -> HostAbilities:
-    """Return what the host of `line` can do. Blocks."""
-    found = msgspec.convert(line.call("examine"), HostAbilities)
-    return msgspec.structs.replace(found, address=line.address)
+def examined(agent: AgentClient) -> HostAbilities:
+    """Return what the host of `agent` can do. Blocks."""
+    found = msgspec.convert(agent.call("examine"), HostAbilities)
+    return msgspec.structs.replace(found, address=agent.address)
 
 
 def link_fault_obstacle(examined: Mapping[str, HostAbilities], word: str) -> tuple[str, str]:
@@ -145,19 +145,19 @@ def _start(
         raise
 
 
-def _check_distinct(lines: Sequence[AgentClient]) -> None:
+def _check_distinct(agents: Sequence[AgentClient]) -> None:
     """Raise WorldMissing if two hosts are the same machine.
 
     Packet rules distinguish nodes by address.
     """
     seen: dict[str, str] = {}
-    for line in lines:
-        if line.address in seen:
+    for agent in agents:
+        if agent.address in seen:
             raise WorldMissing(
-                f"{seen[line.address]} and {line.place.written} are the same host, {line.address}; "
+                f"{seen[agent.address]} and {agent.place.written} are the same host, {agent.address}; "
                 "each node needs its own"
             )
-        seen[line.address] = line.place.written
+        seen[agent.address] = agent.place.written
 
 
 def _unexpected(message: FileChunk | NodeExit | ProgramEnd) -> None:

@@ -148,8 +148,8 @@ def _program(python: ImagePython) -> tuple[str, bytes]:
 
 def _clock_library(python: ImagePython) -> Path | None:
     """Return the clock library built here, if the host can use it: then it needs no compiler."""
-    ours = int(platform.libc_ver()[1].partition(".")[2] or 0)
-    if python.machine != platform.machine() or not 0 < ours <= python.glibc:
+    local_glibc = int(platform.libc_ver()[1].partition(".")[2] or 0)
+    if python.machine != platform.machine() or not 0 < local_glibc <= python.glibc:
         return None
     try:
         return built_library(lists_directory() / "libraries")

@@ -1,8 +1,8 @@
 """Remote hosts, each with an agent that runs a node.
 
-Implements `Site`, `Host` and `Life` of `cluster.worlds.process.host`. Log and trace of a node are
-copied to its folder of the run while it runs. If the connection to an agent is lost, its node
-counts as killed (the agent ends it when its lease is over), and the world gets the reason.
+Implements `Site`, `Host` and `ProcessHandle` of `cluster.worlds.process.host`. Log and trace of a
+node are copied to its folder of the run while it runs. If the connection to an agent is lost, its
+node counts as killed (the agent ends it when its lease is over), and the world gets the reason.
 """
 
 from __future__ import annotations
@@ -50,12 +50,12 @@ _REACH_TIMEOUT_S = 3.0
 
 
 class SshProcess:
-    """A process that an agent started. Implements `Life`."""
+    """A process that an agent started. Implements `ProcessHandle`."""
 
-    def __init__(self, line: AgentClient, ended: OnExit) -> None:
+    def __init__(self, agent: AgentClient, ended: OnExit) -> None:
         self.pid = 0
         self.exit_code: int | None = None
-        self._line = line
+        self._client = agent
         self._ended = ended
         self._finished = asyncio.Event()
         self._early_exit: tuple[int, int] | None = None
@@ -67,12 +67,12 @@ class SshProcess:
             asyncio.get_running_loop().call_soon(self.finish, *self._early_exit)
 
     async def signal(self, number: signal.Signals) -> None:
-        """See `Life`."""
+        """See `ProcessHandle`."""
         if self.exit_code is None:
-            await self._line.ask("signal", number=int(number))
+            await self._client.ask("signal", number=int(number))
 
     async def wait(self, timeout_s: float | None = None) -> int | None:
-        """See `Life`."""
+        """See `ProcessHandle`."""
         try:
             await asyncio.wait_for(self._finished.wait(), timeout_s)
         except TimeoutError:
@@ -106,21 +106,21 @@ class SshHost:
         self._lost = lost
         self._is_lost = False
         self._listen: Address = ("", 0)
-        self._line: AgentClient | None = None
-        self._life: SshProcess | None = None
+        self._client: AgentClient | None = None
+        self._process: SshProcess | None = None
         self._translator: Translator | None = None
         self._loop = asyncio.get_running_loop()
         self.listener = Listener(self._receive, self._report_loss)
 
-    def open(self, line: AgentClient, examined: HostAbilities, order: OpenOrder) -> None:
-        """Open the node on the host of `line`. Blocks."""
-        self._line = line
+    def open(self, agent: AgentClient, examined: HostAbilities, order: OpenOrder) -> None:
+        """Open the node on the host of `agent`. Blocks."""
+        self._client = agent
         self.clock = HostClock(same=examined.boot == boot())
         self._translator = Translator(self.clock, self._start_ns)
-        line.follow_clock(self.clock)
-        opened = msgspec.convert(line.call("open", **msgspec.to_builtins(order)), OpenedNode)
+        agent.follow_clock(self.clock)
+        opened = msgspec.convert(agent.call("open", **msgspec.to_builtins(order)), OpenedNode)
         self.home, self.parent, self._listen = opened.home, opened.pid, opened.listen
-        self.address = (line.address, opened.listen[1])
+        self.address = (agent.address, opened.listen[1])
 
     async def start(self, config: ProcessConfig, ended: OnExit) -> SshProcess:
         """See `Host`.
@@ -129,10 +129,10 @@ class SshHost:
         """
         config = msgspec.structs.replace(config, listen=self._listen, run_start_ns=0)
         (self._folder / "config.json").write_bytes(msgspec.json.format(msgspec.json.encode(config)))
-        life = SshProcess(self._agent, ended)
-        self._life = life
-        life.begin(await self.ask("start", config=msgspec.to_builtins(config)))
-        return life
+        process = SshProcess(self._agent, ended)
+        self._process = process
+        process.begin(await self.ask("start", config=msgspec.to_builtins(config)))
+        return process
 
     async def lose_power(self) -> None:
         """See `Host`."""
@@ -162,14 +162,14 @@ class SshHost:
 
         Blocks. A second call does nothing.
         """
-        line, self._line = self._line, None
-        if line is None:
+        agent, self._client = self._client, None
+        if agent is None:
             return
         try:
             if not self._is_lost:
-                line.finish(self._folder)
+                agent.finish(self._folder)
         finally:
-            line.close()
+            agent.close()
 
     def _receive(self, message: FileChunk | NodeExit | ProgramEnd) -> None:
         assert self._translator is not None
@@ -177,7 +177,7 @@ class SshHost:
             ended_ns = self._translator.moment(message.ended_ns) + self._start_ns
             self._in_loop(self._finish, message.exit_code, ended_ns)
         elif isinstance(message, ProgramEnd):
-            raise WorldFailed("an agent of our own cluster runs the program of a system")
+            raise WorldFailed("an agent of the reference cluster runs the program of a system")
         elif message.name == _TRACE:
             _append(self._folder / _TRACE, self._translator.lines(message.data))
         elif message.name in (_LOG, DISK):
@@ -187,15 +187,15 @@ class SshHost:
         self._in_loop(self._lose, reason)
 
     def _lose(self, reason: str) -> None:
-        if self._is_lost or self._line is None:
+        if self._is_lost or self._client is None:
             return
         self._is_lost = True
         self._finish(-signal.SIGKILL, round(self._loop.time() * 1e9))
         self._lost(reason)
 
     def _finish(self, exit_code: int, ended_ns: int) -> None:
-        if self._life is not None:
-            self._life.finish(exit_code, ended_ns)
+        if self._process is not None:
+            self._process.finish(exit_code, ended_ns)
 
     def _in_loop(self, function: Callable[..., None], *arguments: Any) -> None:
         with suppress(RuntimeError):  # the loop is closed: the run is over
@@ -203,9 +203,9 @@ class SshHost:
 
     @property
     def _agent(self) -> AgentClient:
-        if self._line is None:
+        if self._client is None:
             raise WorldFailed("the world is not up: the connection to the host is closed")
-        return self._line
+        return self._client
 
 
 class SshSite:
@@ -260,31 +260,31 @@ class SshSite:
     def _open(self, cluster: str) -> Mapping[str, Host]:
         hosts = self.hosts
         found: dict[str, HostAbilities] = {}
-        lines = open_agents(self._reach, [host.listener for host in hosts.values()])
-        agents = dict(zip(hosts, lines, strict=True))
+        listeners = [host.listener for host in hosts.values()]
+        agents = dict(zip(hosts, open_agents(self._reach, listeners), strict=True))
 
         def open_node(node: str) -> None:
-            line = agents[node]
-            found[node] = examined(line)
+            agent = agents[node]
+            found[node] = examined(agent)
             order = OpenOrder(
                 cluster=cluster,
                 node=node,
-                address=line.address,
+                address=agent.address,
                 port=self._reach.node_port,
                 power_disk=self._power_disk,
                 wall_clocks=self._wall_clocks,
                 seed=self._seed,
                 kek=self._kek,
             )
-            hosts[node].open(line, found[node], order)
+            hosts[node].open(agent, found[node], order)
 
         try:
             on_each(open_node, list(hosts))
             _check_reach({node: host.address for node, host in hosts.items()}, agents)
-            on_each(lambda line: line.call("stop_listening"), lines)
+            on_each(lambda agent: agent.call("stop_listening"), [*agents.values()])
         except BaseException:
-            for line in lines:
-                line.close()
+            for agent in agents.values():
+                agent.close()
             self.hosts = {}
             raise
         self.clocks = {node: host.clock for node, host in hosts.items()}
@@ -295,14 +295,14 @@ class SshSite:
         return dict(hosts)
 
 
-def _check_reach(addresses: Mapping[str, Address], lines: Mapping[str, AgentClient]) -> None:
+def _check_reach(addresses: Mapping[str, Address], agents: Mapping[str, AgentClient]) -> None:
     """Raise WorldMissing unless the harness and every host can connect to every node's port."""
     targets = list(addresses.values())
     failures = [f"from here: {problem}" for problem in map(_unreached, targets) if problem]
-    found = on_each(lambda node: lines[node].call("reach", addresses=targets), list(lines))
+    found = on_each(lambda node: agents[node].call("reach", addresses=targets), list(agents))
     failures += [
         f"from {node}: {', '.join(problems)}"
-        for node, problems in zip(lines, found, strict=True)
+        for node, problems in zip(agents, found, strict=True)
         if problems
     ]
     if failures:

@@ -91,9 +91,9 @@ class RemoteHosts:
 
     def _open(self) -> None:
         hosts = list(self.hosts.values())
-        lines = open_agents(self._reach, [host.listener for host in hosts], as_root=True)
-        for host, line in zip(hosts, lines, strict=True):
-            host.connect(line)
+        agents = open_agents(self._reach, [host.listener for host in hosts], as_root=True)
+        for host, agent in zip(hosts, agents, strict=True):
+            host.connect(agent)
         addresses = {host.name: host.address for host in hosts}
 
         def open_host(host: RemoteHost) -> None:
@@ -111,8 +111,8 @@ class RemoteHosts:
         try:
             on_each(open_host, hosts)
         except BaseException:
-            for line in lines:
-                line.close()
+            for agent in agents:
+                agent.close()
             raise
 
 
@@ -146,10 +146,10 @@ class RemoteHost:
             raise WorldFailed(self._lost or "the connection to the host is closed")
         return self._agent
 
-    def connect(self, line: AgentClient) -> None:
-        """Use the agent `line`, and tell it regularly that we are here."""
-        line.follow_clock(HostClock(same=True))
-        self._agent, self.address = line, line.address
+    def connect(self, agent: AgentClient) -> None:
+        """Use `agent`, and tell it regularly that we are here."""
+        agent.follow_clock(HostClock(same=True))
+        self._agent, self.address = agent, agent.address
 
     def close(self) -> None:
         """End the program, undo everything there, and copy the files of its disk."""

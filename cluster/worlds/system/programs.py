@@ -89,13 +89,13 @@ def program_versions(system: System, ask: Callable[[Sequence[str]], str] | None 
     `ask` returns the first line that a command prints where the program runs; by default here.
     """
     ask = ask or version_of
-    said = {
+    outputs = {
         name: ask(_version_command(system.version, program))
         for name, program in system.versions.items()
     }
-    if not said:
+    if not outputs:
         return ask(system.version)
-    return "; ".join(f"{name}: {words}" for name, words in said.items() if words)
+    return "; ".join(f"{name}: {words}" for name, words in outputs.items() if words)
 
 
 def _version_command(command: Sequence[str], program: str | Sequence[str]) -> list[str]:

@@ -476,18 +476,18 @@ class SystemWorld(WallTimeline):
         limits = self._limits.get(node, Limits())
         await self.limit(node, msgspec.structs.replace(limits, open_files=open_files))
 
-    # -- what only our own cluster can do ----------------------------------------------------------
+    # -- what only the reference cluster can do -----------------------------------------------------
 
     async def arm(self, node: str, order: CrashOrder) -> None:
         """Refuse: other programs have no crash points."""
-        raise WorldFailed(f"{node} has no crash points: it is not a node of our own cluster")
+        raise WorldFailed(f"{node} has no crash points: it is not a node of the reference cluster")
 
     async def disarm(self, node: str) -> None:
         """Do nothing: there are no crash points."""
 
     async def disk_dump(self, node: str) -> dict[str, Any]:
         """Refuse: the format of the files is not known."""
-        raise WorldFailed(f"the disk of {node} is not one of our own cluster")
+        raise WorldFailed(f"the disk of {node} is not one of the reference cluster")
 
     # -- observation -------------------------------------------------------------------------------
 

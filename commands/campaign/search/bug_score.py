@@ -77,7 +77,7 @@ def search_bug(bug_id: str, budget_s: float | None) -> BugScore:
     of CPU are used up.
     """
     bug = get(bug_id)
-    way = bug.way
+    way = bug.scenario
     if way is None:
         raise ValueError(f"{bug_id} has no scenario")
     return _search(bug, way.seeds, budget_s, lambda seed: scenario_of(bug, way, seed))
@@ -90,9 +90,9 @@ def search_blind(
     right checkers finds the bug, or `BLIND_SEEDS` or `budget_s` seconds of CPU are used up.
     """
     bug = get(bug_id)
-    if bug.way is None:
+    if bug.scenario is None:
         raise ValueError(f"{bug_id} has no workload")
-    usual = Scenario(workload=bug.way.workload, bug=bug_id, **size)
+    usual = Scenario(workload=bug.scenario.workload, bug=bug_id, **size)
     return _search(
         bug, BLIND_SEEDS, budget_s, lambda seed: fresh_attempt(usual, seed, MIXED).scenario
     )
@@ -147,7 +147,7 @@ def score(
     """Search for each of `bugs` that has a scenario, `jobs` at a time or on `workers`; `progress` is
     called with each result. A `blind` score uses `search_blind`, with runs of this size.
     """
-    wanted = [bug.id for bug in bugs if bug.way is not None]
+    wanted = [bug.id for bug in bugs if bug.scenario is not None]
     scores: dict[str, BugScore] = {}
     search = search_bug if blind is None else partial(search_blind, size=blind)
     for found in _results(wanted, budget_s, jobs, search, workers):

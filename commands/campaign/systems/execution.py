@@ -48,7 +48,7 @@ from harness.store import RunFolder
 from harness.triggers import chain_of
 from harness.user_files import missing_file
 from workloads.catalogue import WORKLOADS
-from workloads.on_systems import ON_SYSTEMS, way_for
+from workloads.on_systems import ON_SYSTEMS, variant_for
 
 __all__ = ["check_system", "client_class", "execute_system", "found_system", "unknown_placeholders"]
 
@@ -105,7 +105,7 @@ def check_system(scenario: Scenario) -> None:
     check_faults(scenario, system.versions, system.faults)
     client = client_class(kind)
     if client is not None:
-        way_for(scenario.workload, dir(client))
+        variant_for(scenario.workload, dir(client))
 
 
 def _refuse_misspelt_promise(system: System, scenario: Scenario) -> None:

@@ -27,7 +27,7 @@ from harness.runner.timeouts import ClientTimeouts, final_timeout_ns, recovery_l
 from harness.scenario import SECONDS_MAX, Scenario
 from nemesis.ready import AWAIT_SERVICE, ReadyNemesis
 from workloads.catalogue import WORKLOADS
-from workloads.on_systems import OnSystem, on_system, way_for
+from workloads.on_systems import OnSystem, on_system, variant_for
 
 __all__ = ["SystemPlan", "plan_system", "system_with_options"]
 
@@ -103,7 +103,7 @@ def plan_system(
     """Return the plan of `scenario` for a system whose client has `methods`, and whose first start took
     `first_start_ns`. Raises UserMistake.
     """
-    adapter = way_for(scenario.workload, methods)
+    adapter = variant_for(scenario.workload, methods)
     options = _options(scenario, tape, adapter, system)
     promise = options.pop(PROMISE, system.promises.get(scenario.workload, adapter.promise))
     limits = recovery_limits(system, first_start_ns)

@@ -40,14 +40,16 @@ class AcknowledgesBeforeTheDisk(Raft):
     """A follower acknowledges what a power loss can still take."""
 
     def _promise(self, message):
-        (self._say if isinstance(message, AppendReply) else self._messages_after.append)(message)
+        (self._send_now if isinstance(message, AppendReply) else self._messages_after.append)(
+            message
+        )
 
 
 class VotesBeforeTheDisk(Raft):
     """A vote is answered before it is durable."""
 
     def _promise(self, message):
-        (self._say if isinstance(message, VoteReply) else self._messages_after.append)(message)
+        (self._send_now if isinstance(message, VoteReply) else self._messages_after.append)(message)
 
 
 class VotesForAnyLog(Raft):

@@ -68,8 +68,8 @@ def test_a_conviction_for_another_reason_does_not_count(monkeypatch):
     """A bug is found when one of the checkers that must catch it says so, not by any other."""
     bug = CATALOGUE["K-9"]
     assert search_bug("K-9", None).found
-    way = msgspec.structs.replace(bug.way, seeds=1)
-    other = msgspec.structs.replace(bug, caught_by=("clocks",), way=way)
+    way = msgspec.structs.replace(bug.scenario, seeds=1)
+    other = msgspec.structs.replace(bug, caught_by=("clocks",), scenario=way)
     monkeypatch.setitem(CATALOGUE, "K-9", other)
     missed = search_bug("K-9", None)
     assert (missed.found, missed.seeds, missed.checkers) == (False, 1, ())

@@ -23,7 +23,7 @@ from harness.history.operation import Operation
 from harness.store import RunFolder
 from nemesis.catalogue import NEMESES
 from workloads.catalogue import WORKLOADS
-from workloads.on_systems import ON_SYSTEMS, way_for
+from workloads.on_systems import ON_SYSTEMS, variant_for
 
 
 @pytest.fixture(autouse=True)
@@ -62,7 +62,7 @@ def test_a_new_workload_judges_its_history() -> None:
 
     assert checker.check(run).valid is False  # type: ignore[arg-type]
     with pytest.raises(UserMistake, match="needs more methods of the client: new_id"):
-        way_for("ids.py", ["read"])
+        variant_for("ids.py", ["read"])
 
 
 NEMESIS = """from reprise import Package

@@ -23,7 +23,7 @@ from harness.checkers.run.logged_errors import LoggedErrors
 from harness.errors import UserMistake
 from harness.history.operation import Operation
 from harness.scenario import Scenario
-from workloads.on_systems import ON_SYSTEMS, READERS, REFUSED_READ, SystemClient, way_for
+from workloads.on_systems import ON_SYSTEMS, READERS, REFUSED_READ, SystemClient, variant_for
 
 KEY_VALUE = ("read", "write")
 
@@ -61,7 +61,7 @@ def carried(
     """The completions of `operations` of one client."""
 
     async def main() -> list[Operation]:
-        prototype = SystemClient(way_for(workload, methods).carry, 1)
+        prototype = SystemClient(variant_for(workload, methods).carry, 1)
         client = await prototype.open(World(connection), "n1", 0)  # type: ignore[arg-type]
         return [await client.invoke(operation) for operation in operations]
 
@@ -76,13 +76,13 @@ def planned(workload: str, system: System, methods: Any, **fields: Any) -> Any:
 
 def test_every_workload_here_runs_on_redis() -> None:
     """The client of Redis has the methods of all of them."""
-    assert [way_for(name, dir(RedisClient)) for name in ON_SYSTEMS]
+    assert [variant_for(name, dir(RedisClient)) for name in ON_SYSTEMS]
 
 
 def test_missing_methods_are_named() -> None:
     """So are the workloads that the client can run."""
     with pytest.raises(UserMistake, match=r"'append' needs .*: txn; .* run: register, set"):
-        way_for("append", KEY_VALUE)
+        variant_for("append", KEY_VALUE)
 
 
 def test_registers_become_reads_and_writes() -> None:
@@ -194,7 +194,7 @@ def test_many_keys_are_read_over_several_connections(lost: tuple[str, ...], ende
     done: list[Operation] = []
 
     async def main() -> None:
-        client = await SystemClient(way_for("set", KEY_VALUE).carry, 1).open(world, "n1", 0)
+        client = await SystemClient(variant_for("set", KEY_VALUE).carry, 1).open(world, "n1", 0)
         client._caller.tried.sent.update(dict.fromkeys(range(400)))
         done.append(await client.invoke(Operation(f="read")))
 

@@ -5,7 +5,7 @@ directories is one record. These operations are added:
 
 ``link``              a hard link; `source` is the other name
 ``mark``              a program passed the crash point `path`; `source` is what it was working on
-                      (our node: group and entry, ``g0/17``)
+                      (reference node: group and entry, ``g0/17``)
 ``no_data``           the new file is a lock: its name counts as durable
 ``fsync_failed``      EIO: what the fsync should have stored is lost, also for later fsyncs
 ``fsync_dir_failed``  the same for names

@@ -1,0 +1,17 @@
+"""`OldFields`: keeps the old names of renamed fields (`cluster.moved_names.ARGUMENTS`)."""
+
+from typing import Any
+
+import msgspec
+
+from cluster.old_names import with_new_names
+
+__all__ = ["OldFields"]
+
+
+class OldFields(msgspec.StructMeta):
+    """The metaclass of a struct whose constructor also takes the old names of its fields."""
+
+    def __call__(self, *values: Any, **keywords: Any) -> Any:
+        """Make an instance."""
+        return super().__call__(*values, **with_new_names(self.__module__, keywords))
