@@ -18,7 +18,7 @@ _PACKAGES = ("cluster", "commands", "harness", "nemesis", "workloads")
 
 
 def environment() -> dict[str, str]:
-    """Return the versions that a fingerprint depends on, our own code among them."""
+    """Return the versions that a fingerprint depends on, that of Reprise among them."""
     return {
         "code": f"{VERSION}+{_digest()}",
         "python": platform.python_version(),

@@ -30,7 +30,7 @@ from cluster.trace import (
     Started,
     Stopped,
 )
-from harness.generator.schedule import TOLD
+from harness.generator.schedule import TRIGGER_PREFIX
 from harness.history.operation import Kind, Operation
 
 __all__ = [
@@ -193,7 +193,7 @@ def trigger_event(number: int) -> str:
     """Return the `f` of the event that tells a generator that trigger `number` fired. No operation
     has this name.
     """
-    return f"{TOLD}{number}"
+    return f"{TRIGGER_PREFIX}{number}"
 
 
 def conditions_of(trigger: Trigger) -> Mapping[str, Any]:

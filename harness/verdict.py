@@ -36,7 +36,7 @@ STIMULI = "stimuli"
 OWN = (HARNESS, STIMULI)
 """Names of the harness's own verdicts among those of the checkers; they cannot earn a pass."""
 _PACKAGES = ("commands", "harness", "nemesis", "workloads")
-"""Where our checkers are; all others are of users."""
+"""Where the checkers of Reprise are; all others are of users."""
 
 
 class FactCollision(HarnessError):

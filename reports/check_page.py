@@ -16,7 +16,7 @@ from harness.checkers.checker import verdict_word
 from harness.checkers.invariant_names import name_of
 from harness.run_result import CheckResult
 from reports.facts import single_facts, tables
-from reports.page import environment
+from reports.page import render_template
 from reports.svg import Bar, cycle, timeline
 
 __all__ = ["FINDINGS_MAX", "FindingOperations", "render_check"]
@@ -24,7 +24,6 @@ __all__ = ["FINDINGS_MAX", "FindingOperations", "render_check"]
 FINDINGS_MAX: Final = 25
 """Maximum number of findings on a page; results.json has all."""
 
-_STYLE: Final = Path(__file__).parent / "assets" / "report.css"
 _HOW: Final = ("judged_by", "models", "search_steps", "search_complete", "orders_tried")
 """Facts that say how the verdict was reached."""
 
@@ -60,26 +59,25 @@ def render_check(
         for name, value in results.facts.items()
     }
     torn = f"ignored an incomplete last line: {results.torn[:60]!r}"
-    context = {
-        "verdict": verdict_word(results.valid),
-        "title": f"{Path(results.file).name} as {results.model}",
-        "headline": _headline(results),
-        "about": _about(results),
-        "command": command,
-        "notes": [*results.notes, torn] if results.torn else results.notes,
-        "findings": [
+    return render_template(
+        "check.html",
+        verdict=verdict_word(results.valid),
+        title=f"{Path(results.file).name} as {results.model}",
+        headline=_headline(results),
+        about=_about(results),
+        command=command,
+        notes=[*results.notes, torn] if results.torn else results.notes,
+        findings=[
             _finding(
                 number, found, shown[number - 1] if number <= len(shown) else FindingOperations()
             )
             for number, found in enumerate(evidence[:FINDINGS_MAX], 1)
         ],
-        "total": len(evidence),
-        "how": single_facts({name: facts[name] for name in _HOW if name in facts}),
-        "facts": single_facts(facts, without=_HOW),
-        "tables": tables(facts),
-        "style": _STYLE.read_text(encoding="utf-8"),
-    }
-    return environment().get_template("check.html").render(context)
+        total=len(evidence),
+        how=single_facts({name: facts[name] for name in _HOW if name in facts}),
+        facts=single_facts(facts, without=_HOW),
+        tables=tables(facts),
+    )
 
 
 def _headline(results: CheckResult) -> str:

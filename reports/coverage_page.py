@@ -17,7 +17,7 @@ from cluster.reference.node.crash_points import CATALOGUE
 from harness.records.coverage import CRASH, RAFT, Cell
 from harness.records.coverage_files import Coverage, page_file, read_coverage
 from harness.store import RunFolder
-from reports.page import ASSETS, environment
+from reports.page import render_template
 
 __all__ = ["Column", "Row", "growth", "matrix", "render_coverage_page", "write_coverage_page"]
 
@@ -77,23 +77,19 @@ def render_coverage_page(coverage: Coverage) -> str:
     rows = matrix(coverage.cells, columns)
     raft = [(cell, runs) for cell, runs in coverage.cells if cell[0] == RAFT]
     happened = Counter(str(cell[1]) for cell, _ in raft)
-    return (
-        environment()
-        .get_template("coverage.html")
-        .render(
-            coverage=coverage,
-            roles=ROLES,
-            phases=PHASES,
-            columns=columns,
-            rows=rows,
-            reached=sum(mark.runs > 0 for row in rows for mark in row.marks),
-            fields=len(rows) * len(columns),
-            spans=growth(coverage),
-            raft=len(raft),
-            once=sum(runs == 1 for _, runs in raft),
-            situations=happened.most_common(_SITUATIONS_MAX),
-            style=(ASSETS / "report.css").read_text(encoding="utf-8"),
-        )
+    return render_template(
+        "coverage.html",
+        coverage=coverage,
+        roles=ROLES,
+        phases=PHASES,
+        columns=columns,
+        rows=rows,
+        reached=sum(mark.runs > 0 for row in rows for mark in row.marks),
+        fields=len(rows) * len(columns),
+        spans=growth(coverage),
+        raft=len(raft),
+        once=sum(runs == 1 for _, runs in raft),
+        situations=happened.most_common(_SITUATIONS_MAX),
     )
 
 
@@ -127,8 +123,8 @@ def growth(coverage: Coverage) -> list[Span]:
     for start in range(0, coverage.runs, length):
         opened: Counter[str] = Counter()
         stretch = slice(start, start + length)
-        for way, count in zip(coverage.ways[stretch], coverage.opened[stretch], strict=True):
-            opened[way] += count
+        for origin, count in zip(coverage.ways[stretch], coverage.opened[stretch], strict=True):
+            opened[origin] += count
         total += sum(opened.values())
         spans.append(Span(min(start + length, coverage.runs), dict(opened), total))
     return spans

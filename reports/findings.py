@@ -31,6 +31,7 @@ from reports.svg import cycle
 from reports.wording import (
     ROLES,
     compact,
+    counted,
     duration_phrase,
     event_phrase,
     offset_phrase,
@@ -355,7 +356,7 @@ def _event_line(event: Event, found: Mapping[str, Any], at_ns: int, trace: Seque
     text = event_phrase(event)
     if found.get("checker") == "agreement" and isinstance(event, Applied):
         others = applied_together(event, trace) - 1
-        text += f", in one batch with {others} other{'s'[: others != 1]}" * (others > 0)
+        text += f", in one batch with {counted(others, 'other')}" if others > 0 else ""
     return Line(
         at_us=event.at_ns // 1000,
         offset=offset_phrase(event.at_ns - at_ns),

@@ -18,7 +18,7 @@ from harness.checkers.checker import verdict_word
 from harness.checkers.finding_order import finding_kinds, summary
 from harness.run_result import CheckResult, RunResult
 from harness.store import NotARunFolder, RunFolder, Store
-from reports.page import ASSETS, environment
+from reports.page import render_template
 from reports.wording import options_phrase, start_phrase, time_phrase
 
 __all__ = ["IndexRow", "index_rows", "render_index", "write_index"]
@@ -75,17 +75,13 @@ def render_index(rows: Iterable[IndexRow], title: str) -> str:
     shown = list(rows)
     counts = Counter(row.verdict for row in shown)
     order = ("invalid", "unknown", "unfinished", "valid")
-    return (
-        environment()
-        .get_template("index.html")
-        .render(
-            rows=shown,
-            choose=False,
-            start=start_phrase,
-            title=title,
-            counts=[(counts[verdict], verdict) for verdict in order if counts[verdict]],
-            style=(ASSETS / "report.css").read_text(encoding="utf-8"),
-        )
+    return render_template(
+        "index.html",
+        rows=shown,
+        choose=False,
+        start=start_phrase,
+        title=title,
+        counts=[(counts[verdict], verdict) for verdict in order if counts[verdict]],
     )
 
 

@@ -29,7 +29,7 @@ from harness.run_result import RunResult
 from harness.store import write_atomically
 from harness.version import FORMAT
 from reports.night_summary import NightRow, NightView, Past, night_view, past_of, verdict_of
-from reports.page import ASSETS, environment
+from reports.page import render_template
 from reports.verdicts import portable_command, shrink_command
 from reports.wording import start_phrase
 
@@ -70,24 +70,20 @@ def write_pages(plan: NightPlan, night: NightFolder) -> None:
 
 def render_night(view: NightView, folder: Path) -> str:
     """Return the index page, with links relative to `folder`."""
-    return (
-        environment()
-        .get_template("night.html")
-        .render(
-            view=view,
-            started=start_phrase(view.started),
-            tones=_TONES,
-            time=_time,
-            verdict=verdict_of,
-            portable=portable_command,
-            shrunk=lambda run: shrunk_page(run) if shrunk_page(run).exists() else None,
-            shrink_command=_shrink_command,
-            picture=_picture,
-            trends=(folder / "trends.png").exists(),
-            start=start_phrase,
-            link=lambda path: _link(Path(path), folder),
-            style=(ASSETS / "report.css").read_text(encoding="utf-8"),
-        )
+    return render_template(
+        "night.html",
+        view=view,
+        started=start_phrase(view.started),
+        tones=_TONES,
+        time=_time,
+        verdict=verdict_of,
+        portable=portable_command,
+        shrunk=lambda run: shrunk_page(run) if shrunk_page(run).exists() else None,
+        shrink_command=_shrink_command,
+        picture=_picture,
+        trends=(folder / "trends.png").exists(),
+        start=start_phrase,
+        link=lambda path: _link(Path(path), folder),
     )
 
 

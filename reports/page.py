@@ -35,7 +35,7 @@ from reports.totals import totals
 from reports.verdicts import headline, reproduce_command, shrink_command, stimuli
 from reports.wording import options_phrase, start_phrase, time_phrase, versions_phrase
 
-__all__ = ["ReportData", "environment", "render"]
+__all__ = ["ReportData", "environment", "render", "render_template"]
 
 ASSETS: Final = Path(__file__).parent / "assets"
 SEEDS_MAX: Final = 40
@@ -78,33 +78,37 @@ def render(data: ReportData) -> str:
     found = cards(evidence, Context(history=data.history, trace=data.trace))
     planned = planned_halts(results, data.trace)
     needed = stimuli(results)
-    context = {
-        "verdict": verdict_word(results.valid),
-        "title": str(results.workload or results.name or "run"),
-        "headline": headline(results, found, len(evidence), needed),
-        "search": results.search,
-        "seed": results.seed,
-        "totals": totals(results.search) if results.search else [],
-        "seeds_max": SEEDS_MAX,
-        "coverage": data.coverage,
-        "planned": [halt.text for halt in planned],
-        "about": _about(results, len(nodes), end_ns),
-        "command": reproduce_command(results),
-        "shrink_command": shrink_command(results),
-        "scenario": data.scenario.strip(),
-        "cards": found,
-        "cards_total": len(evidence),
-        "kinds_total": len(kinds),
-        "stimuli": needed,
-        "facts": single_facts(results.facts, without=(stimulus.fact for stimulus in needed)),
-        "tables": tables(results.facts),
-        "checkers": _checkers(checkers),
-        "events": f"{len(data.trace):,}",
-        "style": _asset("report.css"),
-        "script": "\n".join(_asset(name) for name in SCRIPTS),
-        "data": _embedded(_charts(data, nodes, end_ns, found, planned)),
-    }
-    return environment().get_template("report.html").render(context)
+    return render_template(
+        "report.html",
+        verdict=verdict_word(results.valid),
+        title=str(results.workload or results.name or "run"),
+        headline=headline(results, found, len(evidence), needed),
+        search=results.search,
+        seed=results.seed,
+        totals=totals(results.search) if results.search else [],
+        seeds_max=SEEDS_MAX,
+        coverage=data.coverage,
+        planned=[halt.text for halt in planned],
+        about=_about(results, len(nodes), end_ns),
+        command=reproduce_command(results),
+        shrink_command=shrink_command(results),
+        scenario=data.scenario.strip(),
+        cards=found,
+        cards_total=len(evidence),
+        kinds_total=len(kinds),
+        stimuli=needed,
+        facts=single_facts(results.facts, without=(stimulus.fact for stimulus in needed)),
+        tables=tables(results.facts),
+        checkers=_checkers(checkers),
+        events=f"{len(data.trace):,}",
+        script="\n".join(_asset(name) for name in SCRIPTS),
+        data=_embedded(_charts(data, nodes, end_ns, found, planned)),
+    )
+
+
+def render_template(template: str, /, **values: Any) -> str:
+    """Return the page that a template in ``assets`` makes of `values`."""
+    return environment().get_template(template).render(values)
 
 
 @cache

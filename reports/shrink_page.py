@@ -29,13 +29,13 @@ from harness.records.shrunk import Shrunk, ShrunkFiles
 from harness.run_result import CheckerResult
 from reports.findings import Card, Context, cards
 from reports.loading import read_run
-from reports.page import ASSETS, ReportData, environment
+from reports.page import ReportData, render_template
 from reports.verdicts import portable_command
 from reports.wording import compact, event_phrase, time_phrase
 
-__all__ = ["TOLD_MAX", "RunEvent", "render_shrink_page", "run_events", "write_shrink_page"]
+__all__ = ["EVENTS_MAX", "RunEvent", "render_shrink_page", "run_events", "write_shrink_page"]
 
-TOLD_MAX: Final = 150
+EVENTS_MAX: Final = 150
 """Maximum number of listed events. For a longer run the page says how many are missing."""
 
 _LISTED: Final = (Started, Stopped, Halted, HitPoint, SnapshotTaken, Installed, FalseClaim)
@@ -62,22 +62,18 @@ def render_shrink_page(data: ReportData, shrunk: Shrunk) -> str:
     """Return the HTML page of the shrunk run `data`."""
     lines = run_events(data.history, data.trace)
     sibling = shrunk.sibling
-    return (
-        environment()
-        .get_template("shrink.html")
-        .render(
-            shrunk=shrunk,
-            cards=_cards(data, shrunk),
-            lines=lines[:TOLD_MAX],
-            missing=max(0, len(lines) - TOLD_MAX),
-            common=_events(sibling.common) if sibling else [],
-            here=_events(sibling.here) if sibling else [],
-            there=_events(sibling.there) if sibling else [],
-            parted=time_phrase(sibling.parted_at_ns) if sibling else "",
-            scenario=data.scenario.strip(),
-            command=portable_command(data.results.command),
-            style=(ASSETS / "report.css").read_text(encoding="utf-8"),
-        )
+    return render_template(
+        "shrink.html",
+        shrunk=shrunk,
+        cards=_cards(data, shrunk),
+        lines=lines[:EVENTS_MAX],
+        missing=max(0, len(lines) - EVENTS_MAX),
+        common=_events(sibling.common) if sibling else [],
+        here=_events(sibling.here) if sibling else [],
+        there=_events(sibling.there) if sibling else [],
+        parted=time_phrase(sibling.parted_at_ns) if sibling else "",
+        scenario=data.scenario.strip(),
+        command=portable_command(data.results.command),
     )
 
 

@@ -85,7 +85,7 @@ def story(found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]) -> list[
         chosen += [role for other, role in roles.items() if re.search(rf"\b{other}\b", text)]
     for term in dict.fromkeys([*disputed, *_elections(before, node, at_ns)]):
         chosen += _election(before, term)
-    leader = _told_leader(before)
+    leader = _known_leader(before)
     recent = [
         event
         for event in before
@@ -169,7 +169,7 @@ def _role(own: Sequence[Event], before: Sequence[Event], node: str) -> Iterator[
             yield event
 
 
-def _told_leader(before: Sequence[Event]) -> str:
+def _known_leader(before: Sequence[Event]) -> str:
     """Return the last leader of another system, which may have answered for the finding's node."""
     led = [event for event in before if isinstance(event, RoleChanged) and event.role == "leader"]
     return led[-1].node if led and not led[-1].term else ""

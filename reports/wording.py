@@ -346,7 +346,7 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     Started: _started,
     RoleChanged: lambda event: (
         f"became {ROLES.get(event.role, event.role)}"
-        + f" of term {event.term:,}" * (event.term > 0)
+        + (f" of term {event.term:,}" if event.term > 0 else "")
     ),
     Appended: _appended,
     Committed: _committed,

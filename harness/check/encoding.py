@@ -267,10 +267,10 @@ def _string_cutter(columns: Columns, *, backwards: bool) -> Cut:
 
     `backwards` it cuts from the end, so that an unknown beginning is what remains.
     """
-    way = -1 if backwards else 1
+    step = -1 if backwards else 1
     given = np.unique(columns.argument[columns.argument != ABSENT]).tolist()
     codes = {
-        str(columns.values[code])[::way]: code
+        str(columns.values[code])[::step]: code
         for code in given
         if isinstance(columns.values[code], str)
     }
@@ -278,7 +278,7 @@ def _string_cutter(columns: Columns, *, backwards: bool) -> Cut:
     for word, following in pairwise(["", *words]):
         if following.startswith(word) and (word or not following):
             first = np.flatnonzero(columns.argument == codes[following])[0]
-            how = f"{following[::way]!r} {'ends' if backwards else 'begins'} with {word[::way]!r}"
+            how = f"{following[::step]!r} {'ends' if backwards else 'begins'} with {word[::step]!r}"
             what = f"writes a string that can be read in two ways: {how}"
             raise Misfit(int(columns.called[first]), what)
     known = frozenset(words)
@@ -287,12 +287,12 @@ def _string_cutter(columns: Columns, *, backwards: bool) -> Cut:
     def cut(value: Any) -> list[Any] | None:
         if not isinstance(value, str):
             return [value] if value is not None and not isinstance(value, list) else _items(value)
-        pieces, begin, value = [], 0, value[::way]
+        pieces, begin, value = [], 0, value[::step]
         while begin < len(value):
             ends = (begin + length for length in lengths)
             end = next((end for end in ends if value[begin:end] in known), len(value))
-            pieces.append(value[begin:end][::way])
+            pieces.append(value[begin:end][::step])
             begin = end
-        return pieces[::way]
+        return pieces[::step]
 
     return cut

@@ -2,6 +2,7 @@
 
 * ``MEANINGS`` and ``FORMS`` were tables of their own; now they are parts of the models.
 * `calls_of`, `linearizable`, `problem_with` and `Question` took a convention by its name.
+* `Paired`, `soonest` and `tell_of_compiling` have the arguments that were renamed since.
 * `calls_by_key` splits a history, `REGISTER` and `APPEND` make `Steps` from the calls of one key,
   and `search` judges them, with `harness.checkers.linearizable`. That numbers values itself, so the
   fields of `Steps` with numbered values stay empty.
@@ -21,12 +22,15 @@ from harness.check.linearizable import linearizable as judge_columns
 from harness.check.models import CONVENTIONS
 from harness.checkers.checker import Valid, Verdict
 from harness.checkers.linearizable.calls import INFINITY
+from harness.checkers.linearizable.compiled import on_compilation
 from harness.checkers.linearizable.search import Budget
 from harness.checkers.linearizable.search import search as search_calls
 from harness.checkers.linearizable.sequential import MODELS as SEQUENTIAL
+from harness.generator.combine import Candidate, earliest
+from harness.history import paired
 from harness.history.columns import Columns, columns_of
 from harness.history.operation import NEMESIS, Operation
-from harness.history.paired import Paired, other_ends
+from harness.history.paired import other_ends
 
 MEANINGS = {
     name: {f: spec.effect for f, spec in specs.items() if spec.effect is not None}
@@ -58,7 +62,7 @@ def linearizable(
     return judge_columns(columns, CONVENTIONS[convention], model, budget, **more)
 
 
-def problem_with(one: Paired, convention: str, *, keyed: bool) -> tuple[bool, str]:
+def problem_with(one: paired.Paired, convention: str, *, keyed: bool) -> tuple[bool, str]:
     """See `harness.check.operations.problem_with`."""
     return operations.problem_with(one, CONVENTIONS[convention], keyed=keyed)
 
@@ -69,6 +73,29 @@ class Question(request.Question):
     def __init__(self, path: Path, *, convention: str, **more: Any) -> None:
         super().__init__(path, specs=CONVENTIONS[convention], **more)
         self.convention = convention
+
+
+class Paired(paired.Paired, frozen=True, kw_only=True):
+    """See `harness.history.paired.Paired`."""
+
+    asked: Any
+    told: Any
+    argument: Any = None
+    result: Any = None
+
+    def __post_init__(self) -> None:
+        msgspec.structs.force_setattr(self, "argument", self.asked)
+        msgspec.structs.force_setattr(self, "result", self.told)
+
+
+def soonest(offers: Sequence[Candidate], random: Any) -> Candidate:
+    """See `harness.generator.combine.earliest`."""
+    return earliest(offers, random)
+
+
+def tell_of_compiling(tell: Callable[[], None]) -> None:
+    """See `harness.checkers.linearizable.compiled.on_compilation`."""
+    on_compilation(tell)
 
 
 class Call(msgspec.Struct, frozen=True, gc=False):

@@ -124,13 +124,13 @@ def problem_with(one: Paired, specs: Specs, *, keyed: bool) -> tuple[bool, str]:
     With `keyed`, values are [key, value], which was checked before.
     """
     spec = specs.get(one.f, OperationSpec())
-    if not spec.invoked.fits(_without_key(one.asked, keyed=keyed)):
+    if not spec.invoked.fits(_without_key(one.argument, keyed=keyed)):
         return False, f"has a value that is not {spec.invoked.words}"
-    completed = one.ok or (spec.completed_always and one.told is not None)
-    if completed and not spec.completed.fits(_without_key(one.told, keyed=keyed)):
+    completed = one.ok or (spec.completed_always and one.result is not None)
+    if completed and not spec.completed.fits(_without_key(one.result, keyed=keyed)):
         return True, f"returns a value that is not {spec.completed.words}"
     if one.ok and spec.invoked is spec.completed and spec.invoked is not ANY:
-        invoked, answer = (_without_key(value, keyed=keyed) for value in (one.asked, one.told))
+        invoked, answer = (_without_key(value, keyed=keyed) for value in (one.argument, one.result))
         problem = problem_with_answer(invoked, answer)
         return bool(problem), problem
     return False, ""

@@ -16,16 +16,16 @@ from msgspec.structs import replace
 from harness.formats.source import Source
 from harness.history.operation import Operation
 
-__all__ = ["LIFE", "renumber_processes"]
+__all__ = ["PROCESS_OFFSET", "renumber_processes"]
 
-LIFE: Final = 1_000_000
+PROCESS_OFFSET: Final = 1_000_000
 """Added to the number of a process each time it continues after ``info``. Such a file must not use
 higher numbers itself.
 """
 
 _NOTE: Final = (
     "a process invokes again after info: the operation stays open, and the process continues "
-    f"under a new number ({LIFE:,} higher)"
+    f"under a new number ({PROCESS_OFFSET:,} higher)"
 )
 
 
@@ -46,13 +46,13 @@ def renumber_processes(source: Source, operations: Iterator[Operation]) -> Itera
             if not offsets:
                 source.goes_on = True
                 source.notes.append(_NOTE)
-            offsets[process] = offsets.get(process, 0) + LIFE
+            offsets[process] = offsets.get(process, 0) + PROCESS_OFFSET
         if operation.type == "info":
             crashed.add(process)
         if not offsets:
             yield operation
             continue
-        if process >= LIFE:
+        if process >= PROCESS_OFFSET:
             raise source.damage(
                 f"has process {process}, too high in a history with processes that invoke again "
                 "after info"

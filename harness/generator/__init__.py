@@ -40,7 +40,7 @@ from harness.generator.context import Context, RandomSource, new_context
 from harness.generator.guard import validate
 from harness.generator.pace import delay, log, sleep, stagger, time_limit
 from harness.generator.schedule import (
-    TOLD,
+    TRIGGER_PREFIX,
     after,
     at,
     in_order,
@@ -60,7 +60,7 @@ __all__ = [
     "NOTHING",
     "PENDING",
     "SECOND_NS",
-    "TOLD",
+    "TRIGGER_PREFIX",
     "Answer",
     "Context",
     "Generator",

@@ -49,6 +49,7 @@ __all__ = [
     "Log",
     "Pending",
     "Sleep",
+    "Wrapper",
     "generator",
     "numbered",
     "retimed",
@@ -102,6 +103,14 @@ Answer: TypeAlias = tuple[Item, Generator] | Pending | None
 
 Generatorish: TypeAlias = Any
 """A Generator or a plain value that can be used as one: None, dict, list, tuple, function."""
+
+
+class Wrapper(msgspec.Struct, frozen=True, gc=False):
+    """A generator that passes events on to the one in its field ``inner``."""
+
+    def update(self: Any, context: Context, event: Operation) -> Any:
+        inner = self.inner.update(context, event)
+        return self if inner is self.inner else msgspec.structs.replace(self, inner=inner)
 
 
 class _Nothing(msgspec.Struct, frozen=True, gc=False):

@@ -18,17 +18,19 @@ from harness.generator.base import (
     Generator,
     Generatorish,
     Item,
+    Wrapper,
     generator,
 )
 from harness.generator.context import Context, RandomSource
 from harness.history.operation import Operation
 
 __all__ = [
-    "Offer",
+    "Candidate",
     "any_of",
     "beside",
     "concat",
     "cycle",
+    "earliest",
     "flip_flop",
     "limit",
     "mix",
@@ -36,7 +38,6 @@ __all__ = [
     "phases",
     "process_limit",
     "repeat",
-    "soonest",
     "synchronize",
     "then",
     "until_ok",
@@ -44,28 +45,28 @@ __all__ = [
 
 FOREVER = -1
 
-Offer = tuple[Item, Generator, int, int]
+Candidate = tuple[Item, Generator, int, int]
 """The answer of one of several generators: item, remaining generator, position of the generator,
 weight.
 """
 
 
-def soonest(offers: Sequence[Offer], random: RandomSource) -> Offer:
-    """Return the offer with the smallest time; there must be at least one.
+def earliest(candidates: Sequence[Candidate], random: RandomSource) -> Candidate:
+    """Return the candidate with the smallest time; there must be at least one.
 
     Ties are drawn in proportion to the weights.
     """
-    if len(offers) == 1:
-        return offers[0]
-    time_ns = min([offer[0].time_ns for offer in offers])
-    ties = [offer for offer in offers if offer[0].time_ns == time_ns]
+    if len(candidates) == 1:
+        return candidates[0]
+    time_ns = min([candidate[0].time_ns for candidate in candidates])
+    ties = [candidate for candidate in candidates if candidate[0].time_ns == time_ns]
     if len(ties) == 1:
         return ties[0]
-    draw = random.below(sum([offer[3] for offer in ties]))
-    for offer in ties:
-        draw -= offer[3]
+    draw = random.below(sum([candidate[3] for candidate in ties]))
+    for candidate in ties:
+        draw -= candidate[3]
         if draw < 0:
-            return offer
+            return candidate
     raise AssertionError("a draw is below the sum of the weights")
 
 
@@ -76,19 +77,19 @@ class _AnyOf(msgspec.Struct, frozen=True, gc=False):
     led: bool = False
 
     def operation(self, context: Context) -> Answer:
-        offers: list[Offer] = []
+        candidates: list[Candidate] = []
         pending = False
         for place, child in enumerate(self.generators):
             answer = child.operation(context)
             if answer is PENDING:
                 pending = True
             elif answer is not None:
-                offers.append((answer[0], answer[1], place, 1))
+                candidates.append((answer[0], answer[1], place, 1))
             elif self.led and place == 0:
                 return None
-        if not offers:
+        if not candidates:
             return PENDING if pending else None
-        item, left, place, _ = soonest(offers, context.random)
+        item, left, place, _ = earliest(candidates, context.random)
         return item, _AnyOf(_replaced(self.generators, place, left), self.led)
 
     def update(self, context: Context, event: Operation) -> Generator:
@@ -132,7 +133,7 @@ class _Mix(msgspec.Struct, frozen=True, gc=False):
         return self
 
 
-class _Limit(msgspec.Struct, frozen=True, gc=False):
+class _Limit(Wrapper, frozen=True, gc=False):
     remaining: int
     inner: Generator
 
@@ -144,12 +145,8 @@ class _Limit(msgspec.Struct, frozen=True, gc=False):
             return answer
         return answer[0], _Limit(self.remaining - 1, answer[1])
 
-    def update(self, context: Context, event: Operation) -> Generator:
-        inner = self.inner.update(context, event)
-        return self if inner is self.inner else _Limit(self.remaining, inner)
 
-
-class _Repeat(msgspec.Struct, frozen=True, gc=False):
+class _Repeat(Wrapper, frozen=True, gc=False):
     remaining: int
     inner: Generator
 
@@ -163,12 +160,8 @@ class _Repeat(msgspec.Struct, frozen=True, gc=False):
             return answer[0], self
         return answer[0], _Repeat(self.remaining - 1, self.inner)
 
-    def update(self, context: Context, event: Operation) -> Generator:
-        inner = self.inner.update(context, event)
-        return self if inner is self.inner else _Repeat(self.remaining, inner)
 
-
-class _Cycle(msgspec.Struct, frozen=True, gc=False):
+class _Cycle(Wrapper, frozen=True, gc=False):
     """`remaining` counts the rounds left, including the current one."""
 
     remaining: int
@@ -190,20 +183,12 @@ class _Cycle(msgspec.Struct, frozen=True, gc=False):
             inner = self.fresh
         return None
 
-    def update(self, context: Context, event: Operation) -> Generator:
-        inner = self.inner.update(context, event)
-        return self if inner is self.inner else _Cycle(self.remaining, self.fresh, inner)
 
-
-class _Synchronize(msgspec.Struct, frozen=True, gc=False):
+class _Synchronize(Wrapper, frozen=True, gc=False):
     inner: Generator
 
     def operation(self, context: Context) -> Answer:
         return self.inner.operation(context) if context.free == context.all else PENDING
-
-    def update(self, context: Context, event: Operation) -> Generator:
-        inner = self.inner.update(context, event)
-        return self if inner is self.inner else _Synchronize(inner)
 
 
 class _FlipFlop(msgspec.Struct, frozen=True, gc=False):
@@ -248,7 +233,7 @@ class _UntilOk(msgspec.Struct, frozen=True, gc=False):
         return _UntilOk(inner, active)
 
 
-class _ProcessLimit(msgspec.Struct, frozen=True, gc=False):
+class _ProcessLimit(Wrapper, frozen=True, gc=False):
     """`seen` holds all processes that could have taken an item so far."""
 
     most: int
@@ -265,10 +250,6 @@ class _ProcessLimit(msgspec.Struct, frozen=True, gc=False):
             if len(seen) <= self.most
             else None
         )
-
-    def update(self, context: Context, event: Operation) -> Generator:
-        inner = self.inner.update(context, event)
-        return self if inner is self.inner else _ProcessLimit(self.most, inner, self.seen)
 
 
 def concat(*generators: Generatorish) -> Generator:

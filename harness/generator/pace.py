@@ -17,6 +17,7 @@ from harness.generator.base import (
     Item,
     Log,
     Sleep,
+    Wrapper,
     generator,
     retimed,
 )
@@ -26,7 +27,7 @@ from harness.history.operation import Operation
 __all__ = ["delay", "log", "sleep", "stagger", "time_limit"]
 
 
-class _Stagger(msgspec.Struct, frozen=True, gc=False):
+class _Stagger(Wrapper, frozen=True, gc=False):
     """`next_ns` is the earliest time of the next item; None before the first."""
 
     double_ns: int
@@ -44,12 +45,8 @@ class _Stagger(msgspec.Struct, frozen=True, gc=False):
         following_ns = item.time_ns + context.random.below(self.double_ns)
         return item, _Stagger(self.double_ns, left, following_ns)
 
-    def update(self, context: Context, event: Operation) -> Generator:
-        inner = self.inner.update(context, event)
-        return self if inner is self.inner else _Stagger(self.double_ns, inner, self.next_ns)
 
-
-class _Delay(msgspec.Struct, frozen=True, gc=False):
+class _Delay(Wrapper, frozen=True, gc=False):
     """`next_ns` is the earliest time of the next item; None before the first."""
 
     interval_ns: int
@@ -65,12 +62,8 @@ class _Delay(msgspec.Struct, frozen=True, gc=False):
             item = retimed(item, self.next_ns)
         return item, _Delay(self.interval_ns, left, item.time_ns + self.interval_ns)
 
-    def update(self, context: Context, event: Operation) -> Generator:
-        inner = self.inner.update(context, event)
-        return self if inner is self.inner else _Delay(self.interval_ns, inner, self.next_ns)
 
-
-class _TimeLimit(msgspec.Struct, frozen=True, gc=False):
+class _TimeLimit(Wrapper, frozen=True, gc=False):
     """`end_ns` is set when the first item is returned."""
 
     limit_ns: int
@@ -88,10 +81,6 @@ class _TimeLimit(msgspec.Struct, frozen=True, gc=False):
         if end_ns is None:
             end_ns = item.time_ns + self.limit_ns
         return (item, _TimeLimit(self.limit_ns, left, end_ns)) if item.time_ns < end_ns else None
-
-    def update(self, context: Context, event: Operation) -> Generator:
-        inner = self.inner.update(context, event)
-        return self if inner is self.inner else _TimeLimit(self.limit_ns, inner, self.end_ns)
 
 
 class _Aside(msgspec.Struct, frozen=True, gc=False):

@@ -11,19 +11,27 @@ from collections.abc import Callable
 
 import msgspec
 
-from harness.generator.base import PENDING, Answer, Generator, Generatorish, generator, retimed
+from harness.generator.base import (
+    PENDING,
+    Answer,
+    Generator,
+    Generatorish,
+    Wrapper,
+    generator,
+    retimed,
+)
 from harness.generator.context import Context
 from harness.history.operation import NEMESIS, Kind, Operation
 
-__all__ = ["TOLD", "after", "at", "in_order", "on_trigger", "refused_without_leader"]
+__all__ = ["TRIGGER_PREFIX", "after", "at", "in_order", "on_trigger", "refused_without_leader"]
 
-TOLD = "moment/"
+TRIGGER_PREFIX = "moment/"
 """Prefix of the `f` of events that report a trigger; no operation has such a name."""
 
 _NO_LEADER = ("NotLeader:", "Unavailable:")
 
 
-class _At(msgspec.Struct, frozen=True, gc=False):
+class _At(Wrapper, frozen=True, gc=False):
     time_ns: int
     inner: Generator
 
@@ -33,10 +41,6 @@ class _At(msgspec.Struct, frozen=True, gc=False):
             return answer
         item, left = answer
         return (item if item.time_ns >= self.time_ns else retimed(item, self.time_ns)), left
-
-    def update(self, context: Context, event: Operation) -> Generator:
-        inner = self.inner.update(context, event)
-        return self if inner is self.inner else _At(self.time_ns, inner)
 
 
 class _After(msgspec.Struct, frozen=True, gc=False):
@@ -59,7 +63,7 @@ class _After(msgspec.Struct, frozen=True, gc=False):
         return _After(self.f, self.type, self.nth - 1, self.delay_ns, self.inner)
 
 
-class _WhenTold(msgspec.Struct, frozen=True):
+class _OnTrigger(msgspec.Struct, frozen=True):
     f: str
     delay_ns: int
     make: Callable[[str], Generatorish]
@@ -88,7 +92,7 @@ class _InOrder(msgspec.Struct, frozen=True, gc=False):
         return PENDING
 
     def update(self, context: Context, event: Operation) -> Generator:
-        if event.f.startswith(TOLD):
+        if event.f.startswith(TRIGGER_PREFIX):
             return self
         invoked, completed, begun, done = self.missing
         if event.process != NEMESIS:
@@ -148,4 +152,4 @@ def on_trigger(f: str, make: Callable[[str], Generatorish], *, delay_ns: int = 0
 
     The generator must see every event (see `after`).
     """
-    return _WhenTold(f, delay_ns, make)
+    return _OnTrigger(f, delay_ns, make)

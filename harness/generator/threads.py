@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable
 import msgspec
 
 from harness.generator.base import NOTHING, PENDING, Answer, Generator, Generatorish, generator
-from harness.generator.combine import Offer, any_of, soonest
+from harness.generator.combine import Candidate, any_of, earliest
 from harness.generator.context import CLIENTS_MASK, NEMESIS_MASK, Context, mask_of
 from harness.history.operation import Operation
 
@@ -64,16 +64,16 @@ class _Each(msgspec.Struct, frozen=True, gc=False):
     copies: tuple[tuple[int, Generator], ...] = ()
 
     def operation(self, context: Context) -> Answer:
-        offers: list[Offer] = []
+        candidates: list[Candidate] = []
         pending = False
         for thread in context.free_threads():
             answer = self._copy(context, thread).operation(context.restricted(1 << (thread + 1)))
             if answer is PENDING:
                 pending = True
             elif answer is not None:
-                offers.append((answer[0], answer[1], thread, 1))
-        if offers:
-            item, left, thread, _ = soonest(offers, context.random)
+                candidates.append((answer[0], answer[1], thread, 1))
+        if candidates:
+            item, left, thread, _ = earliest(candidates, context.random)
             return item, self._with(context, thread, left)
         # The copy of a busy thread may have an operation when the thread is free again.
         return PENDING if pending or context.free != context.all else None
@@ -105,7 +105,7 @@ class _Reserve(msgspec.Struct, frozen=True, gc=False):
     generators: tuple[Generator, ...]
 
     def operation(self, context: Context) -> Answer:
-        offers: list[Offer] = []
+        candidates: list[Candidate] = []
         pending = False
         for place, mask in enumerate(self.masks):
             restricted = context.restricted(mask)
@@ -113,10 +113,10 @@ class _Reserve(msgspec.Struct, frozen=True, gc=False):
             if answer is PENDING:
                 pending = True
             elif answer is not None:
-                offers.append((answer[0], answer[1], place, restricted.all.bit_count()))
-        if not offers:
+                candidates.append((answer[0], answer[1], place, restricted.all.bit_count()))
+        if not candidates:
             return PENDING if pending else None
-        item, left, place, _ = soonest(offers, context.random)
+        item, left, place, _ = earliest(candidates, context.random)
         return item, self._with(place, left)
 
     def update(self, context: Context, event: Operation) -> Generator:

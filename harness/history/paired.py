@@ -8,6 +8,7 @@ the history, so "before" compares two numbers.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from operator import attrgetter
 from typing import Any, Literal
 
 import msgspec
@@ -94,7 +95,7 @@ def place_of(operation: Operation) -> str:
 
 
 class Paired(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One operation. `asked` is the value of its invocation, `told` that of its completion, None if
+    """One operation. `argument` is the value of its invocation, `result` that of its completion, None if
     it has none.
 
     `type` is also ``info`` for an operation without completion. `called` and `returned` are
@@ -107,11 +108,14 @@ class Paired(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     type: Literal["ok", "fail", "info"]
     called: int
     returned: int
-    asked: Any
-    told: Any
+    argument: Any
+    result: Any
     called_ns: int
     returned_ns: int
     index: int
+
+    asked = property(attrgetter("argument"), doc="The name of `argument` in the first release.")
+    told = property(attrgetter("result"), doc="The name of `result` in the first release.")
 
     @property
     def ok(self) -> bool:
@@ -143,8 +147,8 @@ def _joined(called: int, invoked: Operation, returned: int, completed: Operation
         type=kind,
         called=called,
         returned=NEVER if kind == "info" else returned,
-        asked=invoked.value,
-        told=None if completed is None else completed.value,
+        argument=invoked.value,
+        result=None if completed is None else completed.value,
         called_ns=invoked.time_ns,
         returned_ns=-1 if completed is None else completed.time_ns,
         index=position if last.index < 0 else last.index,

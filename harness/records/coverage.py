@@ -186,7 +186,8 @@ def _amount(count: int) -> str:
 
 def _started(event: Started) -> str:
     torn = " torn" if event.torn_bytes else ""
-    return f"started {_amount(event.commit - event.have)}{' restored' * event.restored}{torn}"
+    restored = " restored" if event.restored else ""
+    return f"started {_amount(event.commit - event.have)}{restored}{torn}"
 
 
 def _lost(node: _Node, event: Started) -> str:
@@ -195,7 +196,7 @@ def _lost(node: _Node, event: Started) -> str:
 
 
 def _reconfigured(event: Reconfigured) -> str:
-    return f"reconfigured{' joint' * bool(event.outgoing)}{' applied' * event.applied}"
+    return f"reconfigured{' joint' if event.outgoing else ''}{' applied' if event.applied else ''}"
 
 
 _WHAT: dict[type, Callable[[Any], str | None]] = {

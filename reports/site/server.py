@@ -17,7 +17,7 @@ import socket
 import tempfile
 import threading
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from flask import Flask, Response, abort, request, send_file
 from werkzeug.serving import BaseWSGIServer, ThreadedWSGIServer, WSGIRequestHandler
@@ -25,7 +25,7 @@ from werkzeug.serving import BaseWSGIServer, ThreadedWSGIServer, WSGIRequestHand
 from harness.errors import HarnessError, UserMistake
 from harness.store import Store
 from reports.index_page import IndexRow, index_rows
-from reports.page import ASSETS, environment
+from reports.page import ASSETS, render_template
 from reports.results.run_data import Result
 from reports.site.comparison import compare
 from reports.site.folder_view import inside, load_inside, pack, stored_files
@@ -62,8 +62,8 @@ def make_app(root: Path) -> Flask:
     app.add_url_rule("/zip/<path:path>", view_func=site.send_zip)
     app.add_url_rule("/picture/<path:path>/<name>", view_func=site.send_picture)
     app.add_url_rule("/compare", view_func=site.show_comparison)
-    app.register_error_handler(404, _tell_missing)
-    app.register_error_handler(HarnessError, _tell_unreadable)
+    app.register_error_handler(404, _not_found_page)
+    app.register_error_handler(HarnessError, _unreadable_page)
     app.after_request(_protect)
     return app
 
@@ -88,7 +88,7 @@ class _Site:
             abort(404)
         files = stored_files(self._root, folder)
         pictures = PICTURES if any(file.name == "history.jsonl" for file in files) else ()
-        return _page("site_folder.html", row=row, files=files, pictures=pictures)
+        return render_template("site_folder.html", row=row, files=files, pictures=pictures)
 
     def send_stored(self, path: str) -> Response:
         """Send one file; whatever is no page or picture is text."""
@@ -123,9 +123,9 @@ class _Site:
         """Show the two runs that the query names."""
         names = request.args.getlist("run")
         if len(names) != 2:
-            return _page("site_message.html", message="Choose two runs to compare."), 400
+            return render_template("site_message.html", message="Choose two runs to compare."), 400
         left, right = (load_inside(self._root, self._existing(name)) for name in names)
-        return _page("site_compare.html", names=names, found=compare(left, right))
+        return render_template("site_compare.html", names=names, found=compare(left, right))
 
     def _existing(self, path: str) -> Path:
         found = inside(self._root, path)
@@ -134,12 +134,12 @@ class _Site:
         return found
 
 
-def _tell_missing(_: Exception) -> tuple[str, int]:
-    return _page("site_message.html", message="There is no such page in this store."), 404
+def _not_found_page(_: Exception) -> tuple[str, int]:
+    return render_template("site_message.html", message="There is no such page in this store."), 404
 
 
-def _tell_unreadable(error: Exception) -> tuple[str, int]:
-    return _page("site_message.html", message=str(error)), 422
+def _unreadable_page(error: Exception) -> tuple[str, int]:
+    return render_template("site_message.html", message=str(error)), 422
 
 
 def _protect(response: Response) -> Response:
@@ -165,7 +165,7 @@ def _list_page(rows: list[IndexRow], wanted: dict[str, str], title: str) -> str:
     number = wanted.get("page", "1")
     page = max(1, int(number)) if number.isascii() and number.isdigit() and len(number) < 7 else 1
     first = (page - 1) * ROWS_MAX
-    return _page(
+    return render_template(
         "site_list.html",
         title=title,
         rows=found[first : first + ROWS_MAX],
@@ -179,11 +179,6 @@ def _list_page(rows: list[IndexRow], wanted: dict[str, str], title: str) -> str:
         wanted=wanted,
         choices=choices(rows),
     )
-
-
-def _page(template: str, **values: Any) -> str:
-    style = (ASSETS / "report.css").read_text(encoding="utf-8")
-    return environment().get_template(template).render(style=style, **values)
 
 
 class _QuietHandler(WSGIRequestHandler):

@@ -11,7 +11,7 @@ from itertools import pairwise
 
 def _moves(one, verb):
     """(key, offset or None, message) of every message that an operation sent or polled, in order."""
-    value = one.asked if one.told is None else one.told
+    value = one.argument if one.result is None else one.result
     found = []
     if one.f not in ("send", "poll", "txn"):
         return found
@@ -154,7 +154,7 @@ def _session(log, operations, counts):
     for one in operations:
         if one.f in ("assign", "subscribe"):
             if one.type != "fail":
-                read = {key: m for key, m in read.items() if int(key) in one.asked}
+                read = {key: m for key, m in read.items() if int(key) in one.argument}
             continue
         for key, listed in _per_key(_moves(one, "poll")).items():
             distance = log.distance(key, read[key], listed[0]) if key in read else 1

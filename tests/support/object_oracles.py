@@ -24,11 +24,15 @@ def total_queue(operations):
     """Convicted, or unknown, or neither: every way in which crashed dequeues may have taken elements along is tried."""
     out = []
     for one in _ok(operations, "dequeue", "drain"):
-        out += [(one, x) for x in ([one.told] if one.f == "dequeue" else one.told) if x is not None]
+        out += [
+            (one, x) for x in ([one.result] if one.f == "dequeue" else one.result) if x is not None
+        ]
     for one, x in out:
-        if not any(e.asked == x and e.called < one.returned for e in _maybe(operations, "enqueue")):
+        if not any(
+            e.argument == x and e.called < one.returned for e in _maybe(operations, "enqueue")
+        ):
             return False
-    owed = Counter(one.asked for one in _ok(operations, "enqueue"))
+    owed = Counter(one.argument for one in _ok(operations, "enqueue"))
     owed.subtract(Counter(x for _, x in out))
     lost = [x for x, count in owed.items() for _ in range(max(0, count))]
     if not lost:
@@ -47,21 +51,21 @@ def unique_ids(operations):
     given = _ok(operations, "generate")
     if not given:
         return "unknown"
-    return not any(a.told == b.told for a, b in combinations(given, 2))
+    return not any(a.result == b.result for a, b in combinations(given, 2))
 
 
 def counter_bounds(operations):
     """The smallest and the greatest sum over every subset of what may have been added."""
     reads = _ok(operations, "read")
     for read in reads:
-        sure = sum(a.asked for a in _ok(operations, "add") if a.returned < read.called)
+        sure = sum(a.argument for a in _ok(operations, "add") if a.returned < read.called)
         maybe = [
-            a.asked
+            a.argument
             for a in _maybe(operations, "add")
             if a.called < read.returned and not (a.type == "ok" and a.returned < read.called)
         ]
         sums = [sure + sum(some) for n in range(len(maybe) + 1) for some in combinations(maybe, n)]
-        if not min(sums) <= read.told <= max(sums):
+        if not min(sums) <= read.result <= max(sums):
             return False
     return True if reads else "unknown"
 
@@ -70,20 +74,20 @@ def set_full(operations):
     """Counts of stable, lost, stale, never-read, duplicated and unexpected elements."""
     counts = Counter()
     reads = _ok(operations, "read")
-    everything = {one.asked for one in operations if one.f == "add"}
-    for x in sorted(everything | {x for read in reads for x in read.told}):
-        adds = [one for one in _maybe(operations, "add") if one.asked == x]
-        seen = [read for read in reads if x in read.told]
-        counts["duplicated"] += any(read.told.count(x) > 1 for read in reads)
+    everything = {one.argument for one in operations if one.f == "add"}
+    for x in sorted(everything | {x for read in reads for x in read.result}):
+        adds = [one for one in _maybe(operations, "add") if one.argument == x]
+        seen = [read for read in reads if x in read.result]
+        counts["duplicated"] += any(read.result.count(x) > 1 for read in reads)
         counts["unexpected"] += any(
             not any(add.called < read.returned for add in adds) for read in seen
         )
         if x not in everything:
             continue
         first = min(
-            a.called for a in adds or [o for o in operations if o.f == "add" and o.asked == x]
+            a.called for a in adds or [o for o in operations if o.f == "add" and o.argument == x]
         )
-        missing = [read for read in reads if x not in read.told and read.called > first]
+        missing = [read for read in reads if x not in read.result and read.called > first]
         known = min(
             [a.returned for a in adds if a.type == "ok"] + [r.returned for r in seen], default=None
         )
@@ -103,12 +107,12 @@ def bank(operations):
     reads = _ok(operations, "read")
     if not reads:
         return "unknown"
-    first = min(reads, key=lambda read: read.returned).told
-    if any(None in read.told.values() for read in reads):
+    first = min(reads, key=lambda read: read.returned).result
+    if any(None in read.result.values() for read in reads):
         return False
     for read in reads:
-        balances = list(read.told.values())
-        if min(balances, default=0) < 0 or not read.told.keys() <= first.keys():
+        balances = list(read.result.values())
+        if min(balances, default=0) < 0 or not read.result.keys() <= first.keys():
             return False
         if sum(balances) != sum(first.values()):
             return False
@@ -120,13 +124,13 @@ def write_precedence(operations):
     writes = _maybe(operations, "write")
     told = False
     for read in _ok(operations, "read"):
-        for x in read.told:
-            if not any(w.asked == x and w.called < read.returned for w in writes):
+        for x in read.result:
+            if not any(w.argument == x and w.called < read.returned for w in writes):
                 return False
         for early, late in permutations(writes, 2):
-            if early.type == "ok" and early.returned < late.called and late.asked in read.told:
+            if early.type == "ok" and early.returned < late.called and late.argument in read.result:
                 told = True
-                if early.asked not in read.told:
+                if early.argument not in read.result:
                     return False
     return True if told else "unknown"
 
@@ -135,30 +139,30 @@ def subkey_order(operations):
     """No None behind a value, place by place."""
     reads = _ok(operations, "read")
     for read in reads:
-        seen = read.told[1]
+        seen = read.result[1]
         if any(a is not None and b is None for a, b in combinations(seen, 2)):
             return False
-    return True if any(x is not None for read in reads for x in read.told[1]) else "unknown"
+    return True if any(x is not None for read in reads for x in read.result[1]) else "unknown"
 
 
 def long_fork(operations):
     """Of every two reads of the same registers one holds the other; values were written before."""
-    writes = [one for one in _maybe(operations, "txn") if one.asked[0][0] == "w"]
-    reads = [one for one in _ok(operations, "txn") if one.asked[0][0] == "r"]
+    writes = [one for one in _maybe(operations, "txn") if one.argument[0][0] == "w"]
+    reads = [one for one in _ok(operations, "txn") if one.argument[0][0] == "r"]
     for read in reads:
-        for _, key, value in read.told:
+        for _, key, value in read.result:
             if value is not None and not any(
-                w.asked[0][1:] == [key, value] and w.called < read.returned for w in writes
+                w.argument[0][1:] == [key, value] and w.called < read.returned for w in writes
             ):
                 return False
     for one, other in combinations(reads, 2):
-        a, b = ({key: value for _, key, value in read.told} for read in (one, other))
+        a, b = ({key: value for _, key, value in read.result} for read in (one, other))
         if a.keys() == b.keys():
             only_a = any(a[key] is not None and b[key] is None for key in a)
             only_b = any(b[key] is not None and a[key] is None for key in a)
             if only_a and only_b:
                 return False
-    seen = [[value for _, _, value in read.told] for read in reads]
+    seen = [[value for _, _, value in read.result] for read in reads]
     return True if any(None in values and any(values) for values in seen) else "unknown"
 
 
@@ -167,7 +171,7 @@ def monotonic(operations):
     seen = [one for one in operations if one.type == "ok"]
     values = {}
     for one in seen:
-        for key, value in one.told.items():
+        for key, value in one.result.items():
             values.setdefault(key, set()).add(value)
 
     def fits(order):
@@ -176,7 +180,7 @@ def monotonic(operations):
             if last.get(one.process, -1) > one.called:
                 return False
             last[one.process] = one.called
-            for key, value in one.told.items():
+            for key, value in one.result.items():
                 if highest.get(key, value) > value:
                     return False
                 highest[key] = value
@@ -191,13 +195,13 @@ def fenced_lock(operations):
     """Pairs of grants, pairs of guarded writes, and each write with its grant."""
     grants, writes = _ok(operations, "acquire"), _ok(operations, "write")
     for a, b in permutations(grants, 2):
-        if a.told == b.told or (a.returned < b.called and a.told > b.told):
+        if a.result == b.result or (a.returned < b.called and a.result > b.result):
             return False
     for a, b in permutations(writes, 2):
-        if a.returned < b.called and a.asked[0] > b.asked[0]:
+        if a.returned < b.called and a.argument[0] > b.argument[0]:
             return False
     for write in writes:
-        mine = [g for g in grants if g.told == write.asked[0]]
+        mine = [g for g in grants if g.result == write.argument[0]]
         lost = [g for g in operations if g.f == "acquire" and g.type == "info"]
         if not any(g.called < write.returned for g in mine or lost):
             return False
@@ -214,8 +218,8 @@ class _Causal:
             if one.type == "ok" or (one.f == "write" and one.type == "info")
         ]
         self.accesses = [
-            (one.process, *((one.asked if one.f == "write" else one.told)[:1]), one.f == "write",
-             (one.asked if one.f == "write" else one.told)[1])
+            (one.process, *((one.argument if one.f == "write" else one.result)[:1]), one.f == "write",
+             (one.argument if one.f == "write" else one.result)[1])
             for one in kept
         ]  # fmt: skip
         count = len(self.accesses)
@@ -325,13 +329,13 @@ def session_versions(operations):
     done = [one for one in operations if one.type == "ok"]
     compared = False
     for a, b in combinations(done, 2):
-        if a.told[0] != b.told[0]:
+        if a.result[0] != b.result[0]:
             continue
-        if a.f == b.f == "write" and a.told[1] == b.told[1]:
+        if a.f == b.f == "write" and a.result[1] == b.result[1]:
             return False
         if a.process == b.process:
             compared = True
-            if a.told[1] > b.told[1] or (b.f == "write" and a.told[1] == b.told[1]):
+            if a.result[1] > b.result[1] or (b.f == "write" and a.result[1] == b.result[1]):
                 return False
     return True if compared else "unknown"
 

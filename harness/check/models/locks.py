@@ -22,7 +22,7 @@ from harness.check.operations import (
 )
 from harness.checkers.linearizable.calls import ANYONE, INFINITY
 from harness.checkers.objects.fenced_lock import FencedLock
-from harness.formats.reused_processes import LIFE
+from harness.formats.reused_processes import PROCESS_OFFSET
 from harness.history.columns import Codes
 from harness.history.values import frozen
 
@@ -42,7 +42,9 @@ GUARDED = Form("a token and a value", _is_guarded)
 def _columns_of_owners(request: Question) -> Columns:
     """Return columns in which a process keeps its number after ``info``."""
     columns = request.columns
-    return replace(columns, process=columns.process % LIFE) if request.goes_on else columns
+    return (
+        replace(columns, process=columns.process % PROCESS_OFFSET) if request.goes_on else columns
+    )
 
 
 def _with_clients(request: Question, encoded: EncodedCalls) -> EncodedCalls:

@@ -82,7 +82,7 @@ def accesses_of(operations: Sequence[Paired], *, keyed: bool) -> Accesses:
     last: dict[int, int] = {}
     key, session, values, previous = [], [], [], []
     for access, operation in enumerate(kept):
-        pair = operation.asked if operation.f == "write" else operation.told
+        pair = operation.argument if operation.f == "write" else operation.result
         register, value = pair if keyed else (None, pair)
         number = keys.setdefault(frozen(register), len(keys))
         if number == len(originals):
@@ -101,7 +101,7 @@ def accesses_of(operations: Sequence[Paired], *, keyed: bool) -> Accesses:
         keys=originals,
         values=values,
         failed={
-            frozen(write.asked if keyed else [None, write.asked]): write
+            frozen(write.argument if keyed else [None, write.argument]): write
             for write in reversed(operations)
             if write.f == "write" and not write.possible
         },

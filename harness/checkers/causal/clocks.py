@@ -199,6 +199,8 @@ class Clocks:
             known[in_block] = reached > self.ordinal[first[in_block]]
         return known
 
-    def telling(self) -> Integers:
+    def informative_reads(self) -> Integers:
         """Return the reads that saw a known write or the initial value."""
         return np.flatnonzero((self._saw >= 0) | (self._saw == INITIAL))
+
+    telling = informative_reads  # its name in the first release

@@ -78,7 +78,7 @@ def causal_consistency_patterns(
     if cycle:
         return [*found, Pattern("CyclicCO", tuple(cycle))], None, None
     clocks = Clocks(accesses, order)
-    overtaken = clocks.overtaking(clocks.telling())
+    overtaken = clocks.overtaking(clocks.informative_reads())
     return [*found, *_hidden(accesses, clocks, overtaken)], clocks, overtaken
 
 

@@ -57,7 +57,7 @@ class SessionVersions:
             if not operation.ok:
                 continue
             accesses += 1
-            key, version = operation.told if self._keyed else (None, operation.told)
+            key, version = operation.result if self._keyed else (None, operation.result)
             register = frozen(key)
             if operation.f == "write":
                 writer = writers.setdefault((register, version), operation)

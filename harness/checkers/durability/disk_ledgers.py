@@ -2,7 +2,7 @@
 loss.
 
 A mark in a ledger is a crash point that a node passed, with the entry it was processing. `PROMISES`
-lists what must be durable there (specification §3.5 and §3.8, column "durable before"). The order
+lists what must be durable there. The order
 of writes, syncs and marks in the ledger decides, not what the node reports. After every power loss
 the disk is compared byte for byte with what the ledger predicts; a difference is a bug of the
 disk, hence of the harness, and no finding against a node.

@@ -192,12 +192,12 @@ def _compiler() -> Any:
     return numba
 
 
-def on_compilation(tell: Callable[[], None]) -> None:
-    """Call `tell` whenever compilation begins, which takes many seconds. Loading from the cache
+def on_compilation(listener: Callable[[], None]) -> None:
+    """Call `listener` whenever compilation begins, which takes many seconds. Loading from the cache
     does not call it.
     """
-    if tell not in _listeners:
-        _listeners.append(tell)
+    if listener not in _listeners:
+        _listeners.append(listener)
 
 
 @cache

@@ -93,7 +93,7 @@ _NODES_PER_STEP = 64
 
 
 class JitResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of all searches, as in `Found`; `order` has the rows of a valid key."""
+    """The result of all searches; `order` has the rows of a valid key."""
 
     valid: bool | Literal["unknown"]
     steps: int

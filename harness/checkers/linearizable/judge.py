@@ -92,9 +92,9 @@ def judge(
             explained = int(searched.explained[least])
             of = int((calls.key == searched.keys[least]).sum())
     by_search = int(has_rows.sum()) - keys_by_monitor
-    names = ([monitor.name] if monitor is not None and keys_by_monitor else []) + ["search"] * (
-        by_search > 0
-    )
+    names = [monitor.name] if monitor is not None and keys_by_monitor else []
+    if by_search > 0:
+        names.append("search")
     return Judgement(
         valid=_overall(each),
         by=" and ".join(names),

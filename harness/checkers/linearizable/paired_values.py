@@ -28,7 +28,7 @@ _NO_ROW = -1
 
 
 class Values(msgspec.Struct, frozen=True, kw_only=True):
-    """One line per value, with positions of all keys on one line (`forced_order.spread`).
+    """One line per value, with positions of all keys on one line (`forced_order.on_one_line`).
 
     `uncertain` marks keys in which a crashed removal may have removed a value that stayed.
     """

@@ -143,7 +143,7 @@ def from_every_state(calls: Calls, model: str) -> list[Calls]:
         kind, first_values = Kind.ACQUIRE, [state - 1 for state in states if state != _UNLOCKED]
         first_values.append(max(first_values, default=NIL) + 1)
     found = [_with_first(calls, kind, value) for value in dict.fromkeys(first_values)]
-    return found + [_shifted(calls)] * (model == "mutex")
+    return [*found, _shifted(calls)] if model == "mutex" else found
 
 
 def _shifted(calls: Calls) -> Calls:

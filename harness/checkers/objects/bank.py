@@ -93,7 +93,7 @@ class Bank:
         for read, problems in wrong[:EVIDENCE_MAX]:
             related = context.of(read)
             evidence += [
-                finding(self.name, name, what, balances=read.told, **shown(read, *related))
+                finding(self.name, name, what, balances=read.result, **shown(read, *related))
                 for name, what in problems
             ]
         return Verdict(valid=False, facts=facts, evidence=evidence[:EVIDENCE_MAX])
@@ -101,12 +101,12 @@ class Bank:
     def _expected(self, reads: list[Paired]) -> _Expected:
         """Return the given total and accounts, or those that the reads suggest."""
         first = min(reads, key=lambda read: read.returned)
-        accounts, total = self._accounts or frozenset(balances_of(first.told)), self._total
+        accounts, total = self._accounts or frozenset(balances_of(first.result)), self._total
         return _Expected(_sum(first) if total is None else total, accounts)
 
     def _problems(self, read: Paired, expected: _Expected) -> list[tuple[str, str]]:
         """Return names and descriptions of what is wrong with a read."""
-        balances = balances_of(read.told)
+        balances = balances_of(read.result)
         found = []
         unknown = [account for account in balances if account not in expected.accounts]
         missing = sorted(map(repr, self._accounts - balances.keys()))
@@ -140,7 +140,7 @@ def balances_of(value: dict[Any, Any] | list[Any]) -> dict[Any, Any]:
 
 
 def _sum(read: Paired) -> int:
-    return sum(balance for balance in balances_of(read.told).values() if balance is not None)
+    return sum(balance for balance in balances_of(read.result).values() if balance is not None)
 
 
 class _Context:

@@ -33,7 +33,7 @@ class _Reading(msgspec.Struct, frozen=True):
     @property
     def fits(self) -> bool:
         """Whether the value is within the bounds."""
-        return bool(self.low <= self.read.told <= self.high)
+        return bool(self.low <= self.read.result <= self.high)
 
 
 class CounterBounds:
@@ -72,7 +72,7 @@ class CounterBounds:
         return Verdict(valid=True, facts=facts)
 
     def _wrong(self, reading: _Reading) -> dict[str, Any]:
-        value, low, high = reading.read.told, reading.low, reading.high
+        value, low, high = reading.read.result, reading.low, reading.high
         bound = f"at least {low:,}" if value < low else f"at most {high:,}"
         what = f"the counter was read as {value:,} when it was {bound}"
         bounds = {"low": low, "read": value, "high": high}
@@ -82,12 +82,15 @@ class CounterBounds:
 def _from_any_start(readings: list[_Reading]) -> list[_Reading]:
     """Return the readings with the bounds that the starts allow which fit the reads before."""
     first = readings[0]
-    least, most = first.read.told - first.high, first.read.told - first.low
+    least, most = first.read.result - first.high, first.read.result - first.low
     found = []
     for one in readings:
         found.append(_Reading(one.low + least, one.high + most, one.read))
         if found[-1].fits:
-            least, most = max(least, one.read.told - one.high), min(most, one.read.told - one.low)
+            least, most = (
+                max(least, one.read.result - one.high),
+                min(most, one.read.result - one.low),
+            )
     return found
 
 
@@ -103,7 +106,7 @@ def _readings(operations: Sequence[Paired]) -> list[_Reading]:
     readings = []
     for _, ended, operation in events:
         if operation.f == "add":
-            amount = operation.asked
+            amount = operation.argument
             if not ended:
                 low, high = low + min(0, amount), high + max(0, amount)
                 invoked_down, invoked_up = (
@@ -114,7 +117,7 @@ def _readings(operations: Sequence[Paired]) -> list[_Reading]:
                 low, high = low + max(0, amount), high + min(0, amount)
         elif not ended:
             at_call[operation.called] = (low, high, invoked_down, invoked_up)
-        elif operation.told is not None:
+        elif operation.result is not None:
             low_then, high_then, down_then, up_then = at_call.pop(operation.called)
             readings.append(
                 _Reading(

@@ -50,10 +50,10 @@ class FencedLock:
         writes = [call for call in operations if call.f == "write" and call.ok]
         evidence = [
             *self._duplicated(self._new_grants(operations)),
-            *self._decreasing(grants, [call.told for call in grants], "order", "granted"),
+            *self._decreasing(grants, [call.result for call in grants], "order", "granted"),
             *self._ungranted(grants, crashed, writes),
             *self._decreasing(
-                writes, [call.asked[0] for call in writes], "stale-write", "accepted"
+                writes, [call.argument[0] for call in writes], "stale-write", "accepted"
             ),
         ]
         facts = {
@@ -78,15 +78,15 @@ class FencedLock:
             if call.f == "release" and call.ok:
                 del tokens[-1:]
             elif call.f == "acquire" and call.ok:
-                if not 0 < tokens.count(call.told) < self._holds_max:
+                if not 0 < tokens.count(call.result) < self._holds_max:
                     grants.append(call)
-                tokens.append(call.told)
+                tokens.append(call.result)
         return grants
 
     def _duplicated(self, grants: list[Paired]) -> Iterator[dict[str, Any]]:
         holders: dict[int, list[Paired]] = {}
         for grant in grants:
-            holders.setdefault(grant.told, []).append(grant)
+            holders.setdefault(grant.result, []).append(grant)
         for token, held in holders.items():
             if len(held) > 1:
                 what = f"token {token} was granted {len(held)} times"
@@ -116,10 +116,10 @@ class FencedLock:
         granted: dict[int, int] = {}
         """Token -> earliest invocation that acquired it."""
         for acquire in grants:
-            granted.setdefault(acquire.told, acquire.called)
+            granted.setdefault(acquire.result, acquire.called)
         first_crash = min((acquire.called for acquire in crashed), default=None)
         for write in writes:
-            token = write.asked[0]
+            token = write.argument[0]
             invoked = granted.get(token, first_crash)
             if invoked is not None and invoked < write.returned:
                 continue

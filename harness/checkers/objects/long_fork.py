@@ -80,7 +80,7 @@ class LongFork:
         self, reading: _Reading, writes: dict[Any, tuple[Any, Paired]]
     ) -> Iterable[dict[str, Any]]:
         read = reading.read
-        for _, register, value in read.told:
+        for _, register, value in read.result:
             written, write = writes.get(frozen(register), (None, None))
             if value is None:
                 continue
@@ -111,15 +111,17 @@ def _classified(
     for operation in operations:
         if not operation.possible:
             continue
-        if operation.asked and operation.asked[0][0] in ("w", "write"):
-            for _, register, value in operation.asked:
+        if operation.argument and operation.argument[0][0] in ("w", "write"):
+            for _, register, value in operation.argument:
                 key = frozen(register)
                 if key in writes:
                     twice[f"register {register!r} was written twice"] = None
                 writes.setdefault(key, (frozen(value), operation))
-        elif operation.ok and operation.told:
-            seen = [frozen(register) for _, register, value in operation.told if value is not None]
-            registers = frozenset([frozen(register) for _, register, _ in operation.told])
+        elif operation.ok and operation.result:
+            seen = [
+                frozen(register) for _, register, value in operation.result if value is not None
+            ]
+            registers = frozenset([frozen(register) for _, register, _ in operation.result])
             readings.append(_Reading(registers, frozenset(seen), operation))
     return writes, list(twice), readings
 

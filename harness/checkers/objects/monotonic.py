@@ -34,7 +34,7 @@ class Monotonic:
 
         Facts: ``monotonic_operations``, ``monotonic_values``.
         """
-        seen = [each for each in paired(run.history) if each.ok and each.told is not None]
+        seen = [each for each in paired(run.history) if each.ok and each.result is not None]
         levels = _levels(seen)
         count = len(seen) + sum(map(len, levels.values()))
         _, cycle = topological_order(count, [*_processes(seen), *_increasing(levels, len(seen))])
@@ -58,7 +58,7 @@ class Monotonic:
 
 def _values(operation: Paired) -> dict[Any, Any]:
     """Return the values that an operation saw, by key; a single value has the key None."""
-    return operation.told if isinstance(operation.told, dict) else {None: operation.told}
+    return operation.result if isinstance(operation.result, dict) else {None: operation.result}
 
 
 def _levels(seen: list[Paired]) -> dict[Any, dict[Any, list[int]]]:
@@ -98,4 +98,4 @@ def _why(first: Paired, second: Paired) -> str:
         if value is not None and more.get(key) is not None and value < more[key]:
             of = "" if key is None else f" of {key!r}"
             return f"process {first.process} saw {value}{of} before process {second.process} saw {more[key]}"
-    return f"process {first.process} saw {first.told!r} before it saw {second.told!r}"
+    return f"process {first.process} saw {first.result!r} before it saw {second.result!r}"

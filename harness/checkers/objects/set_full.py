@@ -83,14 +83,14 @@ class _Elements:
         self.acknowledged = 0
         adds = [operation for operation in operations if operation.f == "add"]
         for add in adds:
-            key = frozen(add.asked)
+            key = frozen(add.argument)
             element = self.elements.setdefault(key, _Element(add))
             element.add_again(add)
             if add.ok:
                 self.acknowledged += 1
                 element.know(add)
         reads = [
-            (operation, frozen_all(operation.told or []))
+            (operation, frozen_all(operation.result or []))
             for operation in operations
             if operation.f == "read" and operation.ok
         ]
@@ -105,7 +105,7 @@ class _Elements:
         for read, items in reads:
             while next_add < len(adds) and adds[next_add].called < read.returned:
                 if adds[next_add].possible:
-                    invoked[frozen(adds[next_add].asked)] = None
+                    invoked[frozen(adds[next_add].argument)] = None
                 next_add += 1
             contained = set(items)
             for key in contained & unread:
@@ -193,7 +193,7 @@ class SetFull:
         return Verdict(valid=True, facts=facts)
 
     def _lost(self, element: _Element) -> dict[str, Any]:
-        value = element.add.asked
+        value = element.add.argument
         what = f"element {value!r} was added and then lost"
         if element.present is None:
             what = f"element {value!r} was added, and no read ever contained it"
@@ -207,7 +207,7 @@ class SetFull:
         return self._finding(f"{what}: {failed_words(failed)}", value, failed, read)
 
     def _stale(self, element: _Element) -> dict[str, Any]:
-        value = element.add.asked
+        value = element.add.argument
         what = f"a read lacks element {value!r}, which was known before"
         return self._finding(what, value, element.add, element.absent)
 

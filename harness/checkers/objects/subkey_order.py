@@ -41,9 +41,9 @@ class SubkeyOrder:
         by what they found.
         """
         reads = [each for each in paired(run.history) if each.f == "read" and each.ok]
-        bad = [read for read in reads if _has_gap(read.told[1])]
-        every = [read for read in reads if None not in read.told[1]]
-        nothing = [read for read in reads if set(map(type, read.told[1])) <= {type(None)}]
+        bad = [read for read in reads if _has_gap(read.result[1])]
+        every = [read for read in reads if None not in read.result[1]]
+        nothing = [read for read in reads if set(map(type, read.result[1])) <= {type(None)}]
         facts = {
             "subkeys_all": len(every),
             "subkeys_some": len(reads) - len(every) - len(nothing),
@@ -59,6 +59,6 @@ class SubkeyOrder:
         return Verdict(valid=True, facts=facts)
 
     def _bad(self, read: Paired) -> dict[str, Any]:
-        key, seen = read.told
+        key, seen = read.result
         what = f"a read of {key!r} found a later subkey but not an earlier one: {seen!r}"
         return finding(self.name, "order", what, key=key, **shown(read))

@@ -51,7 +51,7 @@ class _Counts:
                 self.drains_crashed += operation.f == "drain"
 
     def _enqueue(self, operation: Paired) -> None:
-        key = frozen(operation.asked)
+        key = frozen(operation.argument)
         if operation.possible:
             self.attempted[key] += 1
             self.enqueues.setdefault(key, operation)
@@ -61,7 +61,7 @@ class _Counts:
             self.acknowledged[key] += 1
 
     def _deliver(self, operation: Paired) -> None:
-        taken = [operation.told] if operation.f == "dequeue" else operation.told
+        taken = [operation.result] if operation.f == "dequeue" else operation.result
         for key in frozen_all([value for value in taken or [] if value is not None]):
             self.delivered[key] += 1
             first = self.deliveries.setdefault(key, operation)

@@ -29,7 +29,7 @@ class UniqueIds:
         by_id: dict[Any, list[Paired]] = {}
         for operation in operations:
             if operation.ok:
-                by_id.setdefault(frozen(operation.told), []).append(operation)
+                by_id.setdefault(frozen(operation.result), []).append(operation)
         duplicated = {
             key: returned_by for key, returned_by in by_id.items() if len(returned_by) > 1
         }

@@ -37,15 +37,15 @@ class WritePrecedence:
         """
         operations = paired(run.history)
         possible = [write for write in operations if write.f == "write" and write.possible]
-        writes = {frozen(write.asked): write for write in possible}
+        writes = {frozen(write.argument): write for write in possible}
         ended = sorted((w for w in writes.values() if w.ok), key=lambda write: write.returned)
         returns = [write.returned for write in ended]
-        keys = [frozen(write.asked) for write in ended]
+        keys = [frozen(write.argument) for write in ended]
         called = {key: write.called for key, write in writes.items()}
         reads = [read for read in operations if read.f == "read" and read.ok]
         evidence, wrong, compared = [], 0, 0
         for read in reads:
-            contained = set(frozen_all(read.told or []))
+            contained = set(frozen_all(read.result or []))
             known = contained if contained <= writes.keys() else contained & writes.keys()
             latest = max(map(called.__getitem__, known), default=-1)
             unexpected = []
@@ -82,10 +82,10 @@ class WritePrecedence:
         return Verdict(valid=True, facts=facts)
 
     def _missing(self, read: Paired, last: Paired, missing: list[Paired]) -> dict[str, Any]:
-        values = [write.asked for write in missing]
+        values = [write.argument for write in missing]
         listed = ", ".join(map(repr, values[:SHOWN_MAX]))
         more = f" and {len(values) - SHOWN_MAX} more" if len(values) > SHOWN_MAX else ""
-        what = f"a read contains {last.asked!r}, but not {listed}{more}, written before it"
+        what = f"a read contains {last.argument!r}, but not {listed}{more}, written before it"
         return finding(self.name, "missing", what, missing=values, **shown(missing[0], last, read))
 
     def _unexpected(self, read: Paired, keys: list[Any]) -> dict[str, Any]:

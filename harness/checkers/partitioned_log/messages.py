@@ -57,7 +57,7 @@ def log_operations(operations: Sequence[Paired]) -> list[LogOperation]:
     """Return the operations that send, poll or choose keys, in order of invocation."""
     found = []
     for operation in operations:
-        value = operation.asked if operation.told is None else operation.told
+        value = operation.argument if operation.result is None else operation.result
         if operation.f in MOVING:
             found.append(_with_messages(operation, value or []))
         elif operation.f in CHOOSING:

@@ -6,7 +6,7 @@ module decodes log entries. Contradictions are returned as a `Conflict`, and the
 them.
 
 An entry is identified by (index, term): by Raft's log matching property this determines the entry
-and all entries before it (Ongaro & Ousterhout 2014, §5.3). So each entry stores the term of its
+and all entries before it (Ongaro & Ousterhout 2014, section 5.3). So each entry stores the term of its
 predecessor, and a `Committed` event commits the whole path to the root. A node may crash after
 writing an entry and before reporting it; such gaps are `UNKNOWN`, never guessed.
 """

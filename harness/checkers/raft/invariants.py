@@ -5,7 +5,7 @@ over. Observing must take microseconds. So only terms and indexes are kept per n
 else comes from the tree of entries in `committed_log`: since log matching is checked on every
 append, comparing the last entry is enough to compare the whole path.
 
-* From the paper (Ongaro & Ousterhout 2014, figure 3 and §5.2-5.4): election safety, leader
+* From the paper (Ongaro & Ousterhout 2014, figure 3 and sections 5.2 to 5.4): election safety, leader
   append-only, log matching, leader completeness, state machine safety.
 * A leader commits only what a quorum of its configuration has on disk. This requires events of
   different nodes in causal order.
@@ -436,7 +436,6 @@ class RaftChecker:
     name = RaftInvariants.name
 
     def check(self, run: Run) -> Verdict:
-        """See `Checker`."""
         invariants = RaftInvariants()
         for event in run.trace:
             invariants.observe(event)

@@ -1,6 +1,6 @@
 """Decides from the committed log whether operations with unknown outcome took effect.
 
-The history alone cannot tell; the log of our own cluster can. An operation with unknown outcome is
+The history alone cannot tell; the log of the reference cluster can. An operation with unknown outcome is
 the last of its process, so its request is identified by the name of the client and the number of
 numbered requests that the process had made; the content must match too.
 

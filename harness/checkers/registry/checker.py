@@ -4,7 +4,7 @@ For each `Applied` and `Halted` event the reference model says what must happen,
 store of that node was ahead of the log. docs/invariants.md states the rules.
 
 The model has the repaired behaviour, so a cluster with the original one, which halts on a replayed
-older registration (HZ-1), is invalid. With the option ``expect_halt`` (``rollback``, ``collision``,
+older registration (the seeded bug HZ-1), is invalid. With the option ``expect_halt`` (``rollback``, ``collision``,
 ``malformed``, ``kek``) the scenario poisons the cluster on purpose with ``propose_raw``. The run is
 then valid if exactly that halt happened, and unknown if the poison was not committed.
 

@@ -88,7 +88,7 @@ class CrashFacts:
                     counts["packets_dropped"] += event.amount
                 else:
                     faults[event.action] += 1
-                counts["links_cut"] += len(event.target.split()) * (event.action == "cut")
+                counts["links_cut"] += len(event.target.split()) if event.action == "cut" else 0
         counts["membership_changes"] = len(changed)
         facts: dict[str, Any] = dict(counts)
         facts["crash_points_hit"] = dict(sorted(points.items()))

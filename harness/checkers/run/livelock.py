@@ -18,6 +18,5 @@ class LivelockFound:
         self._what = what
 
     def check(self, run: Run) -> Verdict:
-        """See `Checker`."""
         found = finding(self.name, "no-unexpected-failure", self._what, time_ns=self._at_ns)
         return Verdict(valid=False, evidence=[found])

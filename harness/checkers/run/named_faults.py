@@ -1,7 +1,7 @@
-"""Checks that every nemesis that the user named has struck.
+"""Checks that every nemesis that the user named has made a fault.
 
 A pass after `--nemesis kill,partition` says that the system survives both. If one of them never
-struck, the verdict is unknown and names it.
+made one, the verdict is unknown and names it.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _CRASH_POINT = "crash-point"
 
 
 class NamedFaults:
-    """Returns unknown if a named nemesis never struck. `faults` maps each to its operations."""
+    """Returns unknown if a named nemesis made no fault. `faults` maps each to its operations."""
 
     name = "named-faults"
 
@@ -30,11 +30,12 @@ class NamedFaults:
         """See `Checker`; the fact ``named_faults`` counts the faults of each nemesis."""
         # The nemesis does one thing at a time, so every second operation is a completion.
         done = [operation for operation in run.history if operation.process == NEMESIS][1::2]
-        struck = [operation.f for operation in done if _hit(operation)]
+        injected = [operation.f for operation in done if _hit(operation)]
         if any(isinstance(event, HitPoint) for event in run.trace):
-            struck.append(_CRASH_POINT)
+            injected.append(_CRASH_POINT)
         counts = {
-            name: sum(f in operations for f in struck) for name, operations in self._faults.items()
+            name: sum(f in operations for f in injected)
+            for name, operations in self._faults.items()
         }
         served = any(one.type == "ok" and one.process != NEMESIS for one in run.history)
         why = (

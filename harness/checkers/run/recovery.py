@@ -33,7 +33,6 @@ class Recovery:
         self._limit_ns = limit_ns
 
     def check(self, run: Run) -> Verdict:
-        """See `Checker`."""
         verdict = Availability(self._limit_ns).check(run)
         if verdict.valid is not False:
             return verdict

@@ -49,15 +49,15 @@ class Rejoin:
         """Yield what is wrong after each fault, with the node; each node that stays down once."""
         down: set[str] = set()
         for operation in done:
-            struck = _table(operation, "struck")
-            for node, where in struck.items():
+            crashed = _table(operation, "struck")
+            for node, where in crashed.items():
                 if operation.value.get("others_served") is False:
                     what = f"no other node served while {node} was down {_after(operation, where)}"
                     yield operation, node, what
             waiting = _table(operation, "behind" if operation.f == CATCH_UP else "not_ready")
             for node, reason in waiting.items():
                 if node not in down:
-                    after = _after(operation, struck.get(node, ""))
+                    after = _after(operation, crashed.get(node, ""))
                     what = f"{node} does not serve again within {self._limit_s:.0f} s {after}: {reason}"
                     yield operation, node, what
             down |= {*waiting}

@@ -70,8 +70,10 @@ class Stats:
             return Verdict(valid=True, facts=facts)
         what = "no client operation was invoked"
         if never:
-            said = next((f"; the first error: {errors[f]}" for f in never if f in errors), "")
-            what = f"never succeeded: {', '.join(never)}{said}"
+            first_error = next(
+                (f"; the first error: {errors[f]}" for f in never if f in errors), ""
+            )
+            what = f"never succeeded: {', '.join(never)}{first_error}"
         return Verdict(
             valid="unknown", facts=facts, evidence=[finding(self.name, "stimulus", what)]
         )

@@ -30,7 +30,6 @@ class UnusedDisks:
     name = "disks"
 
     def check(self, run: Run) -> Verdict:
-        """See `Checker`."""
         losses = Counter(
             path for event in run.trace if isinstance(event, WorkLost) for path, _, _ in event.files
         )

@@ -127,7 +127,7 @@ class _Rows(msgspec.Struct, frozen=True):
     returned: list[int] = []
     status: list[int] = []
     value: list[Any] = []
-    asked: list[Any] = []
+    argument: list[Any] = []
 
     def value_position(self, row: int) -> int:
         """Return the position of the event that holds the value."""
@@ -152,7 +152,7 @@ def load(history: Sequence[Operation]) -> Transactions:
     with without_collector():
         rows = _rows(history)
         transactions = _columns(rows)
-        unfitting = first_unfitting(rows.asked, rows.value)
+        unfitting = first_unfitting(rows.argument, rows.value)
         if unfitting is not None:
             row, problem = unfitting
             raise Misfit(rows.returned[row], problem)
@@ -268,7 +268,7 @@ def _rows(history: Sequence[Operation]) -> _Rows:
             rows.returned.append(INFINITY)
             rows.status.append(INFO)
             rows.value.append(operation.value)
-            rows.asked.append(operation.value)
+            rows.argument.append(operation.value)
             continue
         row = pending.pop(process, None)
         if row is None:

@@ -276,7 +276,7 @@ def _search_orders(
 
 def _undecided_message(found: Searched, model: str, transactions: Transactions) -> str:
     """Return why the search for a version order ended without a result."""
-    tried = f"Tried {found.rounds:,} version order{'s' * (found.rounds != 1)}"
+    tried = f"Tried {found.rounds:,} version {'order' if found.rounds == 1 else 'orders'}"
     count = len(transactions.process)
     best = f"With the best, {found.doubtful:,} of {count:,} transactions may be on a cycle"
     return _UNDECIDED[found.outcome].format(tried=tried, model=model, best=best)

@@ -49,7 +49,8 @@ def _named(anomaly: Anomaly, transactions: Transactions, writing: Flags) -> Anom
         also.append(PREFIX_NAMES[0] + ENDINGS[order])
     if not order:
         also += [name for name, fits in _CONDITIONS.items() if fits(steps, transactions)]
-        also += ["G-update"] * (sum(not writing[step.source] for step in steps) < 2)
+        if sum(not writing[step.source] for step in steps) < 2:
+            also.append("G-update")
     return msgspec.structs.replace(anomaly, also=tuple(n for n in also if n != anomaly.name))
 
 

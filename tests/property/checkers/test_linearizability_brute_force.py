@@ -35,8 +35,8 @@ def orders(calls, apply, state=None) -> Iterator[bool]:
     for call in calls:
         if any(other.returned < call.called for other in calls if other is not call):
             continue
-        result = call.told[1] if call.returned < NEVER else state
-        after = apply(state, call.f, call.asked[1], result)
+        result = call.result[1] if call.returned < NEVER else state
+        after = apply(state, call.f, call.argument[1], result)
         if after is not IMPOSSIBLE:
             yield from orders([other for other in calls if other is not call], apply, after)
 

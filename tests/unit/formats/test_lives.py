@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from harness.formats import edn_scanned, jepsen_edn
-from harness.formats.reused_processes import LIFE, renumber_processes
+from harness.formats.reused_processes import PROCESS_OFFSET, renumber_processes
 from harness.formats.source import Source
 from harness.history.journal import HistoryDamaged
 from harness.history.operation import Operation
@@ -46,7 +46,7 @@ def test_each_life_has_its_number() -> None:
         (5, "invoke"), (4, "invoke"), (4, "fail"), (5, "ok"),
     )  # fmt: skip
 
-    second, third = 4 + LIFE, 4 + 2 * LIFE
+    second, third = 4 + PROCESS_OFFSET, 4 + 2 * PROCESS_OFFSET
     assert processes == [4, 4, second, second, second, second, 5, third, third, 5]
     assert len(source.notes) == 1
     assert source.goes_on
@@ -55,7 +55,7 @@ def test_each_life_has_its_number() -> None:
 def test_numbers_that_could_meet_are_refused() -> None:
     """A file that numbers its processes so high itself cannot be renamed."""
     with pytest.raises(HistoryDamaged, match="has process 1000000"):
-        lived((0, "invoke"), (0, "info"), (0, "invoke"), (LIFE, "invoke"))
+        lived((0, "invoke"), (0, "info"), (0, "invoke"), (PROCESS_OFFSET, "invoke"))
 
 
 @pytest.mark.parametrize("goes_on", [False, True])
@@ -72,4 +72,4 @@ def test_large_files_live_as_small_ones(goes_on: bool, monkeypatch) -> None:
     events = edn_scanned.read_events(source_of(text))
 
     told = [one.process for one in jepsen_edn.read(source_of(text))]
-    assert events.process.tolist() == told == [0, 0, *[LIFE if goes_on else 1] * 2]
+    assert events.process.tolist() == told == [0, 0, *[PROCESS_OFFSET if goes_on else 1] * 2]
