@@ -108,6 +108,12 @@ def require() -> Callable[[str, str], str]:
     return found
 
 
+@pytest.fixture(scope="session")
+def thorough() -> bool:
+    """Whether a test takes many seeds in place of a few: it does in ``benchmarks/proofs/test_many_seeds.py``."""
+    return False
+
+
 @pytest.fixture(autouse=True)
 def _no_files_in_the_catalogues() -> Iterator[None]:
     """Forget workloads and nemeses that a test has added from a file."""

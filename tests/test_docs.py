@@ -56,6 +56,7 @@ def test_files_in_the_documents_exist() -> None:
     assert missing == []
 
 
+@pytest.mark.slow
 def test_pages_named_in_the_code_exist() -> None:
     """Except those of other projects, whose address stands there."""
     missing = [

@@ -130,6 +130,7 @@ def test_modules_are_short() -> None:
     assert long == []
 
 
+@pytest.mark.slow
 def test_functions_fit_on_a_screen() -> None:
     """No function, in code or in tests, is longer than 70 lines."""
     long = [
@@ -154,6 +155,7 @@ def test_modules_open_with_a_docstring() -> None:
     assert silent == []
 
 
+@pytest.mark.slow
 def test_tests_say_what_they_show() -> None:
     """Every test has a docstring."""
     silent = [
@@ -184,6 +186,7 @@ def imported(path: Path) -> Iterator[tuple[int, str]]:
             yield node.lineno, node.module.split(".")[0]
 
 
+@pytest.mark.slow
 def test_what_decides_touches_nothing() -> None:
     """Pure modules import no clock, randomness, process, thread or socket."""
     touching = [
@@ -263,6 +266,7 @@ class SetIteration(ast.NodeVisitor):
     visit_ListComp = visit_GeneratorExp = visit_DictComp = _comprehension  # noqa: N815 - ast names them
 
 
+@pytest.mark.slow
 def test_nothing_depends_on_the_order_of_a_set() -> None:
     """Pure modules never iterate over a set where the order could matter: it changes with every process."""
     iterating = [f"{name(path)}:{line}" for path in PURE for line in SetIteration(tree(path)).found]
@@ -309,6 +313,7 @@ def test_every_module_has_a_subject() -> None:
     assert nameless == []
 
 
+@pytest.mark.slow
 def test_nothing_is_left_for_later() -> None:
     """No TO-DO marker stands in the tree: what is missing is an issue or a sentence in the documentation."""
     marker = re.compile(r"\b(TO" + r"DO|FIX" + r"ME|X" + r"XX)\b")

@@ -29,6 +29,7 @@ def store(tmp_path: Path) -> Path:
     return tmp_path / "store"
 
 
+@pytest.mark.slow
 def test_runs_of_the_first_release_are_read_whole(store: Path) -> None:
     """History, trace, tape and results of each run can be read."""
     runs = Store(store).runs()
@@ -42,6 +43,7 @@ def test_runs_of_the_first_release_are_read_whole(store: Path) -> None:
         assert run.read_tape()
 
 
+@pytest.mark.slow
 def test_a_run_of_the_first_release_can_be_rendered_checked_and_replayed(
     store: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -28,7 +28,10 @@ def printed(seeds, hash_seed):
     return done.stdout
 
 
-def check_equal_prints(seeds):
+@pytest.mark.slow
+def test_a_seed_is_the_same_in_three_processes(thorough):
+    """Six runs of each seed are equal byte for byte."""
+    seeds = 30 if thorough else 3
     first, *others = [printed(seeds, hash_seed) for hash_seed in HASH_SEEDS]
     assert first.count("\n") == seeds
     for other in others:
@@ -36,20 +39,6 @@ def check_equal_prints(seeds):
 
 
 @pytest.mark.slow
-def test_four_seeds_are_the_same_in_three_processes():
-    """The quick version: one seed of the registry, and three of workloads on the key-value store."""
-    check_equal_prints(4)
-
-
-@pytest.mark.slow
-def test_thirty_seeds_are_the_same_in_three_processes():
-    """Six runs of each of thirty seeds are byte-identical. For a hundred, which take a minute and more:
-
-    for s in 0 1 4294967295; do PYTHONHASHSEED=$s python tests/determinism/fingerprints.py 100; done | sort | uniq -c
-    """
-    check_equal_prints(30)
-
-
 def test_a_run_leaves_nothing_behind_in_its_process():
     """The same short scenario twice, with another one between, has one fingerprint."""
     scenario = Scenario(workload="registry", seed=5, time_limit_s=1.5, options={"poison": "none"})
@@ -59,6 +48,7 @@ def test_a_run_leaves_nothing_behind_in_its_process():
     assert simulate(scenario).results["fingerprint"] == first
 
 
+@pytest.mark.slow
 def test_another_seed_is_another_run():
     """Otherwise equal fingerprints would prove nothing."""
     runs = [Scenario(workload="registry", seed=seed, time_limit_s=1.0) for seed in (1, 2)]

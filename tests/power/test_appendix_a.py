@@ -1,4 +1,4 @@
-"""The specification's own scenarios (appendix A, registration stage), in all their variants and many times over.
+"""The scenarios of registrations in ``examples/`` (A1 to A5), in all their variants.
 
 Goal: what the seed promises holds wherever a node is struck between the effect of a registration and its applied index:
 the replay changes nothing, a rollback and an identity collision halt every replica for good, and no race lets either
@@ -23,9 +23,6 @@ from cluster.reference.encryption.registry_rows import decode_row
 from cluster.trace import Applied, Halted, Stopped
 from commands.campaign.run.simulation import simulate
 
-QUICK = range(2)
-THOROUGH = range(100)
-
 
 def run(scenario, seed):
     finished = simulate(msgspec.structs.replace(scenario, seed=seed))
@@ -33,23 +30,13 @@ def run(scenario, seed):
     return finished
 
 
-def check_seeds(variant, seeds):
-    scenario = equal_epoch_replay(*variant)
-    for seed in seeds:
-        check_equal_epoch_replay(run(scenario, seed), variant)
-
-
-@pytest.mark.parametrize("variant", VARIANTS, ids=str)
-def test_equal_epoch_replays_change_nothing(variant):
-    """A1': struck after the effect and before the applied index, a node replays the registration as a no-op."""
-    check_seeds(variant, QUICK)
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize("variant", VARIANTS, ids=str)
-def test_equal_epoch_replays_change_nothing_a_hundred_times(variant):
-    """A1' holds for a hundred seeds of each variant."""
-    check_seeds(variant, THOROUGH)
+def test_equal_epoch_replays_change_nothing(variant, thorough):
+    """A1': struck after the effect and before the applied index, a node replays the registration as a no-op."""
+    scenario = equal_epoch_replay(*variant)
+    for seed in range(100 if thorough else 2):
+        check_equal_epoch_replay(run(scenario, seed), variant)
 
 
 SCENARIOS = sorted(
@@ -57,12 +44,12 @@ SCENARIOS = sorted(
     for path in EXAMPLES.glob("*.toml")
     if "Seeded bug that it catches" in path.read_text()
 )
-LONG = {"a5-snapshot-window", "a5-snapshot-window-with-keys", "concurrent-registrations"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
-    [pytest.param(name, marks=[pytest.mark.slow] * (name in LONG)) for name in SCENARIOS],
+    SCENARIOS,
 )
 def test_a_scenario_is_valid_and_catches_its_bug(name):
     """Each file names a seeded bug: without it the run is valid, and with it some seed is not."""
@@ -80,7 +67,7 @@ def text_of(name):
 
 
 def check_halts(finished, error_class):
-    """Every replica halts at one index with exit code 78, at each of three lives, and leaves the row as it was."""
+    """Every replica halts at one index with exit code 78, at each of three starts, and leaves the row as it was."""
     halts = events(finished, Halted)
     (index,) = {event.index for event in halts}
     assert {event.error_class for event in halts} == {error_class}
@@ -97,7 +84,7 @@ def check_halts(finished, error_class):
 
 
 def check_refusals(finished, count):
-    """The front door refused what would have halted: definitely, and nothing of it was committed."""
+    """The leader's check refused what would have halted: definitely, and nothing of it was committed."""
     asked = [op for op in finished.history if op.f == "register" and op.type != "invoke"]
     refused = [op for op in asked if "FailedPrecondition" in op.error]
     assert [op.type for op in refused] == ["fail"] * count
@@ -120,27 +107,19 @@ HALTING = {
 
 
 @pytest.mark.parametrize("name", HALTING)
-def test_rollbacks_and_collisions_halt_everybody(name):
+def test_rollbacks_and_collisions_halt_every_replica(name, thorough):
     """A2', A3': the entry past the check halts each replica, at every start; the check itself lets none through."""
     error_class, refusals = HALTING[name]
-    for seed in QUICK:
+    for seed in range(100 if thorough else 2):
         finished = run(example(name), seed)
         check_halts(finished, error_class)
         check_refusals(finished, refusals)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", HALTING)
-def test_rollbacks_and_collisions_halt_everybody_a_hundred_times(name):
-    """A2' and A3' hold for a hundred seeds."""
-    error_class, refusals = HALTING[name]
-    for seed in THOROUGH:
-        finished = run(example(name), seed)
-        check_halts(finished, error_class)
-        check_refusals(finished, refusals)
-
-
-def check_concurrent_registrations(time_limit_s, seeds):
+def test_concurrent_registrations_halt_nothing(thorough):
+    """Many clients register one writer while leaders change: no replica ever halts."""
+    time_limit_s, seeds = (6.0, range(100)) if thorough else (4.0, [1])
     base = example("concurrent-registrations")
     # A run shorter than the file's may draw faults that spare its leader.
     stimuli = {"concurrent_registrations": base.stimuli["concurrent_registrations"]}
@@ -152,17 +131,6 @@ def check_concurrent_registrations(time_limit_s, seeds):
         changed += facts["leader_changes"] > 0
         assert facts["halts"] == 0
     assert changed >= 0.9 * len(seeds)
-
-
-@pytest.mark.slow
-def test_concurrent_registrations_halt_nothing():
-    """Many clients register one writer while leaders change, over a hundred seeds: no replica ever halts."""
-    check_concurrent_registrations(6.0, THOROUGH)
-
-
-def test_a_few_concurrent_registrations_halt_nothing():
-    """As above, once: what the slow test repeats."""
-    check_concurrent_registrations(4.0, [1])
 
 
 @pytest.mark.parametrize("name", ["a1-equal-epoch-replay", "a1-all-nodes-twice"])

@@ -7,14 +7,12 @@ import pytest
 from commands.campaign.run.simulation import simulate
 from harness.scenario import Scenario
 
-SEEDS = 30
 
-
-def _run(workload: str, nemesis: list[str]) -> tuple[int, dict[str, int]]:
+def _run(workload: str, nemesis: list[str], seeds: int) -> tuple[int, dict[str, int]]:
     """Run all seeds; return how many nodes ended by an error and what was done to the cluster, by action."""
     ended = 0
     actions: dict[str, int] = {}
-    for seed in range(SEEDS):
+    for seed in range(seeds):
         scenario = Scenario(workload=workload, seed=seed, time_limit_s=6.0, nemesis=nemesis)
         results = simulate(scenario).results
         assert results["valid"] is True, (seed, results["evidence"][:2])
@@ -26,9 +24,9 @@ def _run(workload: str, nemesis: list[str]) -> tuple[int, dict[str, int]]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["registry", "register", "set"])
-def test_failing_disks_of_a_minority_lose_nothing(workload: str) -> None:
-    """Thirty seeds of EIO, ENOSPC and slow fsyncs under partitions are valid, and nodes did end because of them."""
-    ended, actions = _run(workload, ["disk", "partition"])
+def test_failing_disks_of_a_minority_lose_nothing(workload: str, thorough: bool) -> None:
+    """Runs with EIO, ENOSPC and slow fsyncs under partitions are valid, and nodes did end because of them."""
+    ended, actions = _run(workload, ["disk", "partition"], 30 if thorough else 3)
 
     assert ended > 0
     assert min(actions[f"disk-{kind}"] for kind in ("eio", "full", "slow")) > 0
@@ -36,8 +34,8 @@ def test_failing_disks_of_a_minority_lose_nothing(workload: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["registry", "register", "set"])
-def test_bad_links_and_wrong_clocks_change_nothing(workload: str) -> None:
+def test_bad_links_and_wrong_clocks_change_nothing(workload: str, thorough: bool) -> None:
     """Late, lost and doubled messages and clocks at half speed leave every run valid, crashes included."""
-    _, actions = _run(workload, ["packet", "clock", "crash-replay"])
+    _, actions = _run(workload, ["packet", "clock", "crash-replay"], 30 if thorough else 2)
 
     assert min(actions["degrade"], actions["clock-rate"]) > 0

@@ -83,33 +83,11 @@ def crash(
     return results, sum((disk.deaths for disk in disks), Counter())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", ["registry", "register", "set"])
 def test_a_few_deaths_at_any_operation_lose_nothing(workload, monkeypatch):
-    """One seed of each workload, as a taste of what the slow test repeats."""
+    """One seed of each workload, of the sixty in ``benchmarks/proofs``."""
     results, deaths = crash(workload, 1, monkeypatch)
 
     assert results["valid"] is True, results["evidence"][:2]
     assert deaths.total() > 10
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("workload", ["registry", "register", "set"])
-def test_deaths_at_any_operation_lose_nothing(workload, monkeypatch):
-    """Sixty seeds: none is convicted, most have proved something, and every kind of operation was a last one."""
-    deaths: Counter[str] = Counter()
-    facts: Counter[str] = Counter()
-    passed = 0
-    for seed in range(60):
-        results, died = crash(workload, seed, monkeypatch)
-        assert results["valid"] is not False, (seed, results["evidence"][:2])
-        passed += results["valid"] is True
-        deaths += died
-        facts["installs"] += results["facts"]["installs"]
-        facts["snapshots"] += results["facts"]["snapshots"]
-
-    assert passed > 40
-    assert set(deaths) == {
-        "fsync", "fsync_dir", "mkdir", "open", "read", "rename", "rmdir", "truncate", "unlink", "write",
-    }  # fmt: skip
-    assert facts["installs"] > 50
-    assert facts["snapshots"] > 500

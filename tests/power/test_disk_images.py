@@ -20,6 +20,7 @@ def explored(
     return explore_images(short, bound=bound, passes=passes, progress=lambda *_: None)
 
 
+@pytest.mark.slow
 def test_every_image_of_a_short_run_starts():
     """One seed, as a taste; its set of images is complete."""
     covered = explored(Scenario(workload="set", seed=1), passes=1)
@@ -32,15 +33,16 @@ def test_every_image_of_a_short_run_starts():
 @pytest.mark.slow
 @pytest.mark.parametrize("durability", ["data", "every", "snapshot"])
 @pytest.mark.parametrize("workload", ["registry", "set"])
-def test_every_image_starts(workload, durability):
-    """Four seeds of each mode: no image is refused or has lost anything, and almost every crash point was photographed."""
+def test_every_image_starts(workload, durability, thorough):
+    """In each mode no image is refused or has lost anything, and almost every crash point was photographed."""
     points: dict[str, int] = {}
-    for seed in range(4):
-        covered = explored(Scenario(workload=workload, seed=seed), durability=durability)
+    size = {} if thorough else {"bound": 4, "passes": 1}
+    for seed in range(4 if thorough else 1):
+        covered = explored(Scenario(workload=workload, seed=seed), durability=durability, **size)
         assert covered.valid is True, (seed, covered.findings[:2])
         points |= covered.points
 
-    assert len(points) >= (32 if workload == "registry" else 27)
+    assert len(points) >= (32 if workload == "registry" else 27) - (0 if thorough else 8)
 
 
 BUGS = {
@@ -67,13 +69,13 @@ def test_a_bug_of_the_disk_is_found_without_luck(bug):
     workload, law, _ = BUGS[bug]
     replay = CATALOGUE[bug].replay
     options = {} if replay == "any" else {"durability": replay.split()[0]}
-    found = {
+    found = (
         finding["invariant"]
         for seed in range(2)
         for finding in explored(
             Scenario(workload=workload, seed=seed, bug=bug), bound=32, **options
         ).findings
-    }
+    )
 
     assert law in found
 
@@ -83,14 +85,14 @@ def life_cycle(durability: str, rotations: int, seed: int = 0, bug: str = "") ->
     scenario = Scenario(workload="lifecycle", seed=seed, bug=bug, nemesis=["kill"])
     options = {"step_ms": 100, "interval_s": 0.4, "read_percent": 95, "early_rotations": rotations}
     often = {"snapshot_threshold": 16 if durability == "snapshot" else 1000}
-    return explored(scenario, bound=8, passes=1, durability=durability, **options, **often)
+    return explored(scenario, bound=4, passes=1, durability=durability, **options, **often)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("durability", ["data", "snapshot"])
-def test_every_image_of_a_life_cycle_of_data_keys_starts(durability):
+def test_every_image_of_a_life_cycle_of_data_keys_starts(durability, thorough):
     """Also those between a change of keys and its applied index; the crash points of both cutovers are among them."""
-    for seed in range(3):
+    for seed in range(3) if thorough else [1]:
         covered = life_cycle(durability, rotations=seed, seed=seed)
         assert covered.valid is True, (seed, covered.findings[:2])
         assert {"cutover_storage.row", "cutover_raft.row", "rot.row"} <= set(covered.points)

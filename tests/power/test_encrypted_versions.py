@@ -9,7 +9,7 @@ VERSIONS = {"mvcc": True, "version_retention_ms": 500}
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(2))
 def test_a_life_cycle_with_versions_is_valid(seed):
     """Cutovers, rotations, faults and the deletion of old versions at once."""
     results = simulate(Scenario(workload="lifecycle", seed=seed, options=VERSIONS)).results

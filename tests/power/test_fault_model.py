@@ -14,9 +14,6 @@ from appendix_a import FAULT_MODEL, fault_model
 from cluster.trace import Started, Stopped
 from commands.campaign.run.simulation import simulate
 
-QUICK = range(2)
-THOROUGH = range(100)
-
 
 def check(name: str, seed: int) -> None:
     scenario, right = fault_model(name)
@@ -33,21 +30,15 @@ def check(name: str, seed: int) -> None:
     assert {event.node for event in ends} <= hit
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FAULT_MODEL)
-def test_every_row_of_the_fault_model_has_its_right_answer(name):
-    """The verdict is the one that the file names, nothing acknowledged is lost, and only whoever was hit ends."""
-    for seed in QUICK:
+def test_every_row_of_the_fault_model_has_its_right_answer(name, thorough):
+    """The verdict is the one that the file names, nothing acknowledged is lost, and only a node that was hit ends."""
+    for seed in range(100 if thorough else 2):
         check(name, seed)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", FAULT_MODEL)
-def test_every_row_of_the_fault_model_has_its_right_answer_a_hundred_times(name):
-    """The same for a hundred seeds."""
-    for seed in THOROUGH:
-        check(name, seed)
-
-
 def test_a_torn_tail_is_cut_once():
     """The start after the tear cuts it off; the next one finds a whole log."""
     scenario, _ = fault_model("torn-tail-is-repaired-once")

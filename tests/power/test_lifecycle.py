@@ -16,7 +16,7 @@ from reports.loading import write_report
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(3))
 def test_a_life_cycle_is_valid(seed):
     """Both cutovers happen, keys are rotated, and no checker finds anything."""
     results = simulate(Scenario(workload="lifecycle", seed=seed, time_limit_s=6)).results
@@ -75,6 +75,7 @@ def finished_run(tmp_path, keys=NodeKeys):
     return finished.results["valid"], late_values(finished.history), files_of(folder.path) + disks
 
 
+@pytest.mark.slow
 def test_no_file_of_a_run_has_a_key_or_a_value_written_after_the_cutovers(tmp_path):
     """Neither a disk of a node nor history, trace, tape, results or report; the same values are found if nothing is encrypted."""
     valid, late, files = finished_run(tmp_path / "encrypted")

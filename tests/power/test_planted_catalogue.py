@@ -22,7 +22,9 @@ SCORED = {bug_id: bug for bug_id, bug in CATALOGUE.items() if bug.scenario is no
 
 MISSED = ("R-D2", "R-E1", "R-E2")
 """Bugs that count as misses. The tests of Raft alone show that they are bugs."""
-FOUND = [bug_id for bug_id in SCORED if bug_id not in MISSED]
+LONG = ("R-C4",)
+"""Bugs that need so many seeds that ``benchmarks/proofs`` searches for them. Crash schedules find them sooner."""
+FOUND = [bug_id for bug_id in SCORED if bug_id not in (*MISSED, *LONG)]
 
 
 def test_the_catalogue_is_as_large_as_it_says():
@@ -46,23 +48,20 @@ def test_every_scenario_can_be_run(bug_id):
     assert judges & set(bug.caught_by), bug_id
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("bug_id", FOUND)
-def test_a_seeded_bug_is_found(bug_id):
-    """Within its budget, by the right checker, with a finding in words."""
+def check_found(bug_id):
     found = search_bug(bug_id, None)
     assert found.found, f"{bug_id} was not found in {found.seeds} seeds"
     assert found.what
+    scenario = scenario_of(SCORED[bug_id], SCORED[bug_id].scenario, found.seed)
+    clean = simulate(msgspec.structs.replace(scenario, bug="")).results
+    assert clean["valid"] is not False, clean["evidence"][:1]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bug_id", FOUND)
-def test_the_scenario_convicts_nobody_without_its_bug(bug_id):
-    """The seed that convicts the bug is not invalid when nothing is planted."""
-    bug = SCORED[bug_id]
-    scenario = scenario_of(bug, bug.scenario, search_bug(bug_id, None).seed)
-    clean = simulate(msgspec.structs.replace(scenario, bug="")).results
-    assert clean["valid"] is not False, clean["evidence"][:1]
+def test_a_seeded_bug_is_found_by_a_seed_that_passes_without_it(bug_id):
+    """Within its budget, by the right checker, with a finding in words."""
+    check_found(bug_id)
 
 
 @pytest.mark.slow

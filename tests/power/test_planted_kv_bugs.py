@@ -61,6 +61,7 @@ def test_every_bug_of_the_store_is_placed():
     assert {bug for bug in CATALOGUE if bug.startswith("K-")} == {row[0] for row in FOUND}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("bug", "workload", "checker", "name"),
     [
@@ -87,9 +88,9 @@ def test_a_mistake_is_convicted_by_its_name(bug, workload, checker, names, scena
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", sorted({row[1] for row in FOUND}))
-def test_the_same_seeds_are_valid_without_a_mistake(workload):
+def test_the_same_seeds_are_valid_without_a_mistake(workload, thorough):
     """The scenarios above convict nobody who did nothing."""
     scenarios = [row[4] for row in FOUND if row[1] == workload]
-    for seed, scenario in enumerate(scenarios * 2):
+    for seed, scenario in enumerate(scenarios * 2 if thorough else scenarios[-1:]):
         found = simulate(Scenario(workload=workload, seed=seed, **scenario)).results
         assert found["valid"] is True, found["evidence"][:1]

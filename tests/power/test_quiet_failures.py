@@ -59,6 +59,7 @@ def verdict_of(workload: str, seed: int, raft: Any, **scenario: Any) -> dict[str
     return simulate_plan(msgspec.structs.replace(plan, parts=Components(raft=raft)), tape).results
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
 def test_a_registry_that_is_dead_in_the_end_is_convicted(seed: int) -> None:
     """Its nodes still show their rows when asked, and that is no recovery."""
@@ -68,12 +69,14 @@ def test_a_registry_that_is_dead_in_the_end_is_convicted(seed: int) -> None:
     assert results["checkers"]["availability"]["valid"] is False
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", ["register", "set"])
 def test_other_workloads_do_not_pass_on_a_dead_cluster(workload: str) -> None:
     """No operation succeeds any more: no pass."""
     assert verdict_of(workload, 1, Dead)["valid"] is not True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", ["registry", "register", "set"])
 def test_a_node_that_refuses_a_single_start_is_convicted(workload: str) -> None:
     """The others are a majority and nothing is lost; still the node had no reason to fail."""

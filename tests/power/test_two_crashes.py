@@ -10,14 +10,15 @@ from harness.scenario import Scenario
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["registry", "set"])
-def test_all_schedules_of_a_small_scope_are_survived(workload):
-    """Three steps of each node: 3 pairs of nodes, 3 by 3 steps, 2 by 2 ways to die; all of them strike both."""
+def test_all_schedules_of_a_small_scope_are_survived(workload, thorough):
+    """3 pairs of nodes, each pair of their steps, 2 by 2 ways to die; all of them strike both."""
+    steps = 3 if thorough else 1
     found = explore_crashes(
-        Scenario(workload=workload), steps=3, occurrences=1, progress=lambda *_: None
+        Scenario(workload=workload), steps=steps, occurrences=1, progress=lambda *_: None
     )
 
     assert found.valid is True, found.evidence[:2]
-    assert found.schedules == found.tried == found.struck[2] == 3 * 9 * 4
+    assert found.schedules == found.tried == found.struck[2] == 3 * steps**2 * 4
 
 
 @pytest.mark.slow

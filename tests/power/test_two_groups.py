@@ -13,6 +13,7 @@ from harness.checkers.raft.committed_log import committed_logs
 from harness.scenario import Scenario
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "workload", ["append", "cas-register", "lifecycle", "register", "registry", "set", "wr"]
 )
@@ -28,6 +29,7 @@ def test_clients_use_both_groups(workload: str) -> None:
         assert OPCODE_KV in {opcode_of(data) for _, data in log.committed_data()}
 
 
+@pytest.mark.slow
 def test_members_join_and_leave_both_groups() -> None:
     """With data keys too, where a joiner needs those of group 0 for the snapshots of group 1."""
     options = {"snapshot_threshold": 8, "log_entries_kept": 0, "interval_s": 0.5}
@@ -40,6 +42,7 @@ def test_members_join_and_leave_both_groups() -> None:
     assert done.results["facts"]["joins_by_snapshot"] >= 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("workload", "poison"),
     [("registry", "rollback"), ("registry", "collision-equal"), ("lifecycle", "rollback")],
@@ -57,6 +60,7 @@ def test_a_halt_in_one_group_spares_the_other(workload: str, poison: str) -> Non
     assert done.history[-1].type == "ok"
 
 
+@pytest.mark.slow
 def test_a_finding_names_its_group() -> None:
     """Entry 40 exists in both logs."""
     bug = get("P13")

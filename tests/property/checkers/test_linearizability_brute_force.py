@@ -75,6 +75,7 @@ def agrees(history, model, apply):
     assert verdict.valid is next(orders(paired(history), apply), False), verdict.evidence
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None, derandomize=True)
 @given(histories(REGISTER))
 def test_registers_are_judged_as_by_brute_force(history):
@@ -82,16 +83,9 @@ def test_registers_are_judged_as_by_brute_force(history):
     agrees(history, "register", apply_register)
 
 
+@pytest.mark.slow
 @settings(max_examples=150, deadline=None, derandomize=True)
 @given(histories(APPEND))
 def test_lists_are_judged_as_by_brute_force(history):
     """A history of appends and reads is valid exactly if some order explains it."""
     agrees(history, "append", apply_append)
-
-
-@pytest.mark.slow
-@settings(max_examples=5_000, deadline=None, derandomize=True)
-@given(histories(REGISTER))
-def test_many_registers_are_judged_as_by_brute_force(history):
-    """As above, on many more histories."""
-    agrees(history, "register", apply_register)

@@ -14,6 +14,7 @@ from harness.checkers.causal import clocks
 HISTORIES = 500
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("model", CHECKERS)
 def test_checkers_say_what_their_definitions_say(model):
     """Verdict or counts are those of the oracle, on histories of which some are valid and some are not."""

@@ -29,6 +29,7 @@ def register_convictions_are_right(case):
             assert not serial_orders(ended, places, real_time=real_time), (model, order)
 
 
+@pytest.mark.slow
 @settings(max_examples=35, deadline=None, derandomize=True)
 @given(histories("append"))
 def test_lists_are_serializable_when_an_order_exists(case):
@@ -36,24 +37,9 @@ def test_lists_are_serializable_when_an_order_exists(case):
     list_append_agrees(case)
 
 
+@pytest.mark.slow
 @settings(max_examples=35, deadline=None, derandomize=True)
 @given(histories("w"))
 def test_registers_are_convicted_rightly(case):
     """A history of registers is never convicted when some order of its transactions explains it."""
-    register_convictions_are_right(case)
-
-
-@pytest.mark.slow
-@settings(max_examples=200, deadline=None, derandomize=True)
-@given(histories("append"))
-def test_many_lists_are_serializable_when_an_order_exists(case):
-    """As above, on many more histories."""
-    list_append_agrees(case)
-
-
-@pytest.mark.slow
-@settings(max_examples=200, deadline=None, derandomize=True)
-@given(histories("w"))
-def test_many_registers_are_convicted_rightly(case):
-    """As above, on many more histories."""
     register_convictions_are_right(case)

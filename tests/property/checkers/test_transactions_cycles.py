@@ -104,6 +104,7 @@ def longest(ended, key):
     return seen + [value for value in sorted(appended) if value not in seen]
 
 
+@pytest.mark.slow
 @settings(max_examples=35, deadline=None, derandomize=True)
 @given(histories("append", ("ok",)))
 def test_cycles_are_the_shortest_of_their_name(case):
@@ -112,13 +113,6 @@ def test_cycles_are_the_shortest_of_their_name(case):
 
 
 @pytest.mark.slow
-@settings(max_examples=200, deadline=None, derandomize=True)
-@given(histories("append", ("ok",)))
-def test_many_cycles_are_the_shortest_of_their_name(case):
-    """As above, on many more histories."""
-    agrees(case)
-
-
 @settings(max_examples=15, deadline=None, derandomize=True)
 @given(st.integers(0, 1 << 32), st.sampled_from(["append", "w"]))
 def test_a_serializable_store_is_never_convicted(seed, write):

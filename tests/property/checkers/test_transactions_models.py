@@ -20,6 +20,7 @@ def test_models_hold_where_their_axioms_do(write, seed):
     agrees(write, seed, 150)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("write", ["append", "w"])
 def test_some_models_hold_where_their_axioms_do(write):
     """As above, on few histories."""

@@ -91,18 +91,11 @@ def agrees(case, sessions):
 SESSIONS = st.lists(st.integers(0, 1), min_size=4, max_size=4)
 
 
+@pytest.mark.slow
 @settings(max_examples=20, deadline=None, derandomize=True)
 @given(histories("w", ("ok",)), SESSIONS)
 def test_the_weakest_broken_model_is_told(case, sessions):
     """Registers are convicted of the weakest model for which no order of commits exists, and of none when all have one."""
-    agrees(case, sessions)
-
-
-@pytest.mark.slow
-@settings(max_examples=300, deadline=None, derandomize=True)
-@given(histories("w", ("ok",)), SESSIONS)
-def test_many_times_the_weakest_broken_model_is_told(case, sessions):
-    """As above, on many more histories."""
     agrees(case, sessions)
 
 

@@ -44,18 +44,11 @@ def agrees(case):
     assert found is serial_orders(ended, places, real_time=True)
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(histories("w"))
 def test_an_order_is_found_where_there_is_one(case):
     """Stale reads, visible failures and indeterminate transactions among them."""
-    agrees(case)
-
-
-@pytest.mark.slow
-@settings(max_examples=1_000, deadline=None, derandomize=True)
-@given(histories("w"))
-def test_an_order_is_found_where_there_is_one_of_many(case):
-    """As above, on many more histories."""
     agrees(case)
 
 
@@ -139,6 +132,7 @@ def test_weak_models_are_not_judged_one_by_one_where_all_is_explained(monkeypatc
     assert judged.facts["explained_by_an_order"] is True
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None, derandomize=True)
 @given(histories("w"), st.sampled_from(MODELS))
 def test_verdicts_are_the_same_with_and_without_a_witness(case, model):

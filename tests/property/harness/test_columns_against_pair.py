@@ -165,6 +165,7 @@ def test_events_are_the_same_with_and_without_operations(history: list[Operation
     assert straight.index.tolist() == through.index.tolist()
 
 
+@pytest.mark.slow
 @given(st.lists(st.sampled_from([" ", ",", "\n", "1", '"a"', "[", "]", "nil", ":k", ";c\n", "#_"])))
 def test_shapes_cut_as_edn_reads(parts: list[str]) -> None:
     """What an operation's shape cuts out is what reading its map form by form gives, whatever the value."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 from generator_runs import Draws, imperfect, quick
 from hypothesis import given
 from hypothesis import strategies as st
@@ -74,6 +75,7 @@ def combined(inner: st.SearchStrategy[Any]) -> st.SearchStrategy[Any]:
 generators = st.recursive(leaves, combined, max_leaves=6).map(generator)
 
 
+@pytest.mark.slow
 @given(generators, st.integers(1, 4), st.integers(0, 99))
 def test_every_history_is_well_formed(what: Generator, concurrency: int, seed: int) -> None:
     """Only free and living processes are used, and time never runs backwards.
@@ -85,6 +87,7 @@ def test_every_history_is_well_formed(what: Generator, concurrency: int, seed: i
     assert -1 not in pair([one for one in history if isinstance(one, Operation)])
 
 
+@pytest.mark.slow
 @given(generators, st.integers(0, 99))
 def test_equal_draws_give_equal_operations(what: Generator, seed: int) -> None:
     """A generator is a function of its context and what it is told."""
@@ -93,6 +96,7 @@ def test_equal_draws_give_equal_operations(what: Generator, seed: int) -> None:
     assert first == second
 
 
+@pytest.mark.slow
 @given(generators, st.integers(0, 7), st.integers(0, 99))
 def test_limit_is_a_prefix(what: Generator, most: int, seed: int) -> None:
     """A limited generator gives no more than it may, and no other items than without the limit."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import tomllib
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -78,6 +79,7 @@ def everything_in(scenario: Scenario) -> Known:
     )
 
 
+@pytest.mark.slow
 @given(scenarios)
 def test_a_scenario_reads_back_as_itself(scenario: Scenario) -> None:
     """Writing and reading is the identity."""
@@ -86,6 +88,7 @@ def test_a_scenario_reads_back_as_itself(scenario: Scenario) -> None:
     assert load_scenario(written, everything_in(scenario)) == scenario
 
 
+@pytest.mark.slow
 @given(st.dictionaries(st.text(max_size=8), values, max_size=6))
 def test_toml_of_ours_is_toml(document: dict[str, Any]) -> None:
     """The standard library reads what our writer writes, key order included."""

@@ -4,6 +4,7 @@ A log grows by admitted registrations while its applied prefix grows independent
 the leader may change: the new one has applied less or more of the same log.
 """
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from machine_lab import Lab, registration_payload
@@ -43,6 +44,7 @@ def refused(lab, log, registration):
     return False
 
 
+@pytest.mark.slow
 @settings(max_examples=80, deadline=None)
 @given(ACTIONS)
 def test_admitted_registrations_never_halt(actions):
@@ -69,6 +71,7 @@ def test_admitted_registrations_never_halt(actions):
             assert not lab.machine.apply(entry).halt
 
 
+@pytest.mark.slow
 @given(st.lists(PROPOSALS, max_size=12), PROPOSALS, st.integers(0, 12))
 def test_refusals_are_exact(history, proposal, applied):
     """A registration is refused exactly if it would halt behind the log, however much of that is applied."""

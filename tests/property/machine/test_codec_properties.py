@@ -66,6 +66,7 @@ REQUESTS = st.builds(
 )
 
 
+@pytest.mark.slow
 @given(ANY_PAYLOAD)
 def test_encryption_payloads_round_trip(case):
     """Whatever can be written is read back the same."""
@@ -74,6 +75,7 @@ def test_encryption_payloads_round_trip(case):
     assert decode(encode(value)) == value
 
 
+@pytest.mark.slow
 @given(ANY_PAYLOAD, st.data())
 def test_encryption_payloads_are_strict(case, data):
     """No proper prefix of a payload and no extension of it is a payload."""
@@ -101,6 +103,7 @@ def test_foreign_bytes_decode_to_themselves_or_halt(data):
         assert encode(value) == b"\x01" + data
 
 
+@pytest.mark.slow
 @given(U32, U16, U64, U16, U16)
 def test_rows_round_trip(dek_id, node16, full, first, last):
     """Keys and values of rows are read back the same."""
@@ -122,12 +125,14 @@ def test_frames_round_trip(proposal_id, payload):
     )
 
 
+@pytest.mark.slow
 @given(REQUESTS)
 def test_requests_round_trip(request):
     """A key-value request comes back the same."""
     assert decode_kv(encode_kv(request)[1:]) == request
 
 
+@pytest.mark.slow
 @given(U64, U64, st.lists(st.tuples(BYTES, BYTES), max_size=8), U64, st.integers(1, 40))
 def test_snapshot_streams_round_trip(ceiling_ms, cutover, pairs, last_commit_ts, most):
     """Header and rows come back the same, however little a read gives."""

@@ -125,6 +125,7 @@ def log_of(steps):
     return entries(payloads)
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(
     PAYLOADS,
@@ -150,6 +151,7 @@ def test_many_lives(steps, mode, deaths, flush_every):
     assert not last.machine.recovering
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(PAYLOADS, st.data())
 def test_snapshot_then_log(steps, data):

@@ -1,5 +1,6 @@
 """Exactly once against a naive model: any interleaving of requests and retries."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from machine_lab import Lab
@@ -10,6 +11,7 @@ STEPS = st.lists(
 )
 
 
+@pytest.mark.slow
 @given(STEPS)
 def test_appends_and_retries(steps):
     """Each (client, sequence) is executed once, if it is newer than the client's last one, also across restarts."""

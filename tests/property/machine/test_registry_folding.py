@@ -3,6 +3,7 @@
 The model is written from the specification's table in plain Python and shares nothing with the applier.
 """
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from machine_lab import Lab
@@ -40,6 +41,7 @@ def rows_of(machine):
     return found
 
 
+@pytest.mark.slow
 @given(EVENTS)
 def test_folding_equals_the_model(events):
     """Until the first halt every row equals the model's; the halt comes exactly where the model wants it."""
@@ -54,6 +56,7 @@ def test_folding_equals_the_model(events):
             break
 
 
+@pytest.mark.slow
 @given(EVENTS, st.data())
 def test_replay_over_newer_rows_ends_in_the_same_state(events, data):
     """Replaying any suffix that was applied before, from any index, halts nowhere and changes no byte."""
@@ -78,6 +81,7 @@ def test_replay_over_newer_rows_ends_in_the_same_state(events, data):
     assert after.machine.state_hash() == lab.machine.state_hash()
 
 
+@pytest.mark.slow
 @given(EVENTS)
 def test_rows_are_monotone(events):
     """The owner and the first epoch of a row never change, its last epoch never falls, no row disappears."""

@@ -29,11 +29,10 @@ def live(seed, peer=Raft):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("block", range(4))
-def test_membership_seeds(block):
-    """Four hundred networks that change their members under all other troubles keep all promises."""
+def test_random_changes_of_members_keep_every_invariant(thorough):
+    """Networks that change their members under all other troubles keep all promises."""
     seen = []
-    for seed in range(block * 100, block * 100 + 100):
+    for seed in range(400 if thorough else 100):
         seen += live(seed).events
 
     for words in ("has (n", " & ", " + ", "by transfer", "installs snapshot"):

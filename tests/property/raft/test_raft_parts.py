@@ -1,5 +1,6 @@
 """Components of the Raft core, compared with naive implementations."""
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -11,6 +12,7 @@ from cluster.reference.raft.quorum import majority_value, vote_result
 VOTERS = tuple(f"n{number}" for number in range(1, 8))
 
 
+@pytest.mark.slow
 @given(st.lists(st.integers(0, 20), min_size=1, max_size=9))
 def test_majority_value(values):
     """The result is the largest value that more than half have reached."""
@@ -21,6 +23,7 @@ def test_majority_value(values):
     assert majority_value(values) == naive
 
 
+@pytest.mark.slow
 @given(
     st.integers(1, 7),
     st.dictionaries(st.sampled_from([*VOTERS, "stranger"]), st.booleans()),
@@ -106,6 +109,7 @@ class NaiveLog:
             self.entries.pop(index, None)
 
 
+@pytest.mark.slow
 @given(OPERATIONS, st.integers(0, 35), st.integers(0, 35), st.integers(0, 12), st.integers(0, 9))
 def test_log(operations, first, last, bytes_max, term):
     """After any operations every look-up answers as a plain dict of the same entries would."""
@@ -138,6 +142,7 @@ def test_log(operations, first, last, bytes_max, term):
         assert found == max([*places, naive.offset])
 
 
+@pytest.mark.slow
 @given(
     TERM_STEPS.filter(bool),
     TERM_STEPS.filter(bool),
@@ -159,6 +164,7 @@ def test_conflict_hints_never_skip_an_agreement(common, other, cut):
     assert agreement <= previous
 
 
+@pytest.mark.slow
 @given(
     st.lists(
         st.one_of(

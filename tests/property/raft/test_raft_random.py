@@ -60,6 +60,7 @@ def test_a_run_is_its_tape():
     assert events(7) != events(8)
 
 
+@pytest.mark.slow
 def test_every_kind_of_trouble_happens():
     """The random networks do see crashes, installs, rejections, reads answered and reads lost."""
     seen = []

@@ -1,6 +1,7 @@
 """Candidates for cycles: only transactions that can be on no cycle are removed."""
 
 import numpy as np
+import pytest
 from transaction_histories import one_by_one
 
 from harness.checkers.transactions.cycle_candidates import (
@@ -36,6 +37,7 @@ def test_what_backward_edges_span_is_suspect():
     assert found.backward.tolist() == [True, True, False, False]
 
 
+@pytest.mark.slow
 def test_components_are_found_in_deep_graphs():
     """A circle of a hundred thousand nodes is one component; nodes on no circle are none."""
     count = 100_000

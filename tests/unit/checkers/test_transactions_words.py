@@ -222,6 +222,7 @@ def test_anomaly_rules_out_the_weakest_models_first(anomaly, weakest):
     assert ("strict-serializable" in (*fallen.weakest, *fallen.also)) is True
 
 
+@pytest.mark.slow
 def test_stronger_models_forbid_more():
     """Whatever rules out a model rules out the strongest one too, and is forbidden by the models it rules out."""
     for anomaly in ANOMALIES:

@@ -64,6 +64,7 @@ def test_an_unknown_bug_is_a_mistake(capsys):
     assert "no bug 'K-99'" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_conviction_for_another_reason_does_not_count(monkeypatch):
     """A bug is found when one of the checkers that must catch it says so, not by any other."""
     bug = CATALOGUE["K-9"]

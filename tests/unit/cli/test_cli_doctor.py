@@ -9,6 +9,7 @@ import pytest
 from commands.cli import doctor, main
 
 
+@pytest.mark.slow
 def test_worlds_of_this_version_work_here(capsys: pytest.CaptureFixture[str]) -> None:
     """On a machine that runs the tests, sim and local work; docker may be missing; hosts of ssh are reached when they are named."""
     assert main(["doctor", "--json"]) == 0
@@ -36,6 +37,7 @@ def test_missing_thing_comes_with_its_remedy(
     assert "redis is not installed" in output
 
 
+@pytest.mark.slow
 def test_broken_world_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     """A world that does not work here makes the examination fail."""
 

@@ -162,6 +162,7 @@ def test_refused_run_leaves_no_trace(tmp_path: Path, monkeypatch: pytest.MonkeyP
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.slow
 def test_every_known_name_is_allowed(request_of: Callable[..., Request]) -> None:
     """What `known` lists can be asked for."""
     names = known()

@@ -187,6 +187,7 @@ def test_only_the_owner_can_read_the_file(tmp_path):
     assert read_sidecar(SimDisk()) is None
 
 
+@pytest.mark.slow
 def test_the_time_of_a_key_is_that_of_the_calendar():
     """Every 17th day of 800 years, leap days included."""
     start = datetime(1970, 1, 1, 23, 59, 58, tzinfo=UTC)

@@ -406,6 +406,7 @@ class TestBounds:
 
         assert 62 * SECOND_NS <= rig.world.now_ns() < 63 * SECOND_NS
 
+    @pytest.mark.slow
     def test_a_generator_that_takes_no_time_is_named(self) -> None:
         """An unpaced generator in simulated time would never let the clock go on."""
         rig = Rig(repeat(log("again")))

@@ -27,6 +27,7 @@ def entry(text: str) -> str:
     return f'name = "night"\n[[entries]]\nname = "one"\nbudget = "1m"\n{text}\n'
 
 
+@pytest.mark.slow
 def test_the_example_is_a_quarter_of_an_hour() -> None:
     """The plan in `examples/` can be loaded; its searches, which use all of their time, leave some
     for the runs, which end earlier.

@@ -21,6 +21,7 @@ from harness.checkers.run.named_faults import NamedFaults
 from harness.scenario import PROFILE, Scenario, load_scenario
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("workload", "profiles"),
     [

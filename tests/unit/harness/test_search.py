@@ -153,6 +153,7 @@ LONG = msgspec.structs.replace(SHORT, nodes=5, time_limit_s=3000.0, rate=100.0)
 """It would take minutes."""
 
 
+@pytest.mark.slow
 def test_the_budget_ends_a_run_that_lasts_too_long() -> None:
     """The search returns with the runs that were over."""
     first = searched(SHORT, PLAIN, seeds=1)
@@ -163,6 +164,7 @@ def test_the_budget_ends_a_run_that_lasts_too_long() -> None:
     assert found.briefs == first.briefs
 
 
+@pytest.mark.slow
 def test_a_search_without_one_run_in_time_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
     """Nothing was tested, so there is no verdict."""
     monkeypatch.setattr(many_seeds, "FIRST_RUN_S", 0.1)

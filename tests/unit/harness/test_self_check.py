@@ -41,6 +41,7 @@ def chance(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Network, "arrivals", draws_more)
 
 
+@pytest.mark.slow
 def test_equal_runs_pass() -> None:
     """A watched run is the plain one, and two of them are the same step by step."""
     plain = finish(ATTEMPT)
@@ -52,6 +53,7 @@ def test_equal_runs_pass() -> None:
     assert first_difference(ATTEMPT, plain) is None
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("chance")
 def test_the_first_step_that_differs_is_named_with_its_place_in_the_code() -> None:
     """The planted draw stands in this file, and the message says so."""

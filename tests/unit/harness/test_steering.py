@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 
+import pytest
+
 from cluster.worlds.tape import Tape
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.steering import ARCHIVE_MAX, Steering, altered
@@ -94,6 +96,7 @@ def test_cells_that_were_tried_often_step_back() -> None:
     assert max(turns.values()) < 3 * min(turns.values())
 
 
+@pytest.mark.slow
 def test_the_way_that_brings_more_is_taken_more_often_and_none_is_given_up() -> None:
     """What a way brought long ago counts less than what it brings now."""
     search = steering()

@@ -109,6 +109,7 @@ def finished(*faults: FaultEntry, seed: int = 1) -> Any:
     )
 
 
+@pytest.mark.slow
 def test_a_fault_strikes_where_its_event_happened() -> None:
     """``there`` is the node of the event; the faults of one moment come one after the other."""
     when = OnEvent(event="point", point="snap.renamed", nth=3)
@@ -125,6 +126,7 @@ def test_a_fault_strikes_where_its_event_happened() -> None:
     assert asked[:4] == ["kill", "kill", "start", "start"]
 
 
+@pytest.mark.slow
 def test_a_moment_that_never_came_leaves_the_run_unknown() -> None:
     """The finding says in words what was waited for."""
     when = OnEvent(event="halted", on="n2", after=Trigger(event="leader-changed", nth=9))

@@ -7,6 +7,7 @@ from harness.scenario import Scenario
 from workloads.catalogue import WORKLOADS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", sorted(WORKLOADS))
 @pytest.mark.parametrize("seed", [3, 4])
 def test_no_fault_fails_for_want_of_a_follower(workload, seed):

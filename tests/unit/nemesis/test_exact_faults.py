@@ -169,6 +169,7 @@ def test_a_fault_that_could_not_happen_is_refused(f, targets, value, told):
     assert str(mistake.value).startswith("faults[1]: ")
 
 
+@pytest.mark.slow
 def test_drawn_faults_may_be_written_down_again():
     """What random schedules draw is what `ARGUMENTS` allows: every fault of a random run is an exact one of another."""
     for name in sorted(NEMESES):

@@ -130,6 +130,7 @@ def test_clients_are_cut_off_until_healed() -> None:
     assert done.results["valid"] is True
 
 
+@pytest.mark.slow
 def test_links_stay_bad_until_healed() -> None:
     """A scenario file may give a bad link any of its faults, and leaves it bad."""
     done = run(

@@ -46,6 +46,7 @@ def told(done, f):
     return [(op.value["nodes"], op.value["outcome"]) for op in operations[1::2]]
 
 
+@pytest.mark.slow
 def test_a_node_joins_by_snapshot_and_leads():
     """A spare that finds the log compacted gets a snapshot, is promoted, and can be given leadership."""
     done = finished(
@@ -62,6 +63,7 @@ def test_a_node_joins_by_snapshot_and_leads():
     assert [event.node for event in done.trace if isinstance(event, Installed)] == ["n4"]
 
 
+@pytest.mark.slow
 def test_every_step_by_itself():
     """A learner is added, promoted, and a voter removed: three changes, each told with its outcome."""
     done = finished(
@@ -166,10 +168,10 @@ def test_counting_learners_is_convicted():
         ("register", ["membership", "partition", "kill"]),
     ],
 )
-def test_random_changes_break_no_promise(workload, names):
-    """A dozen seeds of each mix are valid, and together they saw all kinds of changes."""
+def test_random_changes_break_no_promise(workload, names, thorough):
+    """The seeds of each mix are valid, and together they saw all kinds of changes."""
     facts = {"membership_changes": 0, "leader_transfers": 0, "joins_by_snapshot": 0}
-    for seed in range(12):
+    for seed in range(12 if thorough else 3):
         results = simulate(Scenario(workload=workload, seed=seed, nemesis=names)).results
         assert results["valid"] is True, (seed, results["evidence"])
         facts = {name: count + results["facts"][name] for name, count in facts.items()}

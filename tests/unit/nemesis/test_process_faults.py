@@ -37,6 +37,7 @@ def finished(*faults: FaultEntry) -> Any:
     return done
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("f", "cause"), [("kill", "kill"), ("power-loss", "power")])
 def test_several_nodes_go_at_one_moment(f: str, cause: str) -> None:
     """None of them sees another one go: not a nanosecond lies between them."""
@@ -47,6 +48,7 @@ def test_several_nodes_go_at_one_moment(f: str, cause: str) -> None:
     assert len({event.at_ns for event in gone}) == 1
 
 
+@pytest.mark.slow
 def test_a_restart_loop_strikes_as_often_as_it_says() -> None:
     """Each life ends as soon as the node serves; the last one stays."""
     done = finished(fault("restart-loop", "n2", times=4, power=True))
@@ -60,6 +62,7 @@ def test_a_restart_loop_strikes_as_often_as_it_says() -> None:
     assert done.results["facts"]["restarts"] == 4
 
 
+@pytest.mark.slow
 def test_a_node_keeps_the_configuration_it_was_started_with_anew() -> None:
     """With a threshold of 0 it takes no snapshot any more, also not after a later restart."""
     done = finished(

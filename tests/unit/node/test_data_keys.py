@@ -123,6 +123,7 @@ def test_a_node_that_cannot_start_uses_no_epoch():
 POINTS = [point for point in KEY_POINTS if not point.startswith("adopt.")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("action", ["kill", "power"])
 @pytest.mark.parametrize("durability", ["data", "snapshot"])
 def test_a_crash_at_any_step_is_repaired_by_the_next_start(action, durability):

@@ -57,6 +57,7 @@ def test_a_hello_of_an_earlier_release_says_that_its_sender_has_no_versions():
     assert not decode_hello(earlier).mvcc
 
 
+@pytest.mark.slow
 @given(st.lists(st.binary(max_size=300), max_size=8), st.lists(st.integers(1, 400)))
 def test_a_stream_may_be_cut_anywhere(values, cuts):
     """However TCP cuts the stream into pieces, the same bodies come out in order."""
@@ -75,6 +76,7 @@ def test_a_stream_may_be_cut_anywhere(values, cuts):
     assert values == [decode_request_frame(body).request.body["v"] for body in bodies]
 
 
+@pytest.mark.slow
 @given(st.data())
 def test_a_flipped_bit_is_noticed(data):
     """One flipped bit in checksum or body ends the line instead of changing a word."""

@@ -111,6 +111,7 @@ def test_bare_results_make_a_page() -> None:
     assert "No checker examined this run." in page
 
 
+@pytest.mark.slow
 def test_page_is_the_same_every_time() -> None:
     """Equal data gives equal bytes."""
     assert render(synthetic_run(False)) == render(synthetic_run(False))

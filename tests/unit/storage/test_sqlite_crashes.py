@@ -58,7 +58,7 @@ def one_life(deadly, disk, draw, last, acknowledged):
     return last, acknowledged, deadline
 
 
-def many_lives(count, deadly, monkeypatch):
+def many_crashes(count, deadly, monkeypatch):
     """Return how often which call was the deadly one."""
     unraisable = []
     monkeypatch.setattr(sys, "unraisablehook", unraisable.append)
@@ -80,17 +80,14 @@ def many_lives(count, deadly, monkeypatch):
     return acknowledged
 
 
-def test_300_crashes_inside_callbacks(deadly, monkeypatch):
-    """The quick variant: 300 lives, none of which loses or leaks anything."""
-    assert many_lives(300, deadly, monkeypatch) > 300
+@pytest.mark.slow
+def test_crashes_inside_callbacks_lose_nothing(deadly, monkeypatch, thorough):
+    """No incarnation loses or leaks anything."""
+    count = 10_000 if thorough else 300
+    assert many_crashes(count, deadly, monkeypatch) > count
 
 
 @pytest.mark.slow
-def test_10_000_crashes_inside_callbacks(deadly, monkeypatch):
-    """The same for 10,000 lives."""
-    assert many_lives(10_000, deadly, monkeypatch) > 10_000
-
-
 def test_a_creation_may_die_at_every_call(deadly):
     """Whatever a power loss leaves of a store that was being created, the next opening makes one."""
     calls = 0

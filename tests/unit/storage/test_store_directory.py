@@ -92,6 +92,7 @@ def test_a_swap_may_die_anywhere(striking, strike, point, kind):
     assert apsw.connections() == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_a_swap_may_die_at_every_call(deadly, strike, seed):
     """The same for a death inside any single call to the disk, with the power lost."""

@@ -93,6 +93,7 @@ def test_a_nemesis_from_a_file_is_one_of_the_catalogue(tmp_path: Path) -> None:
     assert NEMESES["calm.py"]({}).name == "calm"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("body", "said"),
     [

@@ -89,6 +89,7 @@ def ask(client_type, operation, *replies, insists=False):
     return run(client.invoke(operation)), world
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workload", STORE)
 def test_a_correct_cluster_passes_with_crashes(workload):
     """The default faults; the run is valid, and all that must succeed now and then did."""

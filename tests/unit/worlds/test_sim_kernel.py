@@ -102,6 +102,7 @@ def test_a_recorded_tape_is_read_before_it_is_drawn() -> None:
     assert again.draws() == first.draws()
 
 
+@pytest.mark.slow
 @given(st.lists(st.integers(min_value=0, max_value=10**9)), st.integers(min_value=1, max_value=50))
 def test_every_edited_tape_is_a_valid_run(recorded: list[int], bound: int) -> None:
     """Whatever stands on the tape, a draw stays below its bound."""
@@ -110,6 +111,7 @@ def test_every_edited_tape_is_a_valid_run(recorded: list[int], bound: int) -> No
     assert all(0 <= stream.below(bound) < bound for _ in range(len(recorded) + 3))
 
 
+@pytest.mark.slow
 @given(
     st.integers(min_value=-900_000, max_value=900_000),
     st.integers(min_value=0, max_value=10**15),
@@ -124,6 +126,7 @@ def test_a_deadline_turned_into_world_time_and_back_is_never_early(
     assert clock.local_ns(clock.world_ns(local_ns)) >= local_ns
 
 
+@pytest.mark.slow
 @given(
     st.integers(min_value=-500_000, max_value=500_000), st.integers(min_value=0, max_value=10**12)
 )

@@ -1,0 +1,84 @@
+"""Tests of the simulation with many seeds in place of a few, and those that say something only of many."""
+
+from collections import Counter
+
+import pytest
+
+from cluster.reference.node.crash_points import CATALOGUE
+from tests.determinism.test_fingerprints import test_a_seed_is_the_same_in_three_processes
+from tests.power.test_appendix_a import (
+    test_concurrent_registrations_halt_nothing,
+    test_equal_epoch_replays_change_nothing,
+    test_rollbacks_and_collisions_halt_every_replica,
+)
+from tests.power.test_appendix_versions import test_the_hazard_loses_acknowledged_writes
+from tests.power.test_bad_surroundings import (
+    test_bad_links_and_wrong_clocks_change_nothing,
+    test_failing_disks_of_a_minority_lose_nothing,
+)
+from tests.power.test_clean_seeds import (
+    found,
+    test_every_clean_seed_is_valid,
+    test_most_seeds_replay_a_registration_and_many_lose_power,
+)
+from tests.power.test_crashes_anywhere import crash
+from tests.power.test_disk_images import (
+    test_every_image_of_a_life_cycle_of_data_keys_starts,
+    test_every_image_starts,
+)
+from tests.power.test_fault_model import test_every_row_of_the_fault_model_has_its_right_answer
+from tests.power.test_planted_catalogue import LONG, check_found
+from tests.power.test_planted_kv_bugs import test_the_same_seeds_are_valid_without_a_mistake
+from tests.power.test_two_crashes import test_all_schedules_of_a_small_scope_are_survived
+from tests.property.raft.test_membership_random import (
+    test_random_changes_of_members_keep_every_invariant,
+)
+from tests.unit.nemesis.test_membership_nemesis import test_random_changes_break_no_promise
+from tests.unit.storage.test_sqlite_crashes import (
+    deadly,
+    test_crashes_inside_callbacks_lose_nothing,
+)
+
+
+@pytest.fixture(scope="module")
+def thorough():
+    """Let the tests that are imported above take many seeds."""
+    return True
+
+
+def test_every_crash_point_is_hit(found):
+    """Each of the catalogue, at a rate of five times per thousand seeds at least, the halt's own point included.
+
+    Those of changes of membership need such changes; `test_membership_nemesis` and the examples have them.
+    """
+    expected = {point for point in CATALOGUE if not point.startswith("join.")}
+    assert set(found["crash_points_hit"]) == expected
+    assert found["below_minimum"] == []
+
+
+@pytest.mark.parametrize("workload", ["registry", "register", "set"])
+def test_deaths_at_any_operation_lose_nothing(workload, monkeypatch):
+    """Sixty seeds: none is invalid, most have proved something, and every kind of operation was a last one."""
+    deaths: Counter[str] = Counter()
+    facts: Counter[str] = Counter()
+    passed = 0
+    for seed in range(60):
+        results, died = crash(workload, seed, monkeypatch)
+        assert results["valid"] is not False, (seed, results["evidence"][:2])
+        passed += results["valid"] is True
+        deaths += died
+        facts["installs"] += results["facts"]["installs"]
+        facts["snapshots"] += results["facts"]["snapshots"]
+
+    assert passed > 40
+    assert set(deaths) == {
+        "fsync", "fsync_dir", "mkdir", "open", "read", "rename", "rmdir", "truncate", "unlink", "write",
+    }  # fmt: skip
+    assert facts["installs"] > 50
+    assert facts["snapshots"] > 500
+
+
+@pytest.mark.parametrize("bug_id", LONG)
+def test_a_seeded_bug_that_needs_many_seeds_is_found(bug_id):
+    """Within its budget, by a seed that passes without it."""
+    check_found(bug_id)
