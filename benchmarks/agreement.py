@@ -1,7 +1,7 @@
 """Judges against brute force: on small random histories every order is tried, and every verdict must be the same.
 
 For each model, with unique values (where monitors judge) and with repeated ones: histories of up to eight operations with any
-overlap, some crashed, most of them spoiled. Every order that a judge hands out is verified, and the search must
+overlap, some crashed, most of them spoiled. Every order that a checker hands out is verified, and the search must
 agree where a monitor judged.
 
     python benchmarks/agreement.py [--count N] [--seed N] [--models LIST] [--json]

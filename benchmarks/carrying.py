@@ -1,7 +1,7 @@
 """How often failures found in simulation come again on real nodes, carried there as an order of things.
 
 For every bug named (or a dozen and a half that need no bad links and no changed membership): the first seed of its own scenario that
-convicts it, found as `bugs score` does and shrunk within a budget; then carried to a world and run there so many times. A try counts when the run
+finds it, found as `bugs score` does and shrunk within a budget; then carried to a world and run there so many times. A try counts when the run
 fails of the same cause: the same checker, the same anomaly, behind the same crash point. Printed are tries and successes for each bug.
 Target: at least ten bugs that come again in docker.
 

@@ -52,14 +52,14 @@ def measure(model: str, operations: int) -> dict[str, Any]:
         verdict = check(model, valid)
         seconds.append(time.process_time() - began_s)
     began_s = time.process_time()
-    convicted = check(model, lying)
+    invalid = check(model, lying)
     gc.enable()
     return {
         "model": model,
         "operations": sum(one.type == "invoke" for one in valid),
         "valid": verdict.valid,
         "s": round(min(seconds), 3),
-        "lie_valid": convicted.valid,
+        "lie_valid": invalid.valid,
         "lie_s": round(time.process_time() - began_s, 3),
     }
 

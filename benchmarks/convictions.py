@@ -1,4 +1,4 @@
-"""How often histories that went wrong in one place are convicted, and by how few operations.
+"""How often histories that went wrong in one place are found, and by how few operations.
 
 Every history is made by doing operations one after another, all clients always waiting, some crashing; then one thing goes wrong:
 a read sees what was there some operations ago (`stale read`), a write that was acknowledged does nothing (`lost write`), or a

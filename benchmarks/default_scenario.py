@@ -83,8 +83,14 @@ def main() -> None:
         return
     for point, count in sorted(found["crash_points_hit"].items(), key=lambda one: one[1]):
         print(f"{count:8d}  {point}")
-    told = ("replayed_percent", "power_loss_percent", "halt_percent", "cells", "folding_percent")
-    for name in ("seeds", "verdicts", *told):
+    reported = (
+        "replayed_percent",
+        "power_loss_percent",
+        "halt_percent",
+        "cells",
+        "folding_percent",
+    )
+    for name in ("seeds", "verdicts", *reported):
         print(f"{name}: {found[name]}")
     for seed, what in found["not_valid"].items():
         print(f"seed {seed}: {what}")

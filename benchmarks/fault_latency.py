@@ -102,9 +102,9 @@ async def commands(lines: Sequence[Sequence[str]], text: str = "") -> None:
             stdout=subprocess.DEVNULL,
             stderr=subprocess.PIPE,
         )
-        _, said = await process.communicate(text.encode())
+        _, message = await process.communicate(text.encode())
         if process.returncode:
-            raise SystemExit(f"{' '.join(words)}: {said.decode().strip()}")
+            raise SystemExit(f"{' '.join(words)}: {message.decode().strip()}")
 
     await asyncio.gather(*map(one, lines))
 

@@ -1,4 +1,4 @@
-"""How fast histories are read, and how much room one takes as columns.
+"""How fast histories are read, and how much memory one takes as columns.
 
 Writes a register history of N operations (two events each) from ten clients on a hundred keys, once as history.jsonl with keys,
 once as EDN without, and once as EDN of list-append transactions, then reads each from the page cache: histories of registers straight

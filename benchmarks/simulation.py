@@ -206,7 +206,7 @@ def _size_of(finished: Finished) -> dict[str, int]:
 
 
 def split(run: Callable[[int], Finished], seeds: int) -> dict[str, float]:
-    """Run `seeds` seeds again and return each room's share of the samples, in percent."""
+    """Run `seeds` seeds again and return each package's share of the samples, in percent."""
     rooms: Counter[str] = Counter()
 
     def sample(_number: int, frame: FrameType | None) -> None:
@@ -221,7 +221,7 @@ def split(run: Callable[[int], Finished], seeds: int) -> dict[str, float]:
         signal.setitimer(signal.ITIMER_PROF, 0.0)
         signal.signal(signal.SIGPROF, before)
     total = sum(rooms.values())
-    return {room: round(100 * count / total, 1) for room, count in rooms.most_common()}
+    return {space: round(100 * count / total, 1) for space, count in rooms.most_common()}
 
 
 def _room_of(frame: FrameType | None) -> str:
@@ -252,8 +252,8 @@ def main() -> None:
     print(f"batches: {', '.join(map(str, result['batches']))}")
     print(", ".join(f"{count:g} {name}" for name, count in result["per_seed"].items()) + " a seed")
     result["split_percent"] = split(run, options.seeds)
-    for room, percent in result["split_percent"].items():
-        print(f"  {percent:5.1f} %  {room}")
+    for space, percent in result["split_percent"].items():
+        print(f"  {percent:5.1f} %  {space}")
     if options.json:
         print(json.dumps(result))
 

@@ -6,7 +6,7 @@
     python benchmarks/soak.py variants                        A1' in its 36 variants, A2' and A3' in every replay mode
     python benchmarks/soak.py a5                              A5: a crash at every point of a snapshot, leader and follower
     python benchmarks/soak.py fault-model                     the files of examples/fault-model, each with its right verdict
-    python benchmarks/soak.py bugs                            the bugs of the registry are convicted
+    python benchmarks/soak.py bugs                            the bugs of the registry are found
 
 All take ``--world`` (docker unless said otherwise; `variants` and `a5` know sim too), ``--first-seed`` and ``--json``. Each part ends with the figures, what is left on
 this machine that was not there before, and exit code 0 only when everything was as it must be. Runs that were not as they
@@ -92,10 +92,10 @@ class Proof:
         self.wrong.append({"run": str(folder.path), "valid": valid, "evidence": evidence})
         print(f"     {folder.path}", *evidence, sep="\n     ", flush=True)
 
-    def _count(self, told: dict[str, Any]) -> None:
-        self.facts.update({name: told[name] for name in _SUMS & set(told)})
+    def _count(self, reported: dict[str, Any]) -> None:
+        self.facts.update({name: reported[name] for name in _SUMS & set(reported)})
         for name in ("crash_points_hit", "faults"):
-            self.facts.update({f"{name}/{one}": n for one, n in told.get(name, {}).items()})
+            self.facts.update({f"{name}/{one}": n for one, n in reported.get(name, {}).items()})
 
 
 def _finished(scenario: Scenario, folder: RunFolder) -> Finished:

@@ -45,19 +45,19 @@ POINTS = tuple(
     and point != "eng.halt"
 )
 POINTS_A_RUN = 5
-STORIES = 2
+ROUNDS = 2
 """For each point: on a slow machine the first may wait in vain."""
 STRIKE_NS = 5_000_000_000
-"""How long a point may take to strike: a story ends when it does."""
+"""How long a point may take to strike: a fault ends when it does."""
 SLACK_S = 15.0
-"""For stories that took longer than their time; the nemesis does one after the other."""
+"""For faults that took longer than their time; the nemesis does one after the other."""
 STRETCH = 1.5
 """How much slower than in its file, which simulated nodes can follow, A5 goes on real ones."""
 VARIANT_S = 60.0
 """The end of a variant of A1' at the latest: its faults wait for operations, and a slow machine starts a node in ten seconds."""
 POINT_S = 4.0
 INSTALL_S = 7.0
-"""Time for one story of a crash point; one of a received snapshot leaves a follower behind first."""
+"""Time for one fault of a crash point; one of a received snapshot leaves a follower behind first."""
 
 BUGS = ("B-S1", "B-S1b", "B-S1c", "B-S7", "B-S10", "original")
 HALTS = ("a2-rollback-halts", "a3-collision-less", "a3-collision-equal", "a3-collision-greater")
@@ -143,7 +143,7 @@ def points(options: argparse.Namespace) -> Iterator[Case]:
 
 
 def _points(world: str, seed: int, chosen: list[str], pause_s: float) -> Scenario:
-    """Stories of power losses at the `chosen` points, one every `pause_s`."""
+    """Power losses at the `chosen` points, one every `pause_s`."""
     faults = [
         FaultEntry(
             f="crash-point",
@@ -159,7 +159,7 @@ def _points(world: str, seed: int, chosen: list[str], pause_s: float) -> Scenari
             },
             when=At(time_s=3.0 + place * pause_s),
         )
-        for place, point in enumerate(chosen * STORIES)
+        for place, point in enumerate(chosen * ROUNDS)
     ]
     return Scenario(
         workload="registry",
@@ -250,7 +250,7 @@ def fault_model(options: argparse.Namespace) -> Iterator[Case]:
 
 
 def bugs(options: argparse.Namespace) -> Iterator[Case]:
-    """The seeded bugs of the registry and the original behaviour: the main job must convict each of them."""
+    """The seeded bugs of the registry and the original behaviour: the main job must find each of them."""
     for bug in BUGS:
         original = bug == "original"
         yield Case(

@@ -145,10 +145,10 @@ def main() -> None:
             for number in range(options.searches)
         ]
         for futures in asked:
-            told = [future.result() for future in futures]
-            hunts += told
-            runs = " ".join(f"{one['runs'] if one['found'] else '-':>8}" for one in told)
-            print(f"{told[0]['bug']:8} {runs}  {told[-1]['how']}", flush=True)
+            reported = [future.result() for future in futures]
+            hunts += reported
+            runs = " ".join(f"{one['runs'] if one['found'] else '-':>8}" for one in reported)
+            print(f"{reported[0]['bug']:8} {runs}  {reported[-1]['how']}", flush=True)
     result = summed(hunts)
     for name, figures in result.items():
         print(f"{name}: {', '.join(f'{what} {value}' for what, value in figures.items())}")

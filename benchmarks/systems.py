@@ -103,8 +103,8 @@ def verdict_of(command: list[str], store: str) -> str:
         text=True,
         check=False,
     )
-    said = (done.stderr or done.stdout).strip().splitlines() or [""]
-    return VERDICTS.get(done.returncode, f"exit code {done.returncode}: {said[0]}")
+    message = (done.stderr or done.stdout).strip().splitlines() or [""]
+    return VERDICTS.get(done.returncode, f"exit code {done.returncode}: {message[0]}")
 
 
 def main() -> None:

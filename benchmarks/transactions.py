@@ -121,8 +121,8 @@ def injected(history: list[Operation], kind: str, name: str) -> list[Operation]:
 
 def expected(kind: str, name: str) -> dict[str, int]:
     """Name of each anomaly of an example -> transactions in its shortest cycle, 0 where it is none."""
-    told: dict[str, int] = (LISTS if kind == "list-append" else REGISTERS)[name][1]
-    return told
+    reported: dict[str, int] = (LISTS if kind == "list-append" else REGISTERS)[name][1]
+    return reported
 
 
 def clocks() -> tuple[float, float]:

@@ -1,4 +1,4 @@
-"""Isolation against brute force: on small random histories every order is tried, for every model, and the judge must agree.
+"""Isolation against brute force: on small random histories every order is tried, for every model, and the checker must agree.
 
 Histories have two to five transactions with one to three micro-operations on up to three keys, made by a store whose isolation is
 drawn, some ended indeterminate or failed, some reads spoiled. The truth follows from the models' axioms over orders and

@@ -28,21 +28,21 @@ def parameters(called: Any) -> str | None:
         found = inspect.signature(called).parameters.values()
     except (TypeError, ValueError):
         return None
-    told: list[str] = []
+    reported: list[str] = []
     named = False
     for one in found:
         if one.kind is one.VAR_POSITIONAL:
             named = True
-            told.append(f"*{one.name}")
+            reported.append(f"*{one.name}")
             continue
         if one.kind is one.VAR_KEYWORD:
-            told.append("**")
+            reported.append("**")
             continue
         if one.kind is one.KEYWORD_ONLY and not named:
             named = True
-            told.append("*")
-        told.append(one.name + ("" if one.default is one.empty else "="))
-    return ", ".join(told)
+            reported.append("*")
+        reported.append(one.name + ("" if one.default is one.empty else "="))
+    return ", ".join(reported)
 
 
 def modules() -> Iterator[ModuleType]:
@@ -72,18 +72,20 @@ def lines(listed: Iterable[ModuleType]) -> Iterator[str]:
     for module in listed:
         for name in public(module):
             value = getattr(module, name)
-            if not callable(value) or (told := parameters(value)) is None:
+            if not callable(value) or (reported := parameters(value)) is None:
                 yield f"{module.__name__} {name}"
                 continue
-            yield f"{module.__name__} {name}({told})"
+            yield f"{module.__name__} {name}({reported})"
             if not inspect.isclass(value):
                 continue
             for method in sorted(vars(value)):
                 if method.startswith("_"):
                     continue
                 called = getattr(value, method)
-                told = parameters(called) if callable(called) else None
-                yield f"{module.__name__} {name}.{method}" + ("" if told is None else f"({told})")
+                reported = parameters(called) if callable(called) else None
+                yield f"{module.__name__} {name}.{method}" + (
+                    "" if reported is None else f"({reported})"
+                )
 
 
 if __name__ == "__main__":

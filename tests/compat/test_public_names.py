@@ -27,15 +27,15 @@ def recorded(package: str) -> Iterator[tuple[str, str, str | None]]:
     """(module, name, parameters) of each public name of `package`; None for what takes none."""
     for line in "".join(file.read_text() for file in RECORDED).splitlines():
         module, _, rest = line.partition(" ")
-        name, bracket, told = rest.partition("(")
+        name, bracket, reported = rest.partition("(")
         if module.split(".")[0] == package:
-            yield module, name, told.removesuffix(")") if bracket else None
+            yield module, name, reported.removesuffix(")") if bracket else None
 
 
-def renamed(told: str, called: object) -> str:
+def renamed(reported: str, called: object) -> str:
     """Return the recorded parameters under the names that `ARGUMENTS` gives them in `called`."""
     names = ARGUMENTS.get(called.__module__, {})
-    return re.sub(r"\w+", lambda name: names.get(name[0], name[0]), told)
+    return re.sub(r"\w+", lambda name: names.get(name[0], name[0]), reported)
 
 
 def problem(old: str, new: str) -> str:
@@ -67,7 +67,7 @@ def test_every_promised_name_works_in_its_old_place(package: str) -> None:
     broken = []
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)
-        for module, name, told in recorded(package):
+        for module, name, reported in recorded(package):
             try:
                 found = importlib.import_module(module)
                 for part in name.split("."):
@@ -75,11 +75,11 @@ def test_every_promised_name_works_in_its_old_place(package: str) -> None:
             except (ImportError, AttributeError) as error:
                 broken.append(f"{module} {name}: {error}")
                 continue
-            now = parameters(found) if told is not None else None
+            now = parameters(found) if reported is not None else None
             if (
-                told is not None
+                reported is not None
                 and now is not None
-                and (wrong := problem(renamed(told, found), now))
+                and (wrong := problem(renamed(reported, found), now))
             ):
                 broken.append(f"{module} {name}: {wrong}")
 

@@ -59,14 +59,14 @@ BUGS = {
     "R-C4": ("set", "L1", "a record before its snapshot"),
     "P50": ("set", "L1", "a snapshot purged before the log names the next"),
 }
-"""Bug -> workload, the law that its images break, and what is wrong."""
+"""Bug -> workload, the invariant that its images break, and what is wrong."""
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", BUGS)
 def test_a_bug_of_the_disk_is_found_without_luck(bug):
     """Two seeds are enough, where a search draws power losses until one strikes in the right moment."""
-    workload, law, _ = BUGS[bug]
+    workload, invariant, _ = BUGS[bug]
     replay = CATALOGUE[bug].replay
     options = {} if replay == "any" else {"durability": replay.split()[0]}
     found = (
@@ -77,7 +77,7 @@ def test_a_bug_of_the_disk_is_found_without_luck(bug):
         ).findings
     )
 
-    assert law in found
+    assert invariant in found
 
 
 def life_cycle(durability: str, rotations: int, seed: int = 0, bug: str = "") -> ImageCoverage:
@@ -103,13 +103,15 @@ HAZARDS = {
     "HZ-4": ("snapshot", 2, "I5", "a row is missing after a restore"),
     "HZ-11": ("snapshot", 0, "L1", "a store that is being replaced is missed"),
 }
-"""Hazard -> what is durable, the rotations before the cutovers, the law that its images break, and what is wrong."""
+"""Hazard -> what is durable, the rotations before the cutovers, the invariant that its images break, and what is wrong."""
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", HAZARDS)
 def test_a_hazard_of_data_keys_is_found_by_one_seed(bug):
     """The recovery after the crash goes wrong, whatever the clients do."""
-    durability, rotations, law, _ = HAZARDS[bug]
+    durability, rotations, invariant, _ = HAZARDS[bug]
 
-    assert law in {one["invariant"] for one in life_cycle(durability, rotations, bug=bug).findings}
+    assert invariant in {
+        one["invariant"] for one in life_cycle(durability, rotations, bug=bug).findings
+    }

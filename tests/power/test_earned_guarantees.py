@@ -31,7 +31,7 @@ def test_a_program_and_a_replay_get_the_same_verdict(tmp_path):
     assert main(["replay", str(result.folder)]) == 0
 
 
-def test_a_night_gets_it_too_and_names_what_was_not_exercised(tmp_path):
+def test_a_night_names_what_was_not_exercised(tmp_path):
     """One entry has no replay, the other no rollback."""
     plan = tmp_path / "plan.toml"
     entry = '[[entries]]\nname = "{}"\nrun = "registry"\nbudget = "5m"\n[entries.scenario]\n{}\n'

@@ -132,7 +132,7 @@ class _SaysNonsense(Replica):
 
 
 @pytest.mark.slow
-def test_a_node_that_answers_nonsense_is_convicted() -> None:
+def test_a_node_that_answers_nonsense_is_invalid() -> None:
     """The harness did nothing wrong; the finding has the answer."""
     tape = Tape(1)
     plan = make_plan(Scenario(workload="set", seed=1, time_limit_s=2.0, nemesis=["none"]), tape)

@@ -1,4 +1,4 @@
-"""Planted bugs are convicted: each within twenty seeds of the default scenario, with evidence one can act on.
+"""Planted bugs are found: each within twenty seeds of the default scenario, with evidence one can act on.
 
 Goal: the harness is worth what it finds. Method: the same seeds with a bug's parts in the nodes; the verdict must
 become invalid, by the invariant that the bug breaks, and one finding must name node, entry, crash point and both epochs.
@@ -44,7 +44,7 @@ def clean(seed):
 
 
 @functools.cache
-def first_conviction(bug="", compat=""):
+def first_failure(bug="", compat=""):
     """(seed, results) of the first seed that is invalid."""
     for seed in SEEDS:
         scenario = Scenario(workload="registry", seed=seed, bug=bug, compat=compat)
@@ -72,7 +72,7 @@ def test_every_bug_of_the_catalogue_is_placed():
 @pytest.mark.parametrize("bug", BROKEN)
 def test_bugs_are_found_and_named(bug):
     """Within twenty seeds; the evidence names node, group, entry, crash point and both epochs."""
-    _, results = first_conviction(bug)
+    _, results = first_failure(bug)
     findings = complete_findings(results, BROKEN[bug])
     assert findings
     assert all(
@@ -84,16 +84,16 @@ def test_bugs_are_found_and_named(bug):
 @pytest.mark.parametrize("bug", ABOUT_NO_ROW)
 def test_bugs_without_a_row_are_found(bug):
     """Within twenty seeds; the evidence names the entry."""
-    _, results = first_conviction(bug)
+    _, results = first_failure(bug)
     findings = [one for one in results["evidence"] if one["invariant"] in ABOUT_NO_ROW[bug]]
     assert findings
     assert all(finding["index"] and "crash_point" in finding for finding in findings)
 
 
 @pytest.mark.slow
-def test_the_original_behaviour_is_convicted():
+def test_the_original_behaviour_is_invalid():
     """HZ-1: without the index guard the replay of an older registration halts its replica, though nobody rolled back."""
-    _, results = first_conviction(compat="original")
+    _, results = first_failure(compat="original")
     (first, *_) = complete_findings(results, {"I9"})
     assert first["epoch_entry"] < first["epoch_row"]
     assert first["crash_point"]
@@ -113,7 +113,7 @@ def test_the_original_behaviour_ends_in_a_restart_loop():
 @pytest.mark.slow
 def test_a_missing_fsync_is_named_with_what_preceded_it():
     """B-S10: of a node that was struck before, the false claim is told once more, with the crash point."""
-    _, results = first_conviction("B-S10")
+    _, results = first_failure("B-S10")
     findings = complete_findings(results, {"I12"})
     assert any(finding["crash_point"] for finding in findings)
     assert all("not fsynced" in finding["missing"] for finding in findings)
@@ -137,7 +137,7 @@ def test_a_bug_reaches_the_parts_of_a_node_and_nothing_else(bug):
 @pytest.mark.parametrize("bug", [bug for bug in CATALOGUE if bug.startswith("B-")])
 def test_a_run_with_a_bug_is_the_clean_run_until_the_bug_matters(bug):
     """The traces are equal up to the first divergence, and that is a node's doing: an entry applied or a claim made."""
-    seed = 0 if bug in UNSEEN else first_conviction(bug)[0]
+    seed = 0 if bug in UNSEEN else first_failure(bug)[0]
     planted = simulate(Scenario(workload="registry", seed=seed, bug=bug))
     pairs = zip(clean(seed).trace, planted.trace, strict=False)
     differing = [(before, after) for before, after in pairs if before != after]

@@ -1,7 +1,7 @@
-"""The whole catalogue of seeded bugs, at power: each is convicted within its own budget of seeds, by a checker that must catch it.
+"""The whole catalogue of seeded bugs, at power: each is found within its own budget of seeds, by a checker that must catch it.
 
 Goal: a bug that is not found any more is a regression of the harness. Method: the search of ``reprise bugs score``, bug by bug; and
-the same scenarios with nothing planted, which must convict nobody.
+the same scenarios with nothing planted, which must not be invalid.
 """
 
 from __future__ import annotations

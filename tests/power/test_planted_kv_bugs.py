@@ -1,7 +1,7 @@
-"""Mistakes of the key-value store, at power: each is convicted by its workload, and the judge says which mistake it is.
+"""Mistakes of the key-value store, at power: each is found by its workload, and the checker says which mistake it is.
 
-Goal: the workloads on our own cluster are worth what they find. Method: twenty seeds of a short scenario with the bug's parts in the
-nodes; among the findings of the judge that the workload is about must be one with the name of what such a bug does.
+Goal: the workloads on the reference cluster are worth what they find. Method: twenty seeds of a short scenario with the bug's parts in the
+nodes; among the findings of the checker that the workload is about must be one with the name of what such a bug does.
 """
 
 from __future__ import annotations
@@ -44,11 +44,11 @@ FOUND = [
     ("K-12", "queue", "total-queue", {"lost"}, SHORT),
     ("K-13", "queue", "linearizable", {"I32"}, SHORT),
 ]
-"""Bug, workload, judge, what the judge may call it, scenario."""
+"""Bug, workload, judge, what the checker may call it, scenario."""
 
 
 def names_found(bug, workload, seed, checker, **scenario):
-    """What `checker` calls its findings in one run with the bug; nothing where it convicts nobody."""
+    """What `checker` calls its findings in one run with the bug; nothing where it finds no violation."""
     results = simulate(Scenario(workload=workload, seed=seed, bug=bug, **scenario)).results
     if results["checkers"][checker]["valid"] is not False:
         return set()
@@ -78,8 +78,8 @@ def test_a_coarse_mistake_is_named_at_once(bug, workload, checker, name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("bug", "workload", "checker", "names", "scenario"), FOUND)
-def test_a_mistake_is_convicted_by_its_name(bug, workload, checker, names, scenario):
-    """Within twenty seeds, by the judge of the workload."""
+def test_a_bug_of_the_store_is_found_and_named(bug, workload, checker, names, scenario):
+    """Within twenty seeds, by the checker of the workload."""
     for seed in range(SEEDS):
         if names & names_found(bug, workload, seed, checker, **scenario):
             return
@@ -89,7 +89,7 @@ def test_a_mistake_is_convicted_by_its_name(bug, workload, checker, names, scena
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", sorted({row[1] for row in FOUND}))
 def test_the_same_seeds_are_valid_without_a_mistake(workload, thorough):
-    """The scenarios above convict nobody who did nothing."""
+    """The scenarios above pass without a bug."""
     scenarios = [row[4] for row in FOUND if row[1] == workload]
     for seed, scenario in enumerate(scenarios * 2 if thorough else scenarios[-1:]):
         found = simulate(Scenario(workload=workload, seed=seed, **scenario)).results

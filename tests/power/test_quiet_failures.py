@@ -1,6 +1,6 @@
-"""Failures that a majority hides are convicted: a cluster that is dead in the end, a node that fails just once.
+"""Failures that a majority hides are found: a cluster that is dead in the end, a node that fails just once.
 
-Goal: no run passes because the judges looked elsewhere. Method: raft cores that stop playing, in the default scenarios.
+Goal: no run passes because the checkers looked elsewhere. Method: raft cores that stop playing, in the default scenarios.
 """
 
 from __future__ import annotations
@@ -39,12 +39,12 @@ class Dead(Raft):
             super().step(message, now_ns)
 
 
-def failing_once(lives: Counter[str], victims: list[str]) -> Any:
-    """A raft core that refuses exactly one start: the first second life that any node begins."""
+def failing_once(incarnations: Counter[str], victims: list[str]) -> Any:
+    """A raft core that refuses exactly one start: the first restart of any node."""
 
     def make(config: Any, *rest: Any) -> Raft:
-        lives[config.id] += 1
-        if lives[config.id] == 2 and not victims:
+        incarnations[config.id] += 1
+        if incarnations[config.id] == 2 and not victims:
             victims.append(config.id)
             raise RaftInvariantBroken(config.id, "planted: refuses its second start")
         return Raft(config, *rest)
@@ -61,7 +61,7 @@ def verdict_of(workload: str, seed: int, raft: Any, **scenario: Any) -> dict[str
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
-def test_a_registry_that_is_dead_in_the_end_is_convicted(seed: int) -> None:
+def test_a_registry_that_is_dead_in_the_end_is_invalid(seed: int) -> None:
     """Its nodes still show their rows when asked, and that is no recovery."""
     results = verdict_of("registry", seed, Dead, options={"poison": "none"})
 
@@ -78,7 +78,7 @@ def test_other_workloads_do_not_pass_on_a_dead_cluster(workload: str) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["registry", "register", "set"])
-def test_a_node_that_refuses_a_single_start_is_convicted(workload: str) -> None:
+def test_a_node_that_refuses_a_single_start_is_invalid(workload: str) -> None:
     """The others are a majority and nothing is lost; still the node had no reason to fail."""
     victims: list[str] = []
     options = {"poison": "none"} if workload == "registry" else {}

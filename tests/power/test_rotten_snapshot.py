@@ -27,7 +27,7 @@ async def snapshot(world: SimWorld, node: str) -> None:
     await world.sleep(500 * MS)
 
 
-async def story(world: SimWorld, told: dict[str, Any]) -> None:
+async def events(world: SimWorld, reported: dict[str, Any]) -> None:
     """A follower is left behind a snapshot, which rots; then the leader takes another one."""
     await world.up()
     line = LeaderConnection(world, "n1")
@@ -48,12 +48,12 @@ async def story(world: SimWorld, told: dict[str, Any]) -> None:
     disk.flip_bit(f"g0/snap/{name}", 20)
     await world.start(behind)
     await world.sleep(3000 * MS)
-    told["with the rotten one"] = await applied(world, behind)
+    reported["with the rotten one"] = await applied(world, behind)
     await write(6)
     await snapshot(world, leader)
     await world.sleep(1000 * MS)
-    told["with the next one"] = await applied(world, behind)
-    told["leader"] = await applied(world, leader)
+    reported["with the next one"] = await applied(world, behind)
+    reported["leader"] = await applied(world, leader)
     await world.down()
 
 
@@ -68,9 +68,9 @@ def test_a_rotten_snapshot_is_not_sent_for_ever() -> None:
         snapshot_threshold=0,
     )
     world = SimWorld(NODES, tape=Tape(1), config=config, parts=Components(), options=SimOptions())
-    told: dict[str, Any] = {}
+    reported: dict[str, Any] = {}
 
-    world.kernel.run(story(world, told))
+    world.kernel.run(events(world, reported))
 
-    assert told["with the rotten one"] < 6
-    assert told["with the next one"] == told["leader"] > 10
+    assert reported["with the rotten one"] < 6
+    assert reported["with the next one"] == reported["leader"] > 10

@@ -52,11 +52,11 @@ def quietly(_tried: int, _words: str) -> None:
 def stopping_at(number: int) -> Callable[[int, str], None]:
     """Ctrl-C after so many runs."""
 
-    def impatient(tried: int, _words: str) -> None:
+    def interrupting(tried: int, _words: str) -> None:
         if tried == number:
             raise KeyboardInterrupt
 
-    return impatient
+    return interrupting
 
 
 def recorded(scenario: Scenario, store: Path) -> Path:
@@ -102,7 +102,7 @@ def test_a_lost_update_needs_three_transactions(whole: Path) -> None:
     assert simulate(msgspec.structs.replace(scenario, bug="")).results["valid"] is True
 
 
-def test_who_was_interrupted_goes_on_and_ends_alike(run: Path, whole: Path) -> None:
+def test_interrupted_shrinking_continues_to_the_same_result(run: Path, whole: Path) -> None:
     """The second call asks nothing again that the first one knew, and both ways lead to one scenario."""
     first = shrunk(run, stopping_at(25))
     made: list[int] = []
@@ -115,7 +115,7 @@ def test_who_was_interrupted_goes_on_and_ends_alike(run: Path, whole: Path) -> N
     assert Path(second["scenario"]).read_text() == at_once.run.read_scenario()
 
 
-def test_it_leaves_what_a_person_needs(whole: Path) -> None:
+def test_shrinking_leaves_a_run_that_replays_and_a_page(whole: Path) -> None:
     """A run folder that replays, and a page with all events and the difference from a passing run."""
     folder = ShrunkFolder(open_run(whole))
     page, sibling = folder.page.read_text(), folder.read().sibling
@@ -194,7 +194,7 @@ def test_a_run_without_a_failure_is_refused(
 
 
 @pytest.mark.real
-def test_who_was_killed_goes_on(run: Path) -> None:
+def test_killed_shrinking_continues(run: Path) -> None:
     """A kill loses at most the run under way."""
     command = [sys.executable, "-P", "-m", "commands.cli", "shrink", str(run), "--jobs", "1"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as killed:

@@ -1,4 +1,4 @@
-"""The specification's scenario A1' in all its variants, built from the example file, and what must hold besides the verdict; for any world."""
+"""The scenario A1' in all its variants, built from the example file, and what must hold besides the verdict; for any world."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ def check_disks(finished, index):
 
 
 def check_replays(finished, index, mode):
-    """Whatever a later life applied again up to `index` changed no row, unless its store was rebuilt from nothing."""
+    """Whatever a later incarnation applied again up to `index` changed no row, unless its store was rebuilt from nothing."""
     again = [
         event
         for event in events(finished, Applied)
@@ -153,13 +153,13 @@ def check_equal_epoch_replay(finished, variant) -> None:
 
 
 def check_recoveries(finished) -> None:
-    """A4: whoever lost power is as a replica that nothing happened to meanwhile, at one applied index. Raises AssertionError."""
-    told = {}
+    """A4: a node that lost power is as a replica that nothing happened to meanwhile, at one applied index. Raises AssertionError."""
+    reported = {}
     """(group, index) -> what was told there: (node, incarnation, time, hash)."""
     for event in finished.trace:
         if isinstance(event, Applied | Installed | SnapshotTaken) and event.state_hash:
-            said = (event.node, event.incarnation, event.at_ns, event.state_hash)
-            told.setdefault((event.group, event.index), []).append(said)
+            message = (event.node, event.incarnation, event.at_ns, event.state_hash)
+            reported.setdefault((event.group, event.index), []).append(message)
     ends = [(end.node, end.at_ns) for end in events(finished, Stopped)]
     for loss in events(finished, Stopped):
         if loss.cause != "power":
@@ -172,9 +172,9 @@ def check_recoveries(finished) -> None:
 
         agreed = any(
             node == loss.node and incarnation > loss.incarnation and check == other_check
-            for said in told.values()
-            for node, incarnation, at_ns, check in said
-            for other, _, other_ns, other_check in said
+            for message in reported.values()
+            for node, incarnation, at_ns, check in message
+            for other, _, other_ns, other_check in message
             if undisturbed(other, max(at_ns, other_ns))
         )
         assert agreed, f"{loss.node} came back after life {loss.incarnation} and agreed with nobody"

@@ -263,9 +263,9 @@ def _honest(thing, count):
         process = thing.rng.randrange(CLIENTS)
         if process in busy:
             f, asked = busy.pop(process)
-            told = thing.do(process, f, asked)
-            failed = told is False or (f == "cas" and told is None)
-            kind, value = ("fail", asked) if failed else ("ok", told)
+            reported = thing.do(process, f, asked)
+            failed = reported is False or (f == "cas" and reported is None)
+            kind, value = ("fail", asked) if failed else ("ok", reported)
         elif begun < count:
             f, value = busy[process] = thing.ask(process)
             begun, kind = begun + 1, "invoke"

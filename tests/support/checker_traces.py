@@ -214,7 +214,7 @@ class TraceBuilder:
             "row_writes": int(after != before),
         }
 
-    # -- lives -------------------------------------------------------------------------------------
+    # -- incarnations ------------------------------------------------------------------------------
 
     def hit(self, node: str, point: str, action: str, index: int, opcode: int = 3) -> None:
         """An armed point strikes, or a failure is injected (`action` error)."""

@@ -5,8 +5,7 @@ from __future__ import annotations
 from itertools import product
 from typing import Any
 
-from cluster.power_loss import change_entries, surviving_content
-from cluster.reference.storage.disk import SECTOR_BYTES
+from cluster.power_loss import SECTOR_BYTES, change_entries, surviving_content
 from cluster.reference.storage.sim_disk import SimDisk
 from cluster.reference.storage.sim_tree import Directory, Inode
 

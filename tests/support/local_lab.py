@@ -60,7 +60,7 @@ class Lab(LocalWorld):
         )
 
     async def get(self, key: str, group: int = 0) -> Any:
-        """The value of `key`, from whoever leads."""
+        """The value of `key`, from the leader."""
         while True:
             reply = await self.call(await self.leader(group=group), "get", group, key=key)
             if reply.status == "ok":

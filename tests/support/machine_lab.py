@@ -1,4 +1,4 @@
-"""A state machine in a laboratory: a store that can lose power, a probe that can strike, and lives in a row.
+"""A state machine in a laboratory: a store that can lose power, a probe that can strike, and incarnations in a row.
 
 `Platter` is what survives: what was written (a kill keeps it) and what was synced (a power loss keeps only that).
 `PlatterStore` is a `StateStore` on it, `LabProbe` strikes at one point and checks every claim of durability.
@@ -35,7 +35,7 @@ class Platter:
         self.synced = dict(self.written)
 
     def after(self, kind: str) -> Platter:
-        """What the next life finds after a ``kill`` or a ``power`` loss."""
+        """What the next incarnation finds after a ``kill`` or a ``power`` loss."""
         return Platter((self.written if kind == "kill" else self.synced).items())
 
 
@@ -135,7 +135,7 @@ class PlatterStore:
 
 
 class Lab:
-    """One life of one replica; every argument has a default, so that a test names only what it is about."""
+    """One incarnation of one replica; every argument has a default, so that a test names only what it is about."""
 
     def __init__(
         self,

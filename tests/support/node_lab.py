@@ -35,7 +35,7 @@ def end_all() -> None:
 
 
 class Lab:
-    """One node on one disk over many lives. `sent` and `answers` hold what left, with the state of the disk at that moment."""
+    """One node on one disk over many incarnations. `sent` and `answers` hold what left, with the state of the disk at that moment."""
 
     def __init__(self, name: str = "n1", peers: tuple[str, ...] = ("n1",), **config: Any) -> None:
         self.disk = SimDisk()
@@ -70,10 +70,10 @@ class Lab:
         self.answers[request] = reply
         self.dirty_at_answer[request] = self.disk.unsynced("g0")
 
-    # -- lives -----------------------------------------------------------------------------------------
+    # -- incarnations ----------------------------------------------------------------------------------
 
     def start(self, *orders: CrashOrder, parts: Components | None = None, **changes: Any) -> Node:
-        """Start the next life; raises what opening raises."""
+        """Start the next incarnation; raises what opening raises."""
         self.lives += 1
         fields = {**changes, "incarnation": self.lives}
         config = NodeConfig(**{**_fields(self.config), **fields})
@@ -99,7 +99,7 @@ class Lab:
         return node
 
     def die(self, *, power: bool = False) -> None:
-        """End the life; with `power` everything un-synced is gone."""
+        """End the incarnation; with `power` everything un-synced is gone."""
         if power:
             self.disk.power_loss(None)
         else:

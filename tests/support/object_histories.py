@@ -1,4 +1,4 @@
-"""Small random histories for the checkers of whole objects, and for each model of `reprise check` one that it must convict.
+"""Small random histories for the checkers of whole objects, and for each model of `reprise check` an invalid one.
 
 A history is made by clients that overlap, crash and fail at random, over a small honest object; now and then an answer is made
 up, or an operation that failed takes effect all the same. So some histories are right, some wrong, and most of them nearly right.
@@ -426,7 +426,7 @@ def _ending(rng, thing, process, f, asked):
     return "ok", thing.spoil(f, told) if rng.random() < thing.spoiled else told
 
 
-CONVICTED = {
+INVALID = {
     "total-queue": (
         ["0 enqueue 1", "1 dequeue 1"],
         ["0 enqueue 2"],
@@ -471,7 +471,7 @@ TOLD = ("read", "dequeue", "generate", "acquire")
 
 
 def one_by_one(lines, *, keyed=False):
-    """The lines of `CONVICTED` as a file of one operation after the other; `keyed`: values are [key, value]."""
+    """The lines of `INVALID` as a file of one operation after the other; `keyed`: values are [key, value]."""
     events = []
     for line in lines:
         process, f, value = line.split(" ", 2)

@@ -1,6 +1,6 @@
 """What the checkers of objects must say, worked out the slow way: definitions word by word, by pairs, subsets and permutations.
 
-An oracle takes a list of `Paired` and returns what can be compared with a verdict: whether it convicts, or a few counts. None
+An oracle takes a list of `Paired` and returns what can be compared with a verdict: whether it finds a violation, or a few counts. None
 shares more with the checkers than the joining of invocations and completions.
 """
 
@@ -21,7 +21,7 @@ def _maybe(operations, *fs):
 
 
 def total_queue(operations):
-    """Convicted, or unknown, or neither: every way in which crashed dequeues may have taken elements along is tried."""
+    """Invalid, or unknown, or neither: every way in which crashed dequeues may have taken elements along is tried."""
     out = []
     for one in _ok(operations, "dequeue", "drain"):
         out += [
@@ -122,17 +122,17 @@ def bank(operations):
 def write_precedence(operations):
     """Of every read and every pair of writes: the later one is not seen without the earlier."""
     writes = _maybe(operations, "write")
-    told = False
+    reported = False
     for read in _ok(operations, "read"):
         for x in read.result:
             if not any(w.argument == x and w.called < read.returned for w in writes):
                 return False
         for early, late in permutations(writes, 2):
             if early.type == "ok" and early.returned < late.called and late.argument in read.result:
-                told = True
+                reported = True
                 if early.argument not in read.result:
                     return False
-    return True if told else "unknown"
+    return True if reported else "unknown"
 
 
 def subkey_order(operations):

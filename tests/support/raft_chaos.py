@@ -1,4 +1,4 @@
-"""A random life for a raft network: loss, duplication, reordering, partitions, crashes between any two steps.
+"""Random events for a raft network: loss, duplication, reordering, partitions, crashes between any two steps.
 
 Everything is drawn through one function `below(n)`, so a seed or a list of numbers is the whole run. What
 must hold is checked by `raft_network.Safety` after every single act. `recover` ends the troubles and demands
@@ -135,7 +135,7 @@ class Chaos:
         self.network.heal()
 
     def change(self) -> None:
-        """Ask whoever leads for one of the changes that there are."""
+        """Ask the leader for one of the changes that there are."""
         for node in self.network.nodes.values():
             if node.raft is None or node.raft.role != "leader":
                 continue
@@ -160,7 +160,7 @@ class Chaos:
         return Change(promotes=promoted, removes=tuple(removed))
 
     def transfer(self) -> None:
-        """Let whoever leads give leadership away."""
+        """Let the leader give leadership away."""
         for node in self.network.nodes.values():
             if node.raft is not None and node.raft.role == "leader":
                 try:

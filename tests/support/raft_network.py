@@ -31,7 +31,7 @@ class Crashed(Exception):
 
 
 class Safety:
-    """What must hold at every moment, over all nodes and all their lives."""
+    """What must hold at every moment, over all nodes and all their incarnations."""
 
     def __init__(self) -> None:
         self.leaders: dict[int, str] = {}

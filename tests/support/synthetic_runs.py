@@ -1,6 +1,6 @@
 """Runs made by hand for the report: what a five-node cluster could have told, without running one.
 
-`synthetic_run(valid)` gives the same data for the same arguments. The story: n1 leads, n3 dies at a crash point between
+`synthetic_run(valid)` gives the same data for the same arguments. What happens: n1 leads, n3 dies at a crash point between
 apply and the durable applied index, comes back and replays; n1 is cut off and n2 takes over; n4 is paused; n5 loses power.
 """
 

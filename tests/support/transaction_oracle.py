@@ -1,4 +1,4 @@
-"""Models of transactions by their definition, and random small histories to hold a judge against it.
+"""Models of transactions by their definition, and random small histories to hold a checker against it.
 
 A model holds iff there are an order of the transactions (arbitration) and a relation of who sees whom (visibility), such that
 every read returns what the seen transactions wrote, in that order, and the model's axioms hold (Cerone, Bernardi & Gotsman
@@ -347,7 +347,7 @@ def _placed(random, order, kinds):
 
 
 def judged(case):
-    """Return the models that the judge lets hold, and those it leaves open.
+    """Return the models that the checker lets hold, and those it leaves open.
 
     Models are asked from the strongest on; what a model that holds implies is not asked again, nor what has fallen.
     """
@@ -368,12 +368,12 @@ def judged(case):
 
 
 def disagreement(case):
-    """Return in words where the judge and the definition differ, ``""`` where they agree on every model."""
+    """Return in words where the checker and the definition differ, ``""`` where they agree on every model."""
     truth = holding(case)
-    told, open_ = judged(case)
+    reported, open_ = judged(case)
     if open_:
         return f"left open: {sorted(open_)} of {case}"
-    wrong = told ^ truth
+    wrong = reported ^ truth
     if not _is_whole(case):
         wrong -= {"monotonic-atomic-view"}
     return f"{sorted(wrong)} of {case}" if wrong else ""

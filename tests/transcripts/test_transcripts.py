@@ -278,7 +278,7 @@ class RefusesTransfers(Raft):
     ],
     ids=lambda value: getattr(value, "__name__", value),
 )
-def test_a_transcript_convicts(mutant: type[Raft], name: str) -> None:
+def test_a_transcript_reports_a_violation(mutant: type[Raft], name: str) -> None:
     """Mistakes too rare for the random networks change the transcript that is about them."""
     text = (FOLDER / f"{name}.txt").read_text()
 

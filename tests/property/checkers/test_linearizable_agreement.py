@@ -49,7 +49,7 @@ def test_verdicts_are_those_of_brute_force(model, unique):
 
 
 @pytest.mark.parametrize("model", MONITORS)
-def test_monitors_judge_what_they_are_for(model):
+def test_monitors_decide_the_histories_that_they_support(model):
     """A monitor applies to almost every key with unique values, and is not handed on to the search."""
     calls = joined([rows for rows in some(model, unique=True) if model != "kv" or plain(rows)])
 
@@ -82,7 +82,7 @@ def plain(rows):
 
 
 @pytest.mark.parametrize("model", ["register", "cas-register", "queue", "stack", "unordered-queue"])
-def test_windows_of_monitors_are_inexplicable(model):
+def test_counterexamples_of_monitors_have_no_order(model):
     """What a monitor shows of a broken key has no order by itself."""
     shown = 0
     for rows in some(model, unique=True):
@@ -97,7 +97,7 @@ def test_windows_of_monitors_are_inexplicable(model):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("model", MODELS)
-def test_windows_of_searches_are_inexplicable(model):
+def test_counterexamples_of_searches_have_no_order(model):
     """A window that was made by leaving out has no order, and from no state where it says so."""
     shown = 0
     for rows in some(model, unique=False, count=40):
@@ -116,7 +116,7 @@ def test_windows_of_searches_are_inexplicable(model):
 @pytest.mark.parametrize("breadths", [BREADTHS, (JitSettings(1, 4),)])
 @pytest.mark.parametrize("model", ["register", "cas-register", "mutex"])
 def test_sweeps_say_what_brute_force_says(model, breadths):
-    """A sweep, hasty or thorough, is right or has no opinion; its orders are proofs, and a thorough one always has an opinion."""
+    """A sweep, hasty or thorough, is right or returns unknown; its orders are proofs, and a thorough one always has an opinion."""
     unknown = 0
     for rows in some(model, unique=False):
         calls, truth = joined([rows]), brute_force(rows, model)

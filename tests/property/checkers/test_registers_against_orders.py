@@ -76,12 +76,12 @@ def many_histories(draw) -> list[Operation]:
     for what, number in interleaved(draw, len(done)):
         accesses, kind = done[number]
         asked = [[f, key, None if f == "read" else value] for f, key, value in accesses]
-        told = [list(access) for access in accesses]
+        reported = [list(access) for access in accesses]
         history.append(
             Operation(process=number, f="txn", value=asked)
             if what == "call"
             else Operation(
-                process=number, type=kind, f="txn", value=told if kind == "ok" else asked
+                process=number, type=kind, f="txn", value=reported if kind == "ok" else asked
             )
         )
     return history
@@ -142,8 +142,8 @@ def many_fits(order) -> bool:
     """Whether registers that begin with 0 can have done this."""
     state = dict.fromkeys("xy", 0)
     for *_, asked, ended in order:
-        told = ended.value if ended.type == "ok" else asked.value
-        for f, key, value in told:
+        reported = ended.value if ended.type == "ok" else asked.value
+        for f, key, value in reported:
             if f == "write":
                 state[key] = value
             elif ended.type == "ok" and state[key] != value:

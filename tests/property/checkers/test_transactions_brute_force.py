@@ -17,7 +17,7 @@ def list_append_agrees(case):
         assert found is serial_orders(ended, places, real_time=real_time), model
 
 
-def register_convictions_are_right(case):
+def register_verdicts_are_right(case):
     ended, places = case
     history = placed(ended, places)
     for model, order, real_time in (
@@ -33,13 +33,13 @@ def register_convictions_are_right(case):
 @settings(max_examples=35, deadline=None, derandomize=True)
 @given(histories("append"))
 def test_lists_are_serializable_when_an_order_exists(case):
-    """A history of lists is convicted exactly when no order of its transactions explains it."""
+    """A history of lists is invalid exactly when no order of its transactions explains it."""
     list_append_agrees(case)
 
 
 @pytest.mark.slow
 @settings(max_examples=35, deadline=None, derandomize=True)
 @given(histories("w"))
-def test_registers_are_convicted_rightly(case):
-    """A history of registers is never convicted when some order of its transactions explains it."""
-    register_convictions_are_right(case)
+def test_registers_are_invalid_only_without_an_order(case):
+    """A history of registers is never invalid when some order of its transactions explains it."""
+    register_verdicts_are_right(case)

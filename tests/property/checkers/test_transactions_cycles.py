@@ -83,14 +83,14 @@ def agrees(case):
     found = names(placed(ended, places))
     assume(all(name.startswith("G") or name == "lost-update" for name in found))
     expected = shortest(dependencies(ended, places))
-    told = {
+    reported = {
         (CLASSES.index(name.removesuffix("-realtime")), name.endswith("-realtime")): length
         for name, length in found.items()
         if length and name.removesuffix("-realtime") in CLASSES
     }
-    assert all(expected[sort] == length for sort, length in told.items())
+    assert all(expected[sort] == length for sort, length in reported.items())
     for sort, real_time in expected:
-        assert any(other <= sort and order <= real_time for other, order in told)
+        assert any(other <= sort and order <= real_time for other, order in reported)
 
 
 def longest(ended, key):
@@ -115,7 +115,7 @@ def test_cycles_are_the_shortest_of_their_name(case):
 @pytest.mark.slow
 @settings(max_examples=15, deadline=None, derandomize=True)
 @given(st.integers(0, 1 << 32), st.sampled_from(["append", "w"]))
-def test_a_serializable_store_is_never_convicted(seed, write):
+def test_a_serializable_store_is_never_invalid(seed, write):
     """Whatever a store does that executes whole transactions at one moment, nothing is found in it."""
     history = simulated(random.Random(seed), write, 60)
 

@@ -18,8 +18,8 @@ def _without_budget(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("write", ["append", "w"])
-def test_models_fall_as_by_brute_force(write: str) -> None:
-    """On small random histories the judge without patience and the definitions of the models agree."""
+def test_broken_models_are_those_of_brute_force(write: str) -> None:
+    """On small random histories the checker without a search budget and the definitions of the models agree."""
     rng = random.Random(f"decided {write}")
     for _ in range(60):
         assert disagreement(drawn(rng, write)) == ""
@@ -43,7 +43,7 @@ def ring(length: int) -> list:
 
 
 def test_one_missed_write_is_found_among_many() -> None:
-    """A G-single as long as the history convicts snapshots, and read committed holds."""
+    """A G-single as long as the history breaks snapshot isolation, and read committed holds."""
     history = ring(40)
 
     snapshots = verdict(history, "snapshot-isolation")

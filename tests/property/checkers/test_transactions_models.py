@@ -1,4 +1,4 @@
-"""Every model against its axioms: on small random histories all orders are tried, and the judge must say the same."""
+"""Every model against its axioms: on small random histories all orders are tried, and the checker must say the same."""
 
 import random
 

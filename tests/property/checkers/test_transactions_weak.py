@@ -83,9 +83,9 @@ def agrees(case, sessions):
     found = names(in_sessions(ended, sessions))
     assume(not {"internal", "future-read", "G1a", "phantom"} & set(found))
     assume(not any(name.startswith(("G0", "G1c")) for name in found))
-    told = {model for name, model in WEAK.items() if name in found}
+    reported = {model for name, model in WEAK.items() if name in found}
     expected = [model for model in dict.fromkeys(WEAK.values()) if not fits(model, ended, sessions)]
-    assert told == set(expected[:1])
+    assert reported == set(expected[:1])
 
 
 SESSIONS = st.lists(st.integers(0, 1), min_size=4, max_size=4)
@@ -94,12 +94,12 @@ SESSIONS = st.lists(st.integers(0, 1), min_size=4, max_size=4)
 @pytest.mark.slow
 @settings(max_examples=20, deadline=None, derandomize=True)
 @given(histories("w", ("ok",)), SESSIONS)
-def test_the_weakest_broken_model_is_told(case, sessions):
-    """Registers are convicted of the weakest model for which no order of commits exists, and of none when all have one."""
+def test_the_weakest_broken_model_is_reported(case, sessions):
+    """Registers break the weakest model for which no order of commits exists, and of none when all have one."""
     agrees(case, sessions)
 
 
-def test_a_causal_cycle_is_told():
+def test_a_causal_cycle_is_reported():
     """A process that sees an effect without its cause breaks causality and nothing weaker."""
     ended = [
         ("ok", [["w", "x", 1]]),
@@ -113,7 +113,7 @@ def test_a_causal_cycle_is_told():
     assert not {"read-atomic-cycle", "monotonic-atomic-view-cycle"} & set(judged.facts["anomalies"])
 
 
-def test_a_visible_write_is_told_in_sentences():
+def test_a_visible_write_is_reported_in_sentences():
     """The sentence names the write, who saw its transaction, and the read that should have followed from it."""
     ended = [
         ("ok", [["w", "x", 1], ["w", "y", 1]]),

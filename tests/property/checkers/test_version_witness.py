@@ -52,7 +52,7 @@ def test_an_order_is_found_where_there_is_one(case):
     agrees(case)
 
 
-def test_the_places_are_an_order_of_those_who_share_a_register():
+def test_a_witness_orders_transactions_that_share_a_register():
     """Whoever read a version stands behind its writer and before the next one; who failed stands last."""
     ended = [
         (OK, [write("x", 1)]),
@@ -75,12 +75,12 @@ def test_the_places_are_an_order_of_those_who_share_a_register():
     ],
     ids=["not its own write", "a value in between", "what failed", "too old"],
 )
-def test_what_nothing_explains_has_no_places(ended):
+def test_a_history_without_an_order_has_no_witness(ended):
     """One after another, so that real time counts."""
     assert places_of(one_by_one(*ended)) is None
 
 
-def test_who_need_not_have_happened_is_taken_where_it_was_seen():
+def test_an_indeterminate_write_is_ordered_before_its_reader():
     """An indeterminate write that somebody read has its place before the reader."""
     ended = [(INFO, [write("x", 1)]), (OK, [read("x", None)]), (OK, [read("x", 1)])]
     writer, before, behind = places_of(at_once(*ended)).tolist()
@@ -88,7 +88,7 @@ def test_who_need_not_have_happened_is_taken_where_it_was_seen():
     assert before < writer < behind
 
 
-def test_who_goes_on_after_an_indeterminate_transaction_has_no_witness():
+def test_a_process_that_continues_after_an_indeterminate_transaction_has_no_witness():
     """The transaction would have to come before what its process did next, and the search does not know of that."""
     history = of_one_process((INFO, [write("x", 1)]), (OK, [read("x", None)]))
 

@@ -49,7 +49,7 @@ OURS = [
 ]
 
 
-def told(events: Events) -> list[tuple]:
+def reported(events: Events) -> list[tuple]:
     """Every event in full."""
     columns = (events.process, events.type, events.time_ns, events.index)
     return [
@@ -71,10 +71,10 @@ def source_of(lines: list[str]) -> Source:
 def compared(lines: list[str], scan, read) -> None:
     """Hold both ways against each other."""
     try:
-        found = told(scan(source_of(lines)))
+        found = reported(scan(source_of(lines)))
     except NotScannable:
         return
-    assert found == told(events_from(read(source_of(lines))))
+    assert found == reported(events_from(read(source_of(lines))))
 
 
 def scan_edn(source: Source) -> Events:

@@ -66,7 +66,7 @@ def live(platter, log, mode, probe, flush_every=1):
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("point", POINTS)
 def test_every_point_every_mode(point, kind, mode):
-    """Whichever pass of the point the replica dies at, the next life ends in the state of the undisturbed one."""
+    """Whichever pass of the point the replica dies at, the next incarnation ends in the state of the undisturbed one."""
     log = entries(LOG)
     undisturbed, _ = live(Platter(), log, mode, LabProbe())
     passes = undisturbed.probe.reached.count(point)
@@ -135,7 +135,7 @@ def log_of(steps):
     ),
     st.integers(1, 4),
 )
-def test_many_lives(steps, mode, deaths, flush_every):
+def test_many_restarts_end_in_the_same_state(steps, mode, deaths, flush_every):
     """Any log and any chain of deaths end in the undisturbed state; the durable index never speaks for lost effects."""
     log = log_of(steps)
     undisturbed, _ = live(Platter(), log, "every", LabProbe())

@@ -1,6 +1,6 @@
 """The registry against a naive model: any sequence of registrations folds to the same rows.
 
-The model is written from the specification's table in plain Python and shares nothing with the applier.
+The model is written from the decision table in plain Python and shares nothing with the applier.
 """
 
 import pytest

@@ -99,7 +99,7 @@ MUTANTS = [
 ]
 
 
-def convicting_seed(mutant):
+def failing_seed(mutant):
     for seed in range(SEEDS):
         try:
             live(seed, mutant)
@@ -110,6 +110,6 @@ def convicting_seed(mutant):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.__name__)
-def test_convicts_membership(mutant):
+def test_bugs_of_membership_are_found(mutant):
     """A membership with one decision wrong does not survive the random network."""
-    assert convicting_seed(mutant) is not None
+    assert failing_seed(mutant) is not None

@@ -169,6 +169,6 @@ def failing_seed(mutant):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.__name__)
-def test_finds_the_bug(mutant):
+def test_a_bug_of_raft_is_found(mutant):
     """The random network makes every peer fail that gets one decision wrong."""
     assert failing_seed(mutant) is not None

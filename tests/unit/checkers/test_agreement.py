@@ -23,7 +23,7 @@ def test_equal_hashes_are_valid():
     assert verdict.facts == {"hashes_compared": 7, "snapshot_hashes_compared": 2}
 
 
-def test_a_different_state_at_one_index_is_convicted():
+def test_a_different_state_at_one_index_is_invalid():
     """I6: equal applied index, equal state."""
     builder = TraceBuilder()
     index = builder.propose(builder.put_data("x", 1))
@@ -34,7 +34,7 @@ def test_a_different_state_at_one_index_is_convicted():
     assert (verdict.evidence[0]["node"], verdict.evidence[0]["index"]) == ("n2", 2)
 
 
-def test_a_replay_that_ends_elsewhere_is_convicted():
+def test_a_replay_that_ends_elsewhere_is_invalid():
     """I6: the hashes of later incarnations of a node are compared, too."""
     builder = TraceBuilder(("n1",))
     index = builder.put()
@@ -46,7 +46,7 @@ def test_a_replay_that_ends_elsewhere_is_convicted():
     assert verdict.evidence[0]["crash_point"] == "eng.after_resolve"
 
 
-def test_a_snapshot_with_another_state_is_convicted():
+def test_a_snapshot_with_another_state_is_invalid():
     """I25: a snapshot at an index has the state at that index."""
     builder = TraceBuilder()
     builder.put()
@@ -55,7 +55,7 @@ def test_a_snapshot_with_another_state_is_convicted():
     assert invariants(judged(builder)) == ["I25", "I25"]
 
 
-def test_a_different_final_state_is_convicted():
+def test_a_different_final_state_is_invalid():
     """I6: the state inspected at the end counts too."""
     builder = TraceBuilder()
     builder.put()

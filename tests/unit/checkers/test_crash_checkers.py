@@ -56,8 +56,8 @@ def looping(times: int, cause: str = "halt") -> TraceBuilder:
 
 
 @pytest.mark.parametrize("cause", ["halt", "error"])
-def test_three_failing_lives_at_one_entry_are_a_loop(cause):
-    """L4: the third failure in a row at the same place is convicted, and told once."""
+def test_three_failed_starts_at_one_entry_are_a_loop(cause):
+    """L4: the third failure in a row at the same place is found, and told once."""
     assert RestartLoop().check(looping(2, cause).run()).valid is True
     verdict = RestartLoop().check(looping(5, cause).run())
     assert invariants(verdict) == ["L4"]
@@ -80,7 +80,7 @@ def test_an_injected_failure_excuses_a_loop():
     assert RestartLoop().check(builder.run()).valid is True
 
 
-def test_a_life_that_ends_otherwise_breaks_the_row():
+def test_another_kind_of_exit_ends_a_restart_loop():
     """A kill between two failures starts the count anew."""
     builder = looping(2)
     builder.start("n2", have=1, replay=False)
@@ -115,7 +115,7 @@ def test_the_last_crash_point_is_remembered_by_node():
 
 
 def test_a_failure_does_not_hide_the_kill_that_follows():
-    """An injected failure of the store does not end a life; the death that comes later is named instead."""
+    """An injected failure of the store does not end an incarnation; the death that comes later is named instead."""
     builder = TraceBuilder()
     crashes = LastCrash()
     builder.hit("n2", "reg.get_error", "error", 2)
@@ -148,7 +148,7 @@ def test_batches_and_malformed_requests_are_read_as_replicas_do():
     assert list(kv_requests(log)) == [(2, requests[0]), (2, requests[1])]
 
 
-def test_an_entry_whose_writer_died_before_telling_is_filled_in():
+def test_an_entry_whose_writer_died_before_tracing_it_is_filled_in():
     """A committed entry that only another node told of, later, is still found."""
     builder = TraceBuilder()
     second, third = ((index, 1, builder.put_data("a", index)) for index in (2, 3))

@@ -51,8 +51,8 @@ def test_without_a_trace_nothing_is_decided():
     assert outcomes_from_log(run) == {}
 
 
-def test_a_read_of_what_never_happened_is_convicted_with_knowledge_alone():
-    """A read that saw a write which no log holds fits the history, and is convicted by the log; the verdict says so."""
+def test_only_the_log_shows_a_read_of_a_write_that_never_happened():
+    """A read that saw a write which no log holds fits the history, and is found by the log; the verdict says so."""
     lines = (*WRITE_OF_5, *READ_OF_5)
 
     verdict = CHECKER.check(run_of(lines))

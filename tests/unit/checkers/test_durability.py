@@ -81,7 +81,7 @@ def test_an_acknowledged_registration_that_no_entry_holds_is_lost():
     assert invariants(judged(written(), *register(2, 4))) == ["I22"]
 
 
-def test_a_final_state_without_an_acknowledged_registration_is_convicted():
+def test_a_final_state_without_an_acknowledged_registration_is_invalid():
     """I22: a node whose applied index covers the registration must show it, or a later epoch."""
     builder = written()
     states = {node: builder.state(node) for node in builder.nodes}
@@ -117,7 +117,7 @@ def test_a_replica_with_a_damaged_row_is_not_asked():
     assert judged(builder, *register(1, 3), states={"n2": state}).valid is True
 
 
-def test_a_false_claim_is_convicted():
+def test_a_false_claim_is_invalid():
     """I12: a claim of durability over un-synced bytes; the missing fsync is named, once for each kind."""
     builder = written()
     for _ in range(2):
@@ -146,7 +146,7 @@ def test_a_restart_with_everything_in_place_is_valid():
     assert verdict.facts["images_judged"] == 4
 
 
-def test_an_applied_index_without_its_rows_is_convicted():
+def test_an_applied_index_without_its_rows_is_invalid():
     """I5: a store that says applied 3 must hold the row of entry 3."""
     builder = written()
     builder.crash("n2", "snap.applied_index_bumped", "power")
@@ -157,7 +157,7 @@ def test_an_applied_index_without_its_rows_is_convicted():
     assert verdict.evidence[0]["crash_point"] == "snap.applied_index_bumped"
 
 
-def test_an_older_row_behind_a_newer_one_is_convicted_when_it_is_met():
+def test_an_older_row_behind_a_newer_one_is_invalid_when_it_is_met():
     """I5: another row may hide the loss at the start; the next registration of the lost one shows it."""
     builder = written()
     builder.register("n2", 1)
@@ -171,7 +171,7 @@ def test_an_older_row_behind_a_newer_one_is_convicted_when_it_is_met():
     assert verdict.evidence[0]["index"] == 5
 
 
-def test_a_durable_row_that_comes_back_older_is_convicted():
+def test_a_durable_row_that_comes_back_older_is_invalid():
     """I5: a row write is synced before the applier returns, so a replay never inserts it anew."""
     builder = written()
     builder.crash("n2", "eng.after_resolve", "power")
@@ -180,7 +180,7 @@ def test_a_durable_row_that_comes_back_older_is_convicted():
     assert invariants(judged(builder)) == ["I5"]
 
 
-def test_rows_that_hands_took_away_are_not_owed():
+def test_rows_that_a_fault_removed_are_not_required():
     """A stale copy of a disk, put back on purpose, holds older rows: no store lost them."""
     builder = written()
     builder.crash("n2", "eng.after_resolve", "power")
@@ -203,7 +203,7 @@ def test_rows_roll_back_with_a_restored_snapshot():
     assert judged(builder).valid is True
 
 
-def test_an_applied_index_beyond_the_log_is_convicted():
+def test_an_applied_index_beyond_the_log_is_invalid():
     """I5: a durable applied index must not be ahead of the log."""
     builder = written()
     builder.crash("n2", "wal.after_fsync", "power")
@@ -211,7 +211,7 @@ def test_an_applied_index_beyond_the_log_is_convicted():
     assert "I5" in invariants(judged(builder))
 
 
-def test_a_committed_entry_that_a_majority_forgot_is_convicted():
+def test_a_committed_entry_that_a_majority_forgot_is_invalid():
     """I22: after a restart a committed entry must still be in a majority of logs."""
     builder = TraceBuilder()
     builder.put("1", 5)

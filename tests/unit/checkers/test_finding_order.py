@@ -11,7 +11,7 @@ def found(invariant, time_ns=0, **fields):
     return {"invariant": invariant, "what": f"{invariant} broke", "time_ns": time_ns, **fields}
 
 
-def test_what_clients_lost_comes_first_and_each_failing_checker_is_heard():
+def test_what_clients_lost_comes_first_and_each_failing_checker_is_listed():
     """A flood of findings by one checker hides no other checker."""
     kinds = finding_kinds(
         {

@@ -72,7 +72,7 @@ def test_an_element_twice_in_one_read_is_duplicated():
     ],
     ids=["never added", "added later", "refused", "refused afterwards"],
 )
-def test_an_element_that_nobody_added_is_convicted(lines):
+def test_an_element_that_was_never_added_is_invalid(lines):
     """Out of nothing, before its add was asked for, or although its add had no effect."""
     verdict = as_set(*lines)
     assert verdict.valid is False
@@ -155,7 +155,7 @@ def test_a_success_soon_after_the_heal_is_valid():
     assert verdict.facts == {"healed_at_ns": 2000, "recovered_after_ns": 3000}
 
 
-def test_a_success_that_comes_too_late_is_convicted():
+def test_a_success_that_comes_too_late_is_invalid():
     """L3: the cluster has its limit and no more."""
     lines = (
         "nemesis info heal",
@@ -168,7 +168,7 @@ def test_a_success_that_comes_too_late_is_convicted():
     assert verdict.facts["recovered_after_ns"] == 8000
 
 
-def test_where_nobody_asked_for_a_while_the_time_counts_from_the_first_who_did():
+def test_the_time_of_recovery_counts_from_the_first_request():
     """A run that waited until its cluster had caught up asks later than the cluster's limit."""
     waiting = ["nemesis info heal", *["nemesis info catch-up"] * 9]
 
@@ -176,7 +176,7 @@ def test_where_nobody_asked_for_a_while_the_time_counts_from_the_first_who_did()
     assert available(*waiting, "0 invoke read", "0 fail read").valid is False
 
 
-def test_no_success_within_the_limit_is_convicted():
+def test_no_success_within_the_limit_is_invalid():
     """L3: a cluster that never answers again has not recovered."""
     verdict = available("nemesis info heal", *["0 invoke read", "0 fail read"] * 3)
     assert verdict.valid is False

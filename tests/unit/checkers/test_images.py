@@ -26,7 +26,7 @@ from harness.run_keys import wrapped_data_key
 
 WRITER = full_node_id("w")
 KEY = (1, node16(WRITER))
-LIFE: dict[str, Any] = {"node": "n1", "incarnation": 1}
+INCARNATION: dict[str, Any] = {"node": "n1", "incarnation": 1}
 
 
 def registered(epoch: int) -> bytes:
@@ -41,10 +41,10 @@ def row(epoch: int) -> str:
 ROW_KEY = registry_key(*KEY).hex()
 ENTRIES = ((1, 1, b""), (2, 1, registered(1)), (3, 1, registered(2)), (4, 1, b""))
 TRACE = [
-    Appended(**LIFE, entries=ENTRIES, durable=True),
-    Committed(**LIFE, index=4, term=1),
+    Appended(**INCARNATION, entries=ENTRIES, durable=True),
+    Committed(**INCARNATION, index=4, term=1),
     *[
-        Applied(**LIFE, index=index, term=1, opcode=0, digest=0, replay=False, decision="kv", state_hash=index * 11)
+        Applied(**INCARNATION, index=index, term=1, opcode=0, digest=0, replay=False, decision="kv", state_hash=index * 11)
         for index in range(1, 5)
     ],
 ]  # fmt: skip
@@ -103,17 +103,17 @@ def woken(**changes: Any) -> StartResult:
 
 
 def broken(seen: CheckedImage, promised: AcknowledgedState = PROMISED) -> list[str]:
-    """The laws that an image breaks."""
+    """The invariants that an image breaks."""
     return [found["invariant"] for found in ImageChecker(TRACE).judge(promised, seen)]
 
 
-def test_a_right_image_is_right():
+def test_a_correct_image_is_valid():
     """Nothing is found on it."""
     assert broken(image()) == []
 
 
 @pytest.mark.parametrize(
-    ("changes", "law"),
+    ("changes", "invariant"),
     [
         ({"first": woken(refusal="it refused: LogDamaged: x")}, "L1"),
         ({"first": woken(refusal="it halted: x", halted_at=(0, 3))}, "L1"),
@@ -138,9 +138,9 @@ def test_a_right_image_is_right():
         ({"store_applied": 5}, "I26"),
     ],
 )  # fmt: skip
-def test_each_law_can_be_broken(changes: dict[str, Any], law: str):
-    """One thing is wrong, and its law is named."""
-    assert broken(image(**changes)) == [law]
+def test_each_invariant_of_an_image_can_be_broken(changes: dict[str, Any], invariant: str):
+    """One thing is wrong, and its invariant is named."""
+    assert broken(image(**changes)) == [invariant]
 
 
 def test_a_missing_entry_is_lost():
@@ -173,12 +173,12 @@ def test_a_snapshot_and_the_log_behind_it_cover():
     assert broken(image(snapshot_index=2, **covered)) == []
 
 
-def test_a_halt_where_all_must_halt_is_right():
+def test_an_expected_halt_is_valid():
     """An epoch that goes back halts every replica, and every start halts again."""
     entries = (*ENTRIES, (5, 1, registered(1)))
     trace = [
-        Appended(**LIFE, entries=entries, durable=True),
-        Committed(**LIFE, index=5, term=1),
+        Appended(**INCARNATION, entries=entries, durable=True),
+        Committed(**INCARNATION, index=5, term=1),
         *TRACE[2:],
     ]
     halted = woken(refusal="it halted: x", halted_at=(0, 5))
@@ -192,8 +192,8 @@ KEYS = {**NO_KEYS, "index": 3, "storage": 1, "raft": 2}
 FIRST_KEYS = Bootstrap(1, wrapped_data_key(1), 2, wrapped_data_key(2), ())
 BOOTSTRAP = encode_entry(7, encode_bootstrap_payload(FIRST_KEYS))
 WITH_KEYS = [
-    KeysStored(**LIFE, **NO_KEYS, epochs=()),
-    Appended(**LIFE, entries=((1, 1, b""), (2, 1, b""), (3, 1, BOOTSTRAP), (4, 1, b"")), durable=True),
+    KeysStored(**INCARNATION, **NO_KEYS, epochs=()),
+    Appended(**INCARNATION, entries=((1, 1, b""), (2, 1, b""), (3, 1, BOOTSTRAP), (4, 1, b"")), durable=True),
     *TRACE[1:],
 ]  # fmt: skip
 
@@ -201,7 +201,7 @@ WITH_KEYS = [
 def broken_keys(
     *, sidecar: dict[str, Any] = KEYS, epoch: int = 3, used: int = 3, claimed: int = 0, **store: Any
 ) -> list[str]:
-    """The laws that an image of a node with data keys breaks; entry 3 bootstraps them."""
+    """The invariants that an image of a node with data keys breaks; entry 3 bootstraps them."""
     awake = woken(rows={}, keys={**sidecar, "epochs": {"1": epoch}})
     seen = image(first=awake, again=[awake], **{"store_rows": {}, "store_keys": KEYS, **store})
     promised = msgspec.structs.replace(PROMISED, rows={}, keys=claimed, epochs={1: used})

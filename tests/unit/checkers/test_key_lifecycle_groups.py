@@ -16,24 +16,26 @@ from harness.checkers.registry.key_lifecycle import KeyLifecycle
 WRITES = 6
 
 
-def life(group: int = 1) -> dict[str, Any]:
+def incarnation(group: int = 1) -> dict[str, Any]:
     return {"node": "n1", "incarnation": 1, "group": group, "at_ns": 1}
 
 
 def cutover() -> KeysStored:
     """The node has applied the storage cutover."""
     return KeysStored(
-        **life(0), index=3, storage=1, raft=2, storage_cutover=3, raft_cutover=0, epochs=()
+        **incarnation(0), index=3, storage=1, raft=2, storage_cutover=3, raft_cutover=0, epochs=()
     )
 
 
 def applied(index: int) -> Applied:
-    return Applied(**life(), index=index, term=1, opcode=0, digest=0, replay=False, decision="kv")
+    return Applied(
+        **incarnation(), index=index, term=1, opcode=0, digest=0, replay=False, decision="kv"
+    )
 
 
 def started(snapshot: int) -> Started:
     return Started(
-        **life(),
+        **incarnation(),
         have=snapshot,
         snapshot_index=snapshot,
         restored=False,
@@ -51,8 +53,8 @@ def cleartext_findings(*events: Event) -> list[str]:
         for index in range(1, WRITES + 1)
     )
     log = (
-        Appended(**life(), entries=entries, durable=True),
-        Committed(**life(), index=WRITES, term=1),
+        Appended(**incarnation(), entries=entries, durable=True),
+        Committed(**incarnation(), index=WRITES, term=1),
     )
     state = {
         "group": 1,
@@ -75,7 +77,7 @@ def cleartext_findings(*events: Event) -> list[str]:
     "events",
     [
         (applied(WRITES), cutover()),
-        (cutover(), Installed(**life(), index=WRITES, state_hash=0)),
+        (cutover(), Installed(**incarnation(), index=WRITES, state_hash=0)),
         (cutover(), started(WRITES)),
     ],
     ids=[

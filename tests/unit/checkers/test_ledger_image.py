@@ -70,7 +70,7 @@ def test_a_directory_takes_its_files_along():
 
 
 def test_a_lost_name_does_not_come_back():
-    """What a power loss took is not made durable by a sync in the next life."""
+    """What a power loss took is not made durable by a sync in the next incarnation."""
     assert left(FILE, WRITE, OFF, NAMED) == {}
     assert left(FILE, WRITE, NAMED, OFF, FSYNC) == {"a": b""}
 
@@ -91,8 +91,8 @@ def test_a_truncation_may_shrink_or_grow():
     assert left(FILE, WRITE, grow, FSYNC, NAMED) == {"a": TEN + bytes(5)}
 
 
-def test_what_a_failed_sync_lost_stays_lost_until_the_power_was():
-    """A later fsync does not bring it back; in the next life fsyncs count again."""
+def test_what_a_failed_sync_lost_stays_lost_until_a_power_loss():
+    """A later fsync does not bring it back; in the next incarnation fsyncs count again."""
     failed = ("fsync_failed", "a", {"file": 1})
     assert left(FILE, NAMED, WRITE, failed, FSYNC) == {"a": b""}
     assert left(FILE, NAMED, WRITE, failed, OFF, WRITE, FSYNC) == {"a": TEN}

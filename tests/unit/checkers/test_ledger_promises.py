@@ -89,7 +89,7 @@ def test_an_image_is_compared_by_content():
 
 
 def test_a_ledger_that_forgot_compares_nothing():
-    """What is not known is counted apart, and neither a pass nor a conviction."""
+    """What is not known is counted apart, and neither valid nor invalid."""
     records = part(*STORE, ROW, mark("reg.after_set", 7)).records[3:]
     found = judged(LedgerPart(records, {}))
     assert (found.images, found.not_compared, found.promises) == (0, 1, 0)

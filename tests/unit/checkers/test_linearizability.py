@@ -151,7 +151,7 @@ def test_a_linearizable_history_is_valid(lines):
 
 
 @pytest.mark.parametrize("lines", INVALID.values(), ids=INVALID)
-def test_a_history_without_an_order_is_convicted(lines):
+def test_a_history_without_an_order_is_invalid(lines):
     """No order explains the answers; the evidence names the key and the operations around."""
     verdict = judged(*lines)
     assert invariants(verdict) == ["I32"]
@@ -261,7 +261,7 @@ def test_appends_in_the_order_that_reads_show_are_valid():
     ['["a"]', '["a","b"]', "null", '["b","a","a"]'],
     ids=["lost", "swapped", "empty", "twice"],
 )
-def test_a_list_that_appends_do_not_explain_is_convicted(read):
+def test_a_list_that_appends_do_not_explain_is_invalid(read):
     """A read that misses, reorders or repeats appended elements has no order."""
     lines = (
         '0 invoke append [1,"b"]',

@@ -70,7 +70,7 @@ def test_a_long_counter_has_an_order(crashed):
     assert problem_with(history, "counter", order_of(history, "counter", Budget()).tolist()) == ""
 
 
-def test_a_monitor_that_left_something_out_convicts_nobody(monkeypatch):
+def test_a_monitor_that_left_operations_out_reports_no_violation(monkeypatch):
     """With one place kept the monitor may lose the only way, and leaves the history to the search."""
     monkeypatch.setattr(counter_increments, "_CONFIGURATIONS_MAX", 1)
     first = [(0, 20, ADD, 1), (1, 21, ADD, 2), (2, 22, ADD, 3), (3, 4, READ, 3)]

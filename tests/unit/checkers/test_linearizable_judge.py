@@ -19,7 +19,7 @@ INSERT, REMOVE, READ_LIST, APPEND = Kind.INSERT, Kind.REMOVE, Kind.READ_LIST, Ki
 STALE = calls((0, 1, WRITE, 1), (2, 3, WRITE, 2), (4, 5, READ, 1))
 
 
-def test_a_stale_read_is_convicted_with_its_window():
+def test_a_stale_read_is_invalid_with_its_window():
     """The window of a stale read is the two writes and the read."""
     judged = judge(STALE, "register")
 
@@ -71,8 +71,8 @@ def test_a_crashed_write_may_come_late(returned, valid):
         ("multi-register", calls((0, 1, Kind.WRITE_MANY, 0, (0, 1)), (2, 3, Kind.READ_MANY, 0, (0, 2)))),
     ],
 )  # fmt: skip
-def test_what_cannot_be_is_convicted(model, history):
-    """Each model convicts the smallest history that breaks it, and names rows."""
+def test_an_impossible_history_is_invalid(model, history):
+    """Each model rejects the smallest history that breaks it, and names rows."""
     judged = judge(history, model)
 
     assert judged.valid is False
@@ -146,11 +146,11 @@ def test_dense_codes_are_one_per_pair():
     rng = np.random.default_rng(1)
     for keys, values in ((3, 5), (2000, 7000), (5000, 5000)):
         key, value = rng.integers(0, keys, 4000), rng.integers(0, values, 4000)
-        (codes,), room = number_values(key, value)
+        (codes,), space = number_values(key, value)
         pairs = list(zip(key.tolist(), value.tolist(), strict=True))
         assert len(set(zip(pairs, codes.tolist(), strict=True))) == len(set(pairs))
         assert len(set(codes.tolist())) == len(set(pairs))
-        assert codes.max() < room
+        assert codes.max() < space
 
 
 def test_inversions_are_the_pairs_that_time_forbids():

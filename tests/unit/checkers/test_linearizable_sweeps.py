@@ -43,7 +43,7 @@ def crowded(writers):
     ]
 
 
-def test_no_memory_is_no_opinion():
+def test_a_search_without_memory_returns_unknown():
     """A sweep for which there is no memory says nothing, and says that it came nowhere."""
     swept = linearize_just_in_time(register(crowded(6)), "register", Budget(sweep_bytes_max=1))
 
@@ -82,7 +82,7 @@ def test_a_wide_sweep_stays_within_its_memory(megabytes):
     assert peak < (megabytes + 2) * MEGABYTE
 
 
-def test_what_no_count_explains_is_convicted_without_counting():
+def test_a_history_that_no_number_of_crashed_writes_explains_is_invalid():
     """A value that nobody wrote is a dead end however often crashed writes may take effect."""
     rows = crowded(8)
     calls = register([*rows, (400, 401, Kind.READ, 3)])
@@ -94,7 +94,7 @@ def test_what_no_count_explains_is_convicted_without_counting():
 
 
 def test_a_sweep_that_does_not_count_explains_nothing():
-    """Where a crashed write would have to take effect twice, a sweep that does not count has no opinion, and one that does convicts."""
+    """Where a crashed write would have to take effect twice, a sweep that does not count returns unknown, and one that does finds the violation."""
     calls = register(
         [
             (0, INFINITY, Kind.WRITE, 1),

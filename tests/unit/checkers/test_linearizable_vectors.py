@@ -36,8 +36,8 @@ def rows_of(count, values=None):
             for place, register in enumerate(registers):
                 if puts:
                     state[register] = rng.randint(1, values) if values else 4 * called + place + 1
-            told = [(one, state.get(one, NIL)) for one in registers]
-            busy[client][3] = tuple(number for pair in told for number in pair)
+            reported = [(one, state.get(one, NIL)) for one in registers]
+            busy[client][3] = tuple(number for pair in reported for number in pair)
         else:
             called, _, puts, items = busy.pop(client)
             rows.append((called, position, PUT if puts else SEE, NIL, items))
@@ -87,7 +87,7 @@ def test_a_long_history_has_an_order(values):
     assert problem_with(history, MODEL, found.orders[0].tolist()) == ""
 
 
-def test_a_window_holds_the_few_operations_that_convict():
+def test_a_counterexample_holds_few_operations():
     """One value that was put over long ago is shown with what put over it, whatever came before."""
     rows = sorted(rows_of(800))
     called, returned, _, _, items = next(row for row in reversed(rows) if row[2] == SEE)
@@ -103,7 +103,7 @@ def test_a_window_holds_the_few_operations_that_convict():
     assert search(window, MODELS[MODEL], Budget()).valid is False
 
 
-def test_what_nobody_put_convicts_alone():
+def test_a_read_of_an_unwritten_value_is_a_counterexample_alone():
     """An operation that saw what nobody put is a window by itself."""
     history = calls(*rows_of(50), (1000, 1001, SEE, NIL, (0, 999_999)))
 

@@ -61,7 +61,7 @@ def test_a_leader_that_commits_by_its_quorum_is_valid():
     assert RaftChecker().check(builder.run()).valid is True
 
 
-def test_a_leader_that_counts_learners_is_convicted():
+def test_a_leader_that_counts_learners_is_invalid():
     """Two learners and itself are three of five nodes and one of three voters."""
     builder = leading(("n1", "n2", "n3"), learners=("n4", "n5"))
     builder.append("n4", builder.log[-1])
@@ -129,7 +129,7 @@ def forgotten(voters):
     return [found["invariant"] for found in Durability().check(builder.run()).evidence]
 
 
-def test_a_loss_is_judged_by_who_belonged():
+def test_a_loss_is_judged_by_the_members_of_its_time():
     """The two that still hold the entry are a majority of three voters, and none of five."""
     assert "I22" in forgotten(FIVE)
     assert "I22" not in forgotten(("n1", "n2", "n3"))
@@ -147,7 +147,7 @@ def too_few_halted(voters, halted=("n1", "n2"), **others):
     return any("voters halted at it" in one["what"] for one in found)
 
 
-def test_who_left_need_not_halt():
+def test_a_removed_node_need_not_halt():
     """A poison is for the members at its entry: two of three voters are enough, two of five are not."""
     assert too_few_halted(FIVE)
     assert not too_few_halted(("n1", "n2", "n3"))

@@ -86,7 +86,7 @@ def test_a_queue_that_delivers_again_cannot_blame_a_crashed_dequeue():
 
 
 def test_a_queue_may_deliver_twice():
-    """Duplicates are counted and convict nobody; recovered elements are those of unknown enqueues."""
+    """Duplicates are counted and are no violation; recovered elements are those of unknown enqueues."""
     verdict = judged(
         TotalQueue(), "5 invoke enqueue 7", *done("0 enqueue 1", "0 dequeue 1", "0 drain [1, 7]")
     )
@@ -104,7 +104,7 @@ def test_a_crashed_add_counts_from_its_invocation_for_ever():
     assert early.evidence[0]["bounds"] == {"low": 0, "read": 5, "high": 0}
 
 
-def test_latencies_of_elements_are_told():
+def test_latencies_of_elements_are_reported():
     """How long a stable element was missed after it was known, and a lost one still seen."""
     verdict = judged(
         SetFull(linearizable=False), *done("0 add 1", "1 read []", "1 read [1]", "0 add 2", "1 read [1, 2]", "1 read [1]")
@@ -166,7 +166,7 @@ def test_overlapping_holders_are_counted():
 
 
 def test_a_value_written_twice_says_nothing():
-    """Reads of an ambiguous value convict nobody of causality, and let nobody pass; what is wrong besides is still seen."""
+    """Reads of an ambiguous value leave causality unknown; what is wrong besides is still seen."""
     twice = list(done("0 write 1", "1 write 1", "2 read 1"))
 
     assert names(judged(CausalConsistency(), *twice)) == ["ambiguous-writes", "stimulus"]
@@ -174,7 +174,7 @@ def test_a_value_written_twice_says_nothing():
     assert judged(CausalConsistency(), *twice, *done("2 read 9")).valid is False
 
 
-def test_the_way_of_a_causal_violation_is_told():
+def test_the_path_of_a_causal_violation_is_reported():
     """The finding goes from the write that was hidden to the read, step by step."""
     verdict = judged(
         CausalConsistency(), *done("0 write 1", "1 read 1", "1 write 2", "2 read 2", "2 read 1")
@@ -194,7 +194,7 @@ def test_convergence_asks_more_than_consistency():
     assert judged(CausalConsistency("memory"), *lines).valid is True
 
 
-def test_a_session_that_goes_back_breaks_memory():
+def test_a_session_that_goes_back_breaks_causal_memory():
     """Within one session two concurrent writes have one order."""
     lines = list(done("0 write 1", "1 write 2", "2 read 1", "2 read 2", "2 read 1"))
 
@@ -223,7 +223,7 @@ def test_guarantees_that_contradict_one_another_are_named_together():
 
 
 def test_subscribers_may_be_moved():
-    """Where anybody subscribed, a poll that skips is told and convicts nobody."""
+    """Where anybody subscribed, a poll that skips is reported and does not fail the run."""
     sends = list(done(*[f'0 send [["send", 0, [{n}, {n + 1}]]]' for n in range(3)]))
     polls = list(done('1 poll [["poll", {"0": [[0, 1]]}]]', '1 poll [["poll", {"0": [[2, 3]]}]]', '2 poll [["poll", {"0": [[1, 2]]}]]'))  # fmt: skip
 
@@ -232,7 +232,7 @@ def test_subscribers_may_be_moved():
     assert (moved.valid, names(moved)) == (True, ["poll-skip"])
 
 
-def test_what_nobody_polled_is_no_loss():
+def test_a_message_that_was_never_polled_is_not_lost():
     """A message behind everything that was polled is unseen, one in front of it is lost."""
     sends = list(done('0 send [["send", 0, [0, 1]]]', '0 send [["send", 0, [1, 2]]]'))
 
@@ -258,12 +258,12 @@ def test_messages_are_shown_after_they_are_sent():
         LogOrder(), *done('1 poll [["poll", {"0": [[0, 1]]}]]', '0 send [["send", 0, [0, 1]]]')
     )
     assert names(early) == ["G1c-realtime"]
-    told = [
+    reported = [
         '1 invoke txn [["send", 1, 2], ["poll"]]',
         *done('2 poll [["poll", {"1": [[0, 2]]}]]', '0 send [["send", 0, [0, 1]]]'),
         '1 ok txn [["send", 1, [0, 2]], ["poll", {"0": [[0, 1]]}]]',
     ]
-    assert names(judged(LogOrder(), *told)) == ["G1c-realtime"]
+    assert names(judged(LogOrder(), *reported)) == ["G1c-realtime"]
 
 
 @pytest.mark.parametrize(

@@ -42,7 +42,7 @@ def test_nothing_committed_is_no_pass():
     assert judged(TraceBuilder(elect=False)).valid == "unknown"
 
 
-def test_two_leaders_of_one_term_are_convicted():
+def test_two_leaders_of_one_term_are_invalid():
     """A second node that becomes leader of a term breaks election safety."""
     builder = with_entries()
     builder.role("n2", "leader", 1, (4, 1))
@@ -61,7 +61,7 @@ def test_a_violation_is_recorded_the_moment_it_happens():
     assert [found["node"] for found in online.violations] == ["n2"]
 
 
-def test_two_contents_under_one_index_and_term_are_convicted():
+def test_two_contents_under_one_index_and_term_are_invalid():
     """The same (index, term) with other bytes breaks log matching."""
     builder = with_entries()
     builder.append("n1", (4, 1, b"left"))
@@ -69,7 +69,7 @@ def test_two_contents_under_one_index_and_term_are_convicted():
     assert invariants(judged(builder)) == ["log matching"]
 
 
-def test_two_histories_before_one_entry_are_convicted():
+def test_two_histories_before_one_entry_are_invalid():
     """The same (index, term) behind another term breaks log matching."""
     builder = with_entries()
     builder.append("n2", (4, 2, b"x"), (5, 3, b"y"))
@@ -77,7 +77,7 @@ def test_two_histories_before_one_entry_are_convicted():
     assert invariants(judged(builder)) == ["log matching"]
 
 
-def test_two_entries_committed_at_one_index_are_convicted():
+def test_two_entries_committed_at_one_index_are_invalid():
     """Two nodes that know different entries committed at one index break state machine safety."""
     builder = with_entries()
     builder.append("n2", (4, 1, b"x"))
@@ -88,7 +88,7 @@ def test_two_entries_committed_at_one_index_are_convicted():
     assert invariants(judged(builder)) == ["state machine safety"]
 
 
-def test_another_path_to_a_committed_tip_is_convicted():
+def test_another_path_to_a_committed_tip_is_invalid():
     """A commit whose history contradicts what was committed below breaks state machine safety."""
     builder = with_entries()
     builder.role("n3", "follower", 2)
@@ -99,7 +99,7 @@ def test_another_path_to_a_committed_tip_is_convicted():
     assert verdict.evidence[0]["index"] == 3
 
 
-def test_two_digests_applied_at_one_index_are_convicted():
+def test_two_digests_applied_at_one_index_are_invalid():
     """Applying another entry at an index than a peer did breaks state machine safety."""
     builder = with_entries()
     builder.propose(builder.put_data("c", 1))
@@ -108,7 +108,7 @@ def test_two_digests_applied_at_one_index_are_convicted():
     assert invariants(judged(builder)) == ["state machine safety"]
 
 
-def test_applying_something_else_than_committed_is_convicted():
+def test_applying_something_else_than_committed_is_invalid():
     """The first replica that applies an entry is compared with the committed bytes."""
     builder = with_entries()
     builder.propose(builder.put_data("c", 1))
@@ -116,7 +116,7 @@ def test_applying_something_else_than_committed_is_convicted():
     assert invariants(judged(builder)) == ["state machine safety"]
 
 
-def test_a_leader_without_a_committed_entry_is_convicted():
+def test_a_leader_without_a_committed_entry_is_invalid():
     """A new leader whose log is shorter than what was committed breaks leader completeness."""
     builder = with_entries()
     builder.role("n3", "leader", 2, (3, 2))
@@ -125,7 +125,7 @@ def test_a_leader_without_a_committed_entry_is_convicted():
     assert verdict.evidence[0]["index"] == 3
 
 
-def test_a_leader_with_another_entry_at_a_committed_index_is_convicted():
+def test_a_leader_with_another_entry_at_a_committed_index_is_invalid():
     """A new leader of equal length whose entry differs from the committed one breaks leader completeness."""
     builder = with_entries()
     only_two = ("n1", "n2")
@@ -158,7 +158,7 @@ def test_a_late_leader_of_an_old_term_is_no_violation():
     ]  # its term went back, nothing else
 
 
-def test_a_leader_that_died_before_telling_its_entries_is_no_violation():
+def test_a_leader_that_died_before_tracing_its_entries_is_no_violation():
     """Entries written and never told of are unknown, not missing."""
     builder = TraceBuilder()
     entry = (2, 1, builder.put_data("a", 1))
@@ -173,7 +173,7 @@ def test_a_leader_that_died_before_telling_its_entries_is_no_violation():
     assert judged(builder).valid is True
 
 
-def test_a_leader_that_overwrites_its_log_is_convicted():
+def test_a_leader_that_overwrites_its_log_is_invalid():
     """A leader only appends."""
     builder = with_entries()
     builder.append("n1", (3, 1, builder.log[2][2]))
@@ -188,15 +188,15 @@ def test_a_follower_may_overwrite_its_uncommitted_tail():
     assert judged(builder).valid is True
 
 
-def test_a_commit_index_that_goes_back_is_convicted():
-    """Within one life the commit index never falls."""
+def test_a_commit_index_that_goes_back_is_invalid():
+    """Within one incarnation the commit index never falls."""
     builder = with_entries()
     builder.commit("n2", 2)
     assert invariants(judged(builder)) == ["commit monotone"]
 
 
 def test_a_commit_index_may_start_low_after_a_restart():
-    """The commit index is a hint on disk: a new life may know less."""
+    """The commit index is a hint on disk: a new incarnation may know less."""
     builder = with_entries()
     builder.crash("n2", "eng.before_apply", "power")
     builder.start("n2", have=1, replay=False, commit=1)
@@ -204,7 +204,7 @@ def test_a_commit_index_may_start_low_after_a_restart():
     assert judged(builder).valid is True
 
 
-def test_a_durable_committed_entry_that_is_gone_is_convicted():
+def test_a_durable_committed_entry_that_is_gone_is_invalid():
     """A log that ends before a committed entry the node had fsynced has lost it; the crash point is named."""
     builder = with_entries()
     builder.crash("n3", "wal.after_fsync", "power")
@@ -254,7 +254,7 @@ def test_what_a_restart_lost_is_not_missed_again():
     assert invariants(judged(builder)) == ["persistence"]
 
 
-def test_a_commit_index_below_an_installed_snapshot_is_convicted():
+def test_a_commit_index_below_an_installed_snapshot_is_invalid():
     """A snapshot makes everything it covers committed."""
     builder = with_entries()
     builder.emit(Installed, "n3", index=3, state_hash=0)
@@ -262,7 +262,7 @@ def test_a_commit_index_below_an_installed_snapshot_is_convicted():
     assert invariants(judged(builder)) == ["commit monotone"]
 
 
-def test_a_term_that_goes_back_over_a_restart_is_convicted():
+def test_a_term_that_goes_back_over_a_restart_is_invalid():
     """A node that acted durably in a term never comes back in an older one."""
     builder = with_entries()
     builder.lead("n2", 4)
@@ -304,7 +304,7 @@ def forgetful() -> TraceBuilder:
 
 
 def test_a_disk_that_was_put_back_is_no_broken_promise_and_no_pass():
-    """What hands took from a disk is outside the model: unknown, with what was forgotten, unless somebody refuses it."""
+    """What a fault took from a disk is outside the model: unknown, with what was forgotten, unless somebody refuses it."""
     verdict = judged(forgetful())
     assert verdict.valid == "unknown"
     (found,) = verdict.evidence

@@ -67,7 +67,7 @@ def test_nothing_registered_is_no_pass():
     assert judged(builder).valid == "unknown"
 
 
-def test_a_registration_whose_effect_was_not_told_counts_as_a_replay():
+def test_a_registration_whose_effect_was_not_reported_counts_as_a_replay():
     """A node that died behind the row write, before it could tell, replays that entry too."""
     builder = registered()
     index = builder.propose(builder.register_data("n1", 3))
@@ -83,7 +83,7 @@ def test_a_registration_whose_effect_was_not_told_counts_as_a_replay():
 
 
 def test_an_entry_that_was_only_held_up_is_no_replay():
-    """A node that stalls at a crash point goes on with the same entry in the same life: nothing was replayed."""
+    """A node that stalls at a crash point goes on with the same entry in the same incarnation: nothing was replayed."""
     builder = TraceBuilder()
     builder.register("n1", 1)
     index = builder.propose(builder.register_data("n1", 2))
@@ -94,7 +94,7 @@ def test_an_entry_that_was_only_held_up_is_no_replay():
     assert facts["replayed_entries"] == facts["replayed_registrations"] == 0
 
 
-def test_an_equal_epoch_halt_is_convicted():
+def test_an_equal_epoch_halt_is_invalid():
     """B-S1: the replay of an equal epoch halts; the finding names node, entry, crash point and both epochs."""
     verdict = judged(replayed(decision="halt", error_class=ROLLBACK))
     assert verdict.valid is False
@@ -107,7 +107,7 @@ def test_an_equal_epoch_halt_is_convicted():
         assert word in found["what"]
 
 
-def test_the_original_halt_on_a_replayed_older_epoch_is_convicted():
+def test_the_original_halt_on_a_replayed_older_epoch_is_invalid():
     """HZ-1: without the index guard the replay of epoch 1 over epoch 2 halts; the model says no halt."""
     builder = registered()
     builder.crash("n2")
@@ -128,7 +128,7 @@ def test_the_original_halt_on_a_replayed_older_epoch_is_convicted():
     ],
     ids=["a write of the same bytes", "an advance", "other bytes"],
 )
-def test_an_equal_epoch_that_changes_anything_is_convicted(change):
+def test_an_equal_epoch_that_changes_anything_is_invalid(change):
     """B-S1c: the replay of an equal epoch must neither write nor change a byte."""
     assert invariants(judged(replayed(**change))) == ["I1"]
 
@@ -154,18 +154,18 @@ def test_a_collision_that_halts_everywhere_is_valid_when_wanted(epoch):
     assert verdict.facts["collisions_halted"] == 3
 
 
-def test_a_halt_nobody_wants_is_convicted():
+def test_an_unexpected_halt_is_invalid():
     """Without `expect_halt` a committed poison is a violation, however rightly the replicas halt."""
     verdict = judged(poisoned())
     assert invariants(verdict) == ["I11"]
 
 
-def test_another_halt_than_wanted_is_convicted():
+def test_another_halt_than_wanted_is_invalid():
     """A rollback does not satisfy a scenario that wants a collision."""
     assert invariants(judged(poisoned(), POISON, expect_halt="collision")) == ["I11"]
 
 
-def test_a_poison_through_the_front_door_is_convicted():
+def test_a_poison_that_the_leader_accepted_is_invalid():
     """A poison that nobody proposed raw was let in by the public API."""
     assert invariants(judged(poisoned(), expect_halt="rollback")) == ["I11"]
 
@@ -175,14 +175,14 @@ def test_a_poison_that_was_never_committed_is_no_pass():
     assert judged(registered(), POISON, expect_halt="rollback").valid == "unknown"
 
 
-def test_a_poison_that_too_few_replicas_halt_at_is_convicted():
+def test_a_poison_that_too_few_replicas_halt_at_is_invalid():
     """A committed poison must halt at least a majority."""
     verdict = judged(poisoned(nodes=("n2",)), POISON, expect_halt="rollback")
     assert invariants(verdict) == ["I2"]
 
 
 @pytest.mark.parametrize("decision", ["noop", "advance"])
-def test_an_accepted_rollback_is_convicted(decision):
+def test_an_accepted_rollback_is_invalid(decision):
     """B-S1b: a new entry with a smaller epoch that does not halt breaks I2."""
     builder = registered()
     index = builder.propose(builder.register_data("n1", 1))
@@ -194,7 +194,7 @@ def test_an_accepted_rollback_is_convicted(decision):
     assert verdict.evidence[0]["node"] == "n3"
 
 
-def test_an_accepted_collision_is_convicted():
+def test_an_accepted_collision_is_invalid():
     """B-S7: a colliding writer at an equal epoch that passes for a replay breaks I3."""
     builder = TraceBuilder()
     builder.register("n498", 2)
@@ -205,7 +205,7 @@ def test_an_accepted_collision_is_convicted():
     assert invariants(judged(builder, POISON, expect_halt="collision")) == ["I3"]
 
 
-def test_a_collision_reported_as_a_rollback_is_convicted():
+def test_a_collision_reported_as_a_rollback_is_invalid():
     """B-S7 with a smaller epoch: the halt has the wrong class."""
     builder = TraceBuilder()
     builder.register("n498", 2)
@@ -216,7 +216,7 @@ def test_a_collision_reported_as_a_rollback_is_convicted():
     assert invariants(judged(builder, POISON, expect_halt="collision")) == ["I9"]
 
 
-def test_a_halt_that_changes_the_row_is_convicted():
+def test_a_halt_that_changes_the_row_is_invalid():
     """A refused rollback leaves the row as it was."""
     builder = registered()
     index = builder.propose(builder.register_data("n1", 1))
@@ -227,7 +227,7 @@ def test_a_halt_that_changes_the_row_is_convicted():
 
 
 def test_a_malformed_entry_must_halt():
-    """An encryption entry that does not decode halts with the decoder's class; skipping it is convicted."""
+    """An encryption entry that does not decode halts with the decoder's class; skipping it is found."""
     builder = registered()
     index = builder.propose(encode_entry(9, bytes([3, 1, 0])))
     fields = {"decision": "halt", "error_class": "FsmWireMalformed", "epoch_entry": -1}
@@ -244,7 +244,7 @@ def test_a_malformed_entry_must_halt():
     assert invariants(judged(builder, POISON, expect_halt="malformed")) == ["I8"]
 
 
-def test_a_row_that_vanished_is_convicted():
+def test_a_row_that_vanished_is_invalid():
     """I4: no row disappears from a later state."""
     builder = registered()
     builder.rows["n2"].clear()
@@ -254,7 +254,7 @@ def test_a_row_that_vanished_is_convicted():
     assert verdict.evidence[0]["node"] == "n2"
 
 
-def test_a_row_of_another_key_is_convicted():
+def test_a_row_of_another_key_is_invalid():
     """B-S11: a registration under a second key that sees the first key's row breaks model equality."""
     builder = TraceBuilder()
     builder.register("n1", 5, dek=1)
@@ -264,7 +264,7 @@ def test_a_row_of_another_key_is_convicted():
     assert invariants(judged(builder)) == ["I7"]
 
 
-def test_a_wrong_row_after_is_convicted():
+def test_a_wrong_row_after_is_invalid():
     """I7: the row behind an entry is exactly what the model makes of it."""
     builder = registered()
     index = builder.propose(builder.register_data("n1", 3))
@@ -272,7 +272,7 @@ def test_a_wrong_row_after_is_convicted():
     assert invariants(judged(builder)) == ["I7"]
 
 
-def test_a_skipped_entry_is_convicted():
+def test_a_skipped_entry_is_invalid():
     """I8: applied indexes follow one another without a gap."""
     builder = registered()
     builder.propose(builder.register_data("n1", 3))
@@ -283,7 +283,7 @@ def test_a_skipped_entry_is_convicted():
     assert "skipped from entry 4 to 6" in verdict.evidence[0]["what"]
 
 
-def test_an_entry_applied_again_over_its_own_effect_is_convicted():
+def test_an_entry_applied_again_over_its_own_effect_is_invalid():
     """I27: an entry that the store already contains is not applied again."""
     builder = registered()
     builder.crash("n3")
@@ -306,8 +306,8 @@ def test_a_store_rebuilt_from_a_snapshot_starts_behind_it():
     assert verdict.facts["replayed_registrations"] == 2
 
 
-def test_going_on_after_a_halt_is_convicted():
-    """I8: within one life nothing is applied behind a halt."""
+def test_going_on_after_a_halt_is_invalid():
+    """I8: within one incarnation nothing is applied behind a halt."""
     builder = poisoned(nodes=("n1", "n2"))
     builder.propose(builder.put_data("y", 1))
     builder.apply("n2", 6)
@@ -315,14 +315,14 @@ def test_going_on_after_a_halt_is_convicted():
     assert invariants(found) == ["I8"]
 
 
-def test_a_halted_node_that_forgot_its_commit_index_is_convicted():
+def test_a_halted_node_that_forgot_its_commit_index_is_invalid():
     """I8: the commit index is persisted at a halt, so that the next start halts inside its recovery."""
     builder = poisoned()
     builder.start("n2", have=2, replay=False, commit=4)
     assert invariants(judged(builder, POISON, expect_halt="rollback")) == ["I8"]
 
 
-def test_a_halted_node_that_lives_on_after_its_restart_is_convicted():
+def test_a_halted_node_that_lives_on_after_its_restart_is_invalid():
     """I8: the same halt at every restart; a node that knows the entry committed and never gets to it is no exception."""
     builder = poisoned()
     builder.start("n2", have=2, replay=False)
@@ -332,8 +332,8 @@ def test_a_halted_node_that_lives_on_after_its_restart_is_convicted():
     assert found.evidence[0]["node"] == "n2"
 
 
-def test_a_halted_node_that_is_struck_before_it_halts_again_is_innocent():
-    """A life that was cut short had no time to halt."""
+def test_a_halted_node_may_be_killed_before_it_halts_again():
+    """An incarnation that was cut short had no time to halt."""
     builder = poisoned()
     builder.start("n2", have=2, replay=False)
     builder.stop("n2", "kill")
@@ -354,7 +354,7 @@ def test_a_node_killed_while_it_halted_may_forget_its_commit_index():
     assert verdict.valid is True, verdict.evidence
 
 
-def test_a_row_written_behind_the_traces_back_may_be_ahead():
+def test_a_row_whose_write_is_not_in_the_trace_may_be_ahead():
     """A node killed from outside may have written one more row than it could tell; its store says how far."""
     builder = registered()
     index = builder.propose(builder.register_data("n1", 3))
@@ -377,7 +377,7 @@ def test_rows_may_be_ahead_without_a_record_of_their_index():
     assert verdict.valid is True, verdict.evidence
 
 
-def test_a_short_row_that_nobody_damaged_is_convicted():
+def test_a_short_row_without_injected_damage_is_invalid():
     """I7: a row of eleven bytes is nothing the log can make."""
     builder = registered()
     index = builder.propose(builder.register_data("n1", 3))
@@ -401,7 +401,7 @@ def test_a_failing_store_excuses_a_halt(point):
     assert verdict.facts["halts_expected"] == 1
 
 
-def test_a_decision_over_a_failing_store_is_convicted():
+def test_a_decision_over_a_failing_store_is_invalid():
     """B-S6: a node whose store declared the row suspect must not decide."""
     builder = registered()
     index = builder.propose(builder.register_data("n1", 3))
@@ -412,7 +412,7 @@ def test_a_decision_over_a_failing_store_is_convicted():
     assert verdict.evidence[0]["crash_point"] == "reg.close_error"
 
 
-def test_a_decision_over_a_corrupt_row_is_convicted():
+def test_a_decision_over_a_corrupt_row_is_invalid():
     """I10: a row of eleven bytes halts; deciding over it is a violation."""
     builder = registered()
     index = builder.propose(builder.register_data("n1", 3))
@@ -426,7 +426,7 @@ def test_a_decision_over_a_corrupt_row_is_convicted():
     assert invariants(judged(builder)) == ["I10"]
 
 
-def test_a_halt_without_a_cause_is_convicted():
+def test_a_halt_without_a_cause_is_invalid():
     """I9: a halt at a KV entry of a healthy node is spurious; with a broken disk it is right."""
     builder = registered()
     index = builder.propose(builder.put_data("y", 1))
@@ -440,7 +440,7 @@ def test_a_halt_without_a_cause_is_convicted():
 
 
 def test_a_disk_that_was_mended_long_ago_excuses_no_halt():
-    """I9: only the life that met the broken disk is excused, not the next one on a disk that works."""
+    """I9: only the incarnation that met the broken disk is excused, not the next one on a disk that works."""
     builder = registered()
     index = builder.propose(builder.put_data("y", 1))
     for action in ("disk-full", "disk-heal"):
@@ -451,7 +451,7 @@ def test_a_disk_that_was_mended_long_ago_excuses_no_halt():
     assert invariants(judged(builder)) == ["I9"]
 
 
-def test_final_rows_that_differ_from_the_log_are_convicted():
+def test_final_rows_that_differ_from_the_log_are_invalid():
     """I7: the rows a node shows at the end are the fold at its applied index."""
     builder = registered()
     states = {node: builder.state(node) for node in builder.nodes}

@@ -74,7 +74,7 @@ def test_an_honest_history_is_valid():
         ([(2, "read", [FIRST + 1, []]), (3, "read", [FIRST, []])], "I32"),
     ],
 )
-def test_each_lie_is_found(operations, invariant):
+def test_each_wrong_read_is_found(operations, invariant):
     """An old value, a missing one, a later one, an expired one, and a read that is older than the one before."""
     verdict = judged(operations)
 

@@ -71,7 +71,7 @@ NAMED_ELSEWHERE = [
 ]
 
 
-def test_cycle_is_told_in_sentences():
+def test_cycle_is_reported_in_sentences():
     """Every edge of a cycle is a sentence with its two micro-operations; the last one begins with but."""
     (finding,) = verdict(at_once(*FRACTURED)).evidence
 
@@ -82,7 +82,7 @@ def test_cycle_is_told_in_sentences():
     ]
 
 
-def test_real_time_is_told_in_sentences():
+def test_real_time_is_reported_in_sentences():
     """An edge of real time says who returned before whom."""
     stale = [FRACTURED[0], ("ok", [["r", "x", []]]), ("ok", [["r", "x", [1]]])]
     (finding,) = verdict(one_by_one(*stale)).evidence
@@ -90,7 +90,7 @@ def test_real_time_is_told_in_sentences():
     assert "(realtime): T0 had returned before T1 was called" in finding["what"]
 
 
-def test_cycle_is_told_as_data():
+def test_cycle_is_reported_as_data():
     """The evidence holds the operations, and for every edge its kind, key, value and micro-operations."""
     (finding,) = verdict(at_once(*FRACTURED)).evidence
 
@@ -161,7 +161,7 @@ def test_versions_of_what_was_overwritten_at_once_do_not_count():
 
 
 def test_checker_judges_a_run():
-    """As a checker, the judge reads the run's history and uses the models it was made for."""
+    """As a checker, the checker reads the run's history and uses the models it was made for."""
     run = Run(nodes=(), history=at_once(*FRACTURED), trace=(), options={}, final_state={})
 
     judged = Isolation().check(run)
@@ -293,12 +293,12 @@ def test_values_may_lie_far_apart(far):
     assert finding["invariant"] == "phantom"
 
 
-def test_many_rivals_are_not_all_named():
+def test_only_some_of_many_conflicting_writers_are_named():
     """Of many transactions that lost an update the first ones are named, and how many more there were."""
     ended = [("ok", [["r", "x", []], ["append", "x", number]]) for number in range(13)]
-    told = [finding["what"] for finding in verdict(at_once(*ended)).evidence]
+    reported = [finding["what"] for finding in verdict(at_once(*ended)).evidence]
 
-    assert any("T9 and 3 more all read key 'x' as []" in what for what in told)
+    assert any("T9 and 3 more all read key 'x' as []" in what for what in reported)
 
 
 @pytest.mark.parametrize("result", ["ab", 0, {"a": 1}])

@@ -15,7 +15,7 @@ def judge(builder):
     return UnexpectedExits().check(builder.run())
 
 
-def test_one_error_out_of_the_blue_is_convicted():
+def test_one_error_without_a_fault_is_invalid():
     """A node that refuses a single start is a finding, however well the others do, and it names what struck before."""
     builder = TraceBuilder()
     builder.crash("n2", "reg.after_set", "power")
@@ -28,8 +28,8 @@ def test_one_error_out_of_the_blue_is_convicted():
 
 
 @pytest.mark.parametrize("fault", ["disk-eio", "disk-full"])
-def test_a_broken_disk_excuses_the_life_that_met_it(fault):
-    """The node may fail while its disk is broken and at any later time of that life, and so may lives begun meanwhile."""
+def test_a_broken_disk_excuses_the_process_that_used_it(fault):
+    """The node may fail while its disk is broken and at any later time of that incarnation, and so may those that begin meanwhile."""
     builder = TraceBuilder()
     disk(builder, "n2", fault)
     builder.stop("n2", "error", 1)
@@ -42,7 +42,7 @@ def test_a_broken_disk_excuses_the_life_that_met_it(fault):
 
 
 def test_a_mended_disk_excuses_nothing():
-    """A life that begins on a mended disk has no excuse left."""
+    """An incarnation that begins on a mended disk has no excuse left."""
     builder = TraceBuilder()
     disk(builder, "n2", "disk-eio")
     disk(builder, "n2", "disk-heal")
@@ -69,7 +69,7 @@ def test_another_nodes_disk_is_no_excuse():
     assert invariants(judge(builder)) == ["L1"]
 
 
-def test_deaths_that_were_inflicted_are_no_errors():
+def test_injected_crashes_are_no_errors():
     """Kills, power losses, halts and stops are judged elsewhere."""
     builder = TraceBuilder()
     for cause, exit_code in (("kill", -9), ("power", -9), ("halt", 78), ("stop", 0)):

@@ -31,7 +31,7 @@ def test_an_order_that_fits_is_found():
     assert judged.facts["anomalies"] == {}
 
 
-def test_where_no_order_fits_the_cycles_are_told():
+def test_where_no_order_fits_the_cycles_are_reported():
     """Four cycles, one for each pair of orders, are the whole reason."""
     judged = verdict(at_once(*LONG_FORK), "serializable")
     (finding,) = judged.evidence
@@ -60,9 +60,9 @@ def test_the_search_ends_with_its_budget():
     judged = judge(load(at_once(*LONG_FORK)), ("serializable",), edges_max=0)
 
     assert judged.valid == "unknown"
-    said = judged.evidence[-1]["what"]
-    assert said.startswith("Tried 1 version order")
-    assert "4 of 8 transactions" in said
+    message = judged.evidence[-1]["what"]
+    assert message.startswith("Tried 1 version order")
+    assert "4 of 8 transactions" in message
 
 
 def test_without_a_solver_the_verdict_says_what_to_install(monkeypatch):

@@ -30,7 +30,7 @@ def read_of(value: str) -> str:
 
 
 @pytest.fixture
-def said(tmp_path, capsys):
+def message(tmp_path, capsys):
     """``said(content, "COMMAND OPTIONS")``: exit code and output of the command on such a file."""
 
     def run(content: str | bytes, words: str = "check -m register") -> tuple[int, str]:
@@ -47,42 +47,42 @@ def said(tmp_path, capsys):
     "packed",
     [gzip.compress, bz2.compress, lzma.compress, lambda plain: gzip.compress(gzip.compress(plain))],
 )
-def test_unpacking_stops_at_the_limit(packed, said, monkeypatch, tmp_path):
+def test_unpacking_stops_at_the_limit(packed, message, monkeypatch, tmp_path):
     """The refusal names the limit, and the format is known from the beginning alone."""
     monkeypatch.setattr(decoded, "UNPACKED_FREE_BYTES", 2 << 20)
 
-    code, output = said(packed(ASK.encode() + b"\n" * (8 << 20)))
+    code, output = message(packed(ASK.encode() + b"\n" * (8 << 20)))
 
     assert code == Exit.MISTAKE
     assert "limit of 2,097,152 bytes and 200 times its size" in output
     assert detect(tmp_path / "input") == "edn"
 
 
-def test_a_file_is_unpacked_three_times_at_most(said):
+def test_a_file_is_unpacked_three_times_at_most(message):
     """An archive can contain itself."""
     content = ASK.encode()
     for _ in range(4):
         content = gzip.compress(content)
 
-    assert "compressed more than 3 times" in said(content)[1]
+    assert "compressed more than 3 times" in message(content)[1]
 
 
 @pytest.mark.parametrize("value", ["[" + "1 " * 600 + "]", "#{" + "[:a] " * 50 + "}"])
-def test_an_operation_has_a_limited_number_of_values(value, said, monkeypatch):
+def test_an_operation_has_a_limited_number_of_values(value, message, monkeypatch):
     """The refusal names the limit."""
     monkeypatch.setattr(edn, "TOKENS_MAX", 100)
     monkeypatch.setattr(jepsen_edn, "_SHAPE_CHARACTERS_MAX", 100)
 
-    assert "line 2 has more than 100 values" in said(read_of(value))[1]
+    assert "line 2 has more than 100 values" in message(read_of(value))[1]
 
 
 @pytest.mark.parametrize("form", ["%s\n", "[%s]"])
-def test_an_operation_in_json_has_a_limited_number_of_values(form, said, monkeypatch):
+def test_an_operation_in_json_has_a_limited_number_of_values(form, message, monkeypatch):
     """Millions of empty lists would fill the memory."""
     monkeypatch.setattr(source, "JSON_VALUES_MAX", 100)
     operation = json.dumps({"type": "invoke", "f": "write", "value": [[]] * 60})
 
-    assert "line 1 has more than 100 values" in said(form % operation)[1]
+    assert "line 1 has more than 100 values" in message(form % operation)[1]
 
 
 def test_a_form_of_many_blocks_is_read_a_few_times(tmp_path, monkeypatch):
@@ -125,9 +125,9 @@ def test_standard_input_has_a_limit(byte, words, monkeypatch, capsys):
     ],
     ids=["deep", "deep in convert", "hexadecimal", "amount", "session"],
 )
-def test_a_value_beyond_a_limit_is_refused(content, words, limit, said):
+def test_a_value_beyond_a_limit_is_refused(content, words, limit, message):
     """That is the user's mistake, in one line."""
-    code, output = said(content, words)
+    code, output = message(content, words)
 
     assert code == Exit.MISTAKE
     assert limit in output
@@ -139,9 +139,9 @@ def test_a_value_beyond_a_limit_is_refused(content, words, limit, said):
     ['"' + "x" * 100_000 + '"', "[" + "7 " * 20_000 + "]", "[" * 199 + "]" * 199, "{[1] 2, nil 3}"],
     ids=["string", "list", "deep", "odd keys"],
 )
-def test_values_in_findings_are_shortened(model, value, said, tmp_path):
+def test_values_in_findings_are_shortened(model, value, message, tmp_path):
     """Text, JSON and report stay small."""
-    code, output = said(read_of(f"[{value}]"), f"check -m {model} --json --out {tmp_path}/out")
+    code, output = message(read_of(f"[{value}]"), f"check -m {model} --json --out {tmp_path}/out")
 
     assert code == Exit.INVALID
     assert len(output) < 10_000
@@ -152,18 +152,18 @@ def test_values_in_findings_are_shortened(model, value, said, tmp_path):
     "words",
     ["check -m register", "check -m register --json x", "convert --to edn", "convert --to jsonl"],
 )
-def test_no_control_character_of_a_history_is_printed(words, said):
+def test_no_control_character_of_a_history_is_printed(words, message):
     """It is shown as its escape, whichever command prints it."""
-    _, output = said(json.dumps({"f": ODD, "value": ODD}) + "\n", words)
+    _, output = message(json.dumps({"f": ODD, "value": ODD}) + "\n", words)
 
     assert "title" in output
     assert not CONTROL.search(output)
 
 
 @pytest.mark.parametrize("to", ["edn", "jsonl"])
-def test_escapes_keep_a_converted_history_exact(to, said, tmp_path):
+def test_escapes_keep_a_converted_history_exact(to, message, tmp_path):
     """What was printed reads as the original."""
-    _, output = said(json.dumps({"f": ODD, "value": ODD}) + "\n", f"convert --to {to}")
+    _, output = message(json.dumps({"f": ODD, "value": ODD}) + "\n", f"convert --to {to}")
     (tmp_path / "again").write_text(output)
 
     (operation,), _ = load_operations(tmp_path / "again", to)
@@ -172,10 +172,10 @@ def test_escapes_keep_a_converted_history_exact(to, said, tmp_path):
 
 
 @pytest.mark.parametrize("words", ["run --scenario", "nightly"])
-def test_no_control_character_of_a_scenario_or_plan_is_printed(words, said, tmp_path):
+def test_no_control_character_of_a_scenario_or_plan_is_printed(words, message, tmp_path):
     """A key is named in the refusal, escaped."""
     command, *option = words.split()
-    code, output = said(
+    code, output = message(
         f"{json.dumps(ODD)} = 1", " ".join([command, "--store", str(tmp_path), *option])
     )
 
@@ -184,13 +184,13 @@ def test_no_control_character_of_a_scenario_or_plan_is_printed(words, said, tmp_
     assert not CONTROL.search(output)
 
 
-def test_pictures_are_well_formed_xml(said, tmp_path):
+def test_pictures_are_well_formed_xml(message, tmp_path):
     """A key with control characters stands in the picture of a cycle."""
     first, second = [["r", ODD, None], ["w", "y", 1]], [["r", "y", None], ["w", ODD, 1]]
     events = [(0, "invoke", first), (1, "invoke", second), (0, "ok", first), (1, "ok", second)]
     lines = [{"process": p, "type": kind, "f": "txn", "value": value} for p, kind, value in events]
 
-    said("\n".join(map(json.dumps, lines)) + "\n", f"check -m rw-register --out {tmp_path}/out")
+    message("\n".join(map(json.dumps, lines)) + "\n", f"check -m rw-register --out {tmp_path}/out")
 
     picture = next((tmp_path / "out").glob("*/0.svg")).read_bytes().decode()
     assert not CONTROL.search(picture)

@@ -51,11 +51,11 @@ def test_a_missed_bug_is_an_exit_of_one(second, status, capsys, monkeypatch, tmp
     )
     asked = ["bugs", "score", "--only", "K-9,K-13", "--jobs", "1", "--store", str(tmp_path)]
     assert run_command([*asked, "--json", "--quiet"]) == status
-    told = json.loads(capsys.readouterr().out)
-    assert (told["total"], told["found"], told["median_seeds"]) == (2, 1 + second, 1)
-    assert told["cpu_s"] == 1.0
+    reported = json.loads(capsys.readouterr().out)
+    assert (reported["total"], reported["found"], reported["median_seeds"]) == (2, 1 + second, 1)
+    assert reported["cpu_s"] == 1.0
     [kept] = (tmp_path / "scores").iterdir()
-    assert json.loads(kept.read_text()) == told
+    assert json.loads(kept.read_text()) == reported
 
 
 def test_an_unknown_bug_is_a_mistake(capsys):
@@ -65,7 +65,7 @@ def test_an_unknown_bug_is_a_mistake(capsys):
 
 
 @pytest.mark.slow
-def test_a_conviction_for_another_reason_does_not_count(monkeypatch):
+def test_a_finding_of_another_checker_does_not_count(monkeypatch):
     """A bug is found when one of the checkers that must catch it says so, not by any other."""
     bug = CATALOGUE["K-9"]
     assert search_bug("K-9", None).found

@@ -46,7 +46,7 @@ def test_what_cannot_be_carried_is_refused(
     assert not (tmp_path / "other").exists()
 
 
-def test_what_came_instead_is_told(capsys: pytest.CaptureFixture[str]) -> None:
+def test_what_came_instead_is_reported(capsys: pytest.CaptureFixture[str]) -> None:
     """Another failure is named, and does not count."""
     print_reproduction(
         {

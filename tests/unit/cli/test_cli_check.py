@@ -9,7 +9,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from object_histories import CONVICTED
+from object_histories import INVALID
 
 from commands.cli import main
 from commands.cli.exit_codes import Exit
@@ -58,7 +58,7 @@ def test_valid_history(file, capsys) -> None:
     assert "3  operations judged" in output
 
 
-def test_stale_read_is_convicted(file, capsys) -> None:
+def test_stale_read_is_invalid(file, capsys) -> None:
     """A read of an overwritten value ends with 1, and the finding names it."""
     assert main(["check", file(STALE), "--model", "register"]) == Exit.INVALID
 
@@ -103,7 +103,7 @@ def one_after_the_other(lines) -> str:
     "model",
     [pytest.param(one, marks=pytest.mark.slow if one == "kv" else ()) for one in WRONG],
 )
-def test_every_model_convicts(model: str, file, capsys) -> None:
+def test_every_model_finds_a_violation(model: str, file, capsys) -> None:
     """What the model forbids ends with 1 and a finding; with the last answer left out it is no more invalid."""
     lines = WRONG[model]
     keys = ["--independent"] if model == "kv" else []
@@ -113,11 +113,11 @@ def test_every_model_convicts(model: str, file, capsys) -> None:
     assert main(["check", file(one_after_the_other(lines[:-1])), "--model", model, *keys]) == 0
 
 
-def test_every_model_is_convicted_once() -> None:
+def test_every_model_has_an_invalid_example() -> None:
     """No model of operations is without its history; transactions have their own tests."""
     models = {name for name, judge in JUDGES.items() if not judge.transactions}
 
-    assert set(WRONG) | set(CONVICTED) == models
+    assert set(WRONG) | set(INVALID) == models
 
 
 def test_nothing_judged_is_unknown(file, capsys) -> None:
@@ -165,7 +165,7 @@ def test_format_may_be_named(file, capsys) -> None:
     assert "line 1 is not of the form" in capsys.readouterr().err
 
 
-def test_dropped_line_is_told(file, capsys) -> None:
+def test_dropped_line_is_reported(file, capsys) -> None:
     """An unfinished last line is dropped and said."""
     torn = file(SET + '{"process":0,"f":"re')
 
@@ -221,8 +221,8 @@ def test_verdict_survives_a_report_that_cannot_be_written(file, tmp_path: Path, 
     assert f"warning: no report was written to {taken}: File exists" in output.err
 
 
-def test_one_operation_is_told_as_one(file, capsys) -> None:
-    """A conviction of a single operation does not speak of several."""
+def test_one_operation_is_reported_as_one(file, capsys) -> None:
+    """A finding about a single operation does not speak of several."""
     text = "1\t:invoke\t:read\tnil\n1\t:ok\t:read\t7\n"
 
     assert main(["check", file(text), "--model", "register"]) == Exit.INVALID

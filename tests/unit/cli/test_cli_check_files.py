@@ -188,11 +188,11 @@ def test_invocation_that_says_little_is_read(name: str, tmp_path: Path) -> None:
 
 def test_report_of_etcd_is_one_history(tmp_path: Path, capsys) -> None:
     """The files of all clients are judged together; one of them alone is refused with the name of the folder."""
-    told = {
+    reported = {
         "client-0": ("put", "2", 100, {}),
         "client-1": ("get", None, 300, {"Value": "2"}),
     }
-    for client, (op, value, call, output) in told.items():
+    for client, (op, value, call, output) in reported.items():
         (tmp_path / client).mkdir()
         entry = {"Input": {"Op": op, "Key": "x", "Value": value}, "Call": call, "Output": output}
         text = json.dumps({"ClientId": int(client[-1]), **entry, "Return": call + 50})
@@ -206,7 +206,7 @@ def test_report_of_etcd_is_one_history(tmp_path: Path, capsys) -> None:
 
 
 def test_all_increments_are_the_reason(tmp_path: Path, capsys) -> None:
-    """A counter that lost one of three increments is convicted by all three and the read."""
+    """A counter that lost one of three increments is shown by all three and the read."""
     path = tmp_path / "history.edn"
     path.write_text(_edn(*["0 invoke add 1", "0 ok add 1"] * 3, "0 invoke read nil", "0 ok read 2"))
 

@@ -59,11 +59,11 @@ def test_file_is_refused_in_one_line(name: str, tmp_path: Path, capsys) -> None:
     for model in MODELS:
         code = main(["check", str(path), "--model", model])
 
-        said = capsys.readouterr().err.strip()
-        assert code == Exit.MISTAKE, (model, said)
-        assert len(said.splitlines()) == 1
-        assert "internal" not in said
-        assert str(path) in said
+        message = capsys.readouterr().err.strip()
+        assert code == Exit.MISTAKE, (model, message)
+        assert len(message.splitlines()) == 1
+        assert "internal" not in message
+        assert str(path) in message
 
 
 @pytest.mark.parametrize("model", MODELS)

@@ -38,9 +38,9 @@ def checked(tmp_path, capsys):
     def results(text: str, options: str) -> dict:
         (tmp_path / "history").write_text(text)
         main(["check", str(tmp_path / "history"), "--json", "-m", *options.split()])
-        said = capsys.readouterr()
-        assert not said.err
-        return json.loads(said.out.splitlines()[-1])
+        message = capsys.readouterr()
+        assert not message.err
+        return json.loads(message.out.splitlines()[-1])
 
     return results
 

@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 import pytest
-from object_histories import CONVICTED, one_by_one
+from object_histories import INVALID, one_by_one
 
 from commands.cli import main
 from commands.cli.exit_codes import Exit
@@ -24,10 +24,10 @@ def file(tmp_path: Path):
     return written
 
 
-@pytest.mark.parametrize("model", CONVICTED)
-def test_object_model_convicts(model: str, file, capsys) -> None:
+@pytest.mark.parametrize("model", INVALID)
+def test_an_object_model_finds_a_violation(model: str, file, capsys) -> None:
     """What the model forbids ends with 1 and a finding that names its operations; without that it is valid."""
-    good, bad = CONVICTED[model]
+    good, bad = INVALID[model]
 
     assert main(["check", file(one_by_one(good)), "--model", model]) == Exit.VALID
     assert main(["check", file(one_by_one(good + bad)), "--model", model, "--json"]) == 1
@@ -36,10 +36,10 @@ def test_object_model_convicts(model: str, file, capsys) -> None:
     assert first["operations"]
 
 
-@pytest.mark.parametrize("model", CONVICTED)
+@pytest.mark.parametrize("model", INVALID)
 def test_object_model_earns_its_pass(model: str, file, capsys) -> None:
     """A history in which nothing ended is unknown."""
-    invoked = one_by_one(CONVICTED[model][0]).splitlines()[0]
+    invoked = one_by_one(INVALID[model][0]).splitlines()[0]
 
     assert main(["check", file(invoked + b"\n"), "--model", model]) == Exit.UNKNOWN
     assert "  ! " in capsys.readouterr().out
@@ -63,10 +63,10 @@ STRANGE = {
 @pytest.mark.parametrize("model", STRANGE)
 def test_other_forms_are_refused_by_line(model: str, file, capsys) -> None:
     """A value that is no such thing as the model judges is a mistake in one line of the file."""
-    f, asked, told, words = STRANGE[model]
+    f, asked, reported, words = STRANGE[model]
     line = f'{{"process":0,"type":"%s","f":"{f}","value":%s}}\n'
 
-    strange = file(line % ("invoke", asked) + line % ("ok", told))
+    strange = file(line % ("invoke", asked) + line % ("ok", reported))
     assert main(["check", strange, "--model", model]) == Exit.MISTAKE
     error = capsys.readouterr().err
     assert words in error

@@ -48,7 +48,7 @@ def words(page: str) -> str:
 
 
 def test_page_says_what_broke_and_draws_it(file, tmp_path, capsys) -> None:
-    """One page, which asks nobody for anything: verdict, sentences, the cycle, the operations in time, how it was judged."""
+    """One page, which loads nothing from elsewhere: verdict, sentences, the cycle, the operations in time, how it was judged."""
     out = tmp_path / "out"
 
     assert (
@@ -95,7 +95,7 @@ def test_page_of_one_file_is_in_the_store(file, tmp_path) -> None:
     assert len(list((tmp_path / "store/check-register").glob("*/report.html"))) == 3
 
 
-def test_valid_page_is_no_conviction(file, tmp_path) -> None:
+def test_the_page_of_a_valid_history_shows_no_violation(file, tmp_path) -> None:
     """A page of what was found right has no findings, and says what was judged."""
     right = file("h.txt", STALE.replace("read\t1", "read\t2"))
 
@@ -115,12 +115,12 @@ def test_a_file_that_cannot_be_read_does_not_keep_the_others_from_being_judged(
     good, missing = file("good.txt", FRESH), str(tmp_path / "missing")
 
     assert main(["check", missing, good, "--model", "register", "--json"]) == Exit.MISTAKE
-    told = capsys.readouterr()
-    first, second, results = told.out.splitlines()
+    reported = capsys.readouterr()
+    first, second, results = reported.out.splitlines()
 
     assert first == f"{missing}\tunreadable"
     assert second == f"{good}\ttrue"
-    assert told.err == f"reprise: cannot read {missing}: No such file or directory\n"
+    assert reported.err == f"reprise: cannot read {missing}: No such file or directory\n"
     assert [one["valid"] for one in json.loads(results)["files"]] == ["unknown", True]
 
 
@@ -139,13 +139,13 @@ def test_a_history_may_come_from_standard_input(file, tmp_path, capsys, monkeypa
             monkeypatch.setattr("sys.stdin", stream)
             out = str(tmp_path / "page")
             assert main(["check", "-", "--model", "register", "--out", out]) == status
-    told = capsys.readouterr()
+    reported = capsys.readouterr()
 
-    assert told.out.startswith("VALID  -: ")
-    assert told.err.startswith("reprise: standard input: line 7 ")
+    assert reported.out.startswith("VALID  -: ")
+    assert reported.err.startswith("reprise: standard input: line 7 ")
 
 
-def test_several_files_are_told_as_elle_cli_does(file, tmp_path, capsys) -> None:
+def test_several_files_are_reported_as_elle_cli_does(file, tmp_path, capsys) -> None:
     """File and verdict with a tab between them, the worst verdict as exit code, one object for all."""
     wrong, right = file("a.txt", STALE), file("b.txt", FRESH)
     out = str(tmp_path / "out")
@@ -193,7 +193,7 @@ def test_registers_begin_with_what_is_said(file, initial, expected) -> None:
     assert main(["check", read, "-m", "register", "--initial", initial]) == expected
 
 
-def test_keys_that_nobody_mentioned_are_suspected(file, capsys) -> None:
+def test_undeclared_keys_are_suspected(file, capsys) -> None:
     """A read that asks for [key, nil] cannot be of one register: the line is named, and the option."""
     keyed = file("h.edn", "{:type :invoke, :process 0, :f :read, :value [7 nil]}\n")
 
@@ -278,7 +278,7 @@ def test_file_is_no_folder_of_logs(file, capsys) -> None:
     assert "contains no logs of Cobra" in capsys.readouterr().err
 
 
-def test_a_defect_of_the_judge_costs_one_file_only(file, tmp_path, capsys, monkeypatch) -> None:
+def test_a_defect_of_a_checker_costs_one_file_only(file, tmp_path, capsys, monkeypatch) -> None:
     """The traceback is kept, the other files are judged, and the command says that something is wrong with Reprise."""
     good, strange = file("good.txt", FRESH), file("strange.txt", FRESH)
     right = check_file.check
@@ -292,9 +292,11 @@ def test_a_defect_of_the_judge_costs_one_file_only(file, tmp_path, capsys, monke
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
 
     assert main(["check", strange, good, "--model", "register"]) == Exit.INTERNAL
-    told = capsys.readouterr()
-    assert told.out.splitlines() == [f"{strange}\tunreadable", f"{good}\ttrue"]
-    assert told.err.startswith("reprise: internal error, AssertionError: two and two (traceback in")
+    reported = capsys.readouterr()
+    assert reported.out.splitlines() == [f"{strange}\tunreadable", f"{good}\ttrue"]
+    assert reported.err.startswith(
+        "reprise: internal error, AssertionError: two and two (traceback in"
+    )
 
 
 @pytest.mark.parametrize("name", ["a.txt", "a.awdit"])

@@ -21,10 +21,10 @@ def results(tmp_path: Path, capsys: pytest.CaptureFixture):
         path = tmp_path / "history"
         path.write_text(text)
         code = main(["check", str(path), "-m", model, "--out", str(tmp_path), "--json", *options])
-        said = capsys.readouterr()
+        message = capsys.readouterr()
         if code == Exit.MISTAKE:
-            return code, said.err.strip()
-        return code, json.loads(said.out.splitlines()[-1])
+            return code, message.err.strip()
+        return code, json.loads(message.out.splitlines()[-1])
 
     return asked
 
@@ -35,7 +35,7 @@ TOLD = """{:type :ok, :process 1, :value [[:append :x 1]]}
 """
 
 
-def test_completions_alone_are_told_as_such(results) -> None:
+def test_completions_alone_are_reported_as_such(results) -> None:
     """Transactions without invocations are judged, and a note says when they count as invoked."""
     code, found = results(TOLD, "list-append", "-c", "serializable")
 
@@ -46,19 +46,19 @@ def test_completions_alone_are_told_as_such(results) -> None:
 
 def test_invocations_behind_completions_alone_are_refused(results) -> None:
     """A history tells all of its invocations or none; the line at fault is named."""
-    code, said = results(
+    code, message = results(
         TOLD + "{:type :invoke, :process 1, :value [[:r :x nil]]}\n", "list-append"
     )
 
     assert code == Exit.MISTAKE
-    assert "line 4 is an invocation" in said
+    assert "line 4 is an invocation" in message
 
 
 @pytest.mark.parametrize(
     ("second", "code"),
     [("[[:r 1 nil] [:r 0 nil]]", Exit.INVALID), ("[[:r 0 nil] [:r 1 nil]]", Exit.MISTAKE)],
 )
-def test_completions_find_who_asked_for_them(results, second: str, code: int) -> None:
+def test_completions_are_matched_to_their_invocations(results, second: str, code: int) -> None:
     """Of several reads without a process each ends as the one with its keys, and equal ones are refused."""
     events = [
         "{:type :invoke, :f :read, :value [[:r 0 nil] [:r 1 nil]]}",
@@ -72,20 +72,20 @@ def test_completions_find_who_asked_for_them(results, second: str, code: int) ->
 
 def test_transactions_of_another_kind_are_refused(results) -> None:
     """Registers are no lists: the model that fits is named."""
-    told = TOLD.replace(":append", ":w").replace("[1]]", "1]")
+    reported = TOLD.replace(":append", ":w").replace("[1]]", "1]")
 
-    code, said = results(told, "list-append")
+    code, message = results(reported, "list-append")
     assert code == Exit.MISTAKE
-    assert "of the model rw-register, not of list-append" in said
-    assert results(told, "rw-register")[0] == Exit.VALID
+    assert "of the model rw-register, not of list-append" in message
+    assert results(reported, "rw-register")[0] == Exit.VALID
 
 
 def test_unknown_anomalies_are_refused(results) -> None:
     """A name that nobody knows cannot be looked for, and no pass may come of that."""
-    code, said = results(TOLD, "list-append", "-a", "G1,G7")
+    code, message = results(TOLD, "list-append", "-a", "G1,G7")
 
     assert code == Exit.MISTAKE
-    assert "there is no anomaly 'G7'" in said
+    assert "there is no anomaly 'G7'" in message
 
 
 @pytest.mark.parametrize(
@@ -99,9 +99,9 @@ def test_idle_histories_pass_where_something_happened(results, ended, code, note
     """Nobody read the counter: valid with a note where an addition ended ok, unknown where nothing did."""
     add = "{:type :invoke, :process 0, :f :add, :value 1}\n{:type :TYPE, :process 0, :f :add, :value 1}"
 
-    found, said = results(add.replace("TYPE", ended), "counter-bounds")
+    found, message = results(add.replace("TYPE", ended), "counter-bounds")
     assert found == code
-    assert said["notes"] == notes
+    assert message["notes"] == notes
 
 
 def test_idle_keys_pass_one_by_one(results) -> None:

@@ -42,10 +42,10 @@ def test_worlds_that_do_not_agree(capsys: pytest.CaptureFixture[str]) -> None:
     failed = {"world": "docker", "valid": "unknown", "failed": "no daemon\nat all"}
     rows = compare([summary("sim", True, kills=2), summary("local", "unknown", kills=0), failed])
     print_comparison(rows)
-    told = capsys.readouterr().out
+    reported = capsys.readouterr().out
 
     assert [row["verdict"] for row in rows] == ["valid", "unknown", "failed"]
-    assert "  missing in local: kills\n" in told
-    assert "missing in docker" not in told
-    assert told.splitlines()[3].endswith("no daemon")
-    assert told.endswith("the verdicts differ\n")
+    assert "  missing in local: kills\n" in reported
+    assert "missing in docker" not in reported
+    assert reported.splitlines()[3].endswith("no daemon")
+    assert reported.endswith("the verdicts differ\n")

@@ -74,7 +74,7 @@ def no_verdict(path: Path) -> None:
         ("replay", ("results.json", Path.unlink), "it did not end"),
     ],
 )  # fmt: skip
-def test_damage_is_told_in_one_line(
+def test_damage_is_reported_in_one_line(
     damaged: Callable[[str, Damage], Path],
     command: str,
     damage: tuple[str, Damage],

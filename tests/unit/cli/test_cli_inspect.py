@@ -64,7 +64,7 @@ def test_a_stopped_node_is_shown(stopped: Path, capsys) -> None:
     """Log, hard state, snapshot and rows are named by what they mean."""
     assert main(["inspect", str(stopped)]) == 0
 
-    said = capsys.readouterr().out
+    message = capsys.readouterr().out
     for words in (
         "n1, started with n1",
         "term 1, voted for n1, commit index 3",
@@ -76,7 +76,7 @@ def test_a_stopped_node_is_shown(stopped: Path, capsys) -> None:
         "sidecar: none",
         "stale files: none",
     ):
-        assert words in said
+        assert words in message
 
 
 def test_nothing_is_recovered_and_nothing_is_written(stopped: Path, capsys) -> None:
@@ -141,9 +141,9 @@ def test_the_sidecar_is_shown_without_its_wrapped_keys(stopped: Path, capsys) ->
     assert "qrs=" not in str(sidecar)
     assert sidecar["keys"]["1"]["wrapped_crc32"] != sidecar["keys"]["2"]["wrapped_crc32"]
     assert main(["inspect", str(stopped)]) == 0
-    said = capsys.readouterr().out
-    assert "key 1, encrypted since entry 8" in said
-    assert "key 2, encrypted not yet" in said
+    message = capsys.readouterr().out
+    assert "key 1, encrypted since entry 8" in message
+    assert "key 2, encrypted not yet" in message
 
 
 def test_long_lists_are_cut_and_say_so(tmp_path: Path, capsys) -> None:
@@ -157,10 +157,10 @@ def test_long_lists_are_cut_and_say_so(tmp_path: Path, capsys) -> None:
 
     assert main(["inspect", str(tmp_path)]) == 0
 
-    said = capsys.readouterr().out
-    assert "showing the newest 10 of 15" in said
-    assert "showing the first 10 of 14" in said
-    assert max(len(line) for line in said.splitlines()) <= 110
+    message = capsys.readouterr().out
+    assert "showing the newest 10 of 15" in message
+    assert "showing the first 10 of 14" in message
+    assert max(len(line) for line in message.splitlines()) <= 110
 
 
 def refusal(folder: Path, capsys) -> str:

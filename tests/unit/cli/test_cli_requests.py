@@ -37,7 +37,7 @@ def request_of() -> Callable[..., Request]:
     return parse
 
 
-def test_nothing_said_is_nothing_set(request_of: Callable[..., Request]) -> None:
+def test_no_option_sets_no_field(request_of: Callable[..., Request]) -> None:
     """Without arguments neither workload nor seed nor world is decided here."""
     request = request_of()
 
@@ -199,8 +199,8 @@ def test_a_search_mixes_profiles_unless_the_user_says_what_to_run(
     """`--mixed` is the default; `--wide` and a scenario file draw no profile."""
     manners = []
 
-    def run_seeds(*_arguments: Any, manner: SearchMode, **_options: Any) -> None:
-        manners.append(manner)
+    def run_seeds(*_arguments: Any, mode: SearchMode, **_options: Any) -> None:
+        manners.append(mode)
         raise UserMistake("enough")
 
     monkeypatch.setattr(jobs, "run_seeds", run_seeds)
@@ -215,4 +215,4 @@ def test_a_search_mixes_profiles_unless_the_user_says_what_to_run(
     ):
         main(["search", *arguments, *store])
 
-    assert [manner.profiles for manner in manners] == [True, True, False, False]
+    assert [mode.profiles for mode in manners] == [True, True, False, False]

@@ -30,7 +30,7 @@ MODELS = {
 """Workload -> its checker -> model, and options, of ``reprise check``."""
 
 
-CONVICTED = {
+INVALID = {
     "cas-register": ("K-2", "16"),
     "set": ("K-9", "0"),
     "append": ("K-6", "0"),
@@ -54,9 +54,9 @@ def made(folder: Path, capsys: pytest.CaptureFixture, *asked: str):
 def again(run: str, folder: Path, capsys: pytest.CaptureFixture, asked: list[str]):
     """What ``reprise check`` says of a run."""
     code = main(["check", run, "--model", *asked, "--out", str(folder / "page"), "--json"])
-    said = capsys.readouterr()
-    assert code in (Exit.VALID, Exit.INVALID, Exit.UNKNOWN), said.err
-    return json.loads(said.out.splitlines()[-1])["valid"]
+    message = capsys.readouterr()
+    assert code in (Exit.VALID, Exit.INVALID, Exit.UNKNOWN), message.err
+    return json.loads(message.out.splitlines()[-1])["valid"]
 
 
 def test_every_workload_of_clients_has_a_model() -> None:
@@ -75,10 +75,12 @@ def test_a_run_judged_again_has_the_same_verdict(workload: str, tmp_path: Path, 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("workload", CONVICTED)
-def test_a_convicted_run_is_convicted_again(workload: str, tmp_path: Path, capsys) -> None:
-    """So it is where a seeded bug was convicted; verdicts that did not convict stay too."""
-    bug, seed = CONVICTED[workload]
+@pytest.mark.parametrize("workload", INVALID)
+def test_an_invalid_run_is_invalid_when_checked_again(
+    workload: str, tmp_path: Path, capsys
+) -> None:
+    """So it is where a seeded bug was found; verdicts that were not invalid stay too."""
+    bug, seed = INVALID[workload]
     results, run = made(tmp_path, capsys, workload, "--bug", bug, "--seed", seed)
     verdicts = {checker: results["checkers"][checker]["valid"] for checker in MODELS[workload]}
 

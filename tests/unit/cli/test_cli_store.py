@@ -26,9 +26,9 @@ def test_full_or_read_only_store_is_refused(
     monkeypatch.setattr(options.tempfile, "TemporaryFile", refuse)
 
     assert main([*command, "--store", str(tmp_path / "store")]) == Exit.MISTAKE
-    said = capsys.readouterr().err
-    assert said.startswith("reprise: cannot write runs to ")
-    assert (refusal.strerror or "is not writable") in said
+    message = capsys.readouterr().err
+    assert message.startswith("reprise: cannot write runs to ")
+    assert (refusal.strerror or "is not writable") in message
     assert not (tmp_path / "store").exists()
 
 

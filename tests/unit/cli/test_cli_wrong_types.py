@@ -58,8 +58,8 @@ def test_every_value_of_a_wrong_type_is_refused(name, tmp_path, capsys, monkeypa
 
         code = main([*words.split(), str(path), "--store", str(tmp_path / "store")])
 
-        said = capsys.readouterr().err
-        assert (code, said.count("\n")) == (Exit.MISTAKE, 1), (wrong, said)
+        message = capsys.readouterr().err
+        assert (code, message.count("\n")) == (Exit.MISTAKE, 1), (wrong, message)
 
 
 @pytest.mark.parametrize("key", ['"a - at b"', '"a\\nb"', '""'])

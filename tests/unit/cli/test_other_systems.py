@@ -39,15 +39,27 @@ def test_the_first_command_runs_the_simulated_part_on_macos(tmp_path: Path) -> N
     script.write_text(MACOS)
 
     done = subprocess.run(
-        [sys.executable, str(script), "run", "--json", "--quiet", "--store", str(tmp_path / "s")],
+        [
+            sys.executable,
+            str(script),
+            "run",
+            "--time-limit",
+            "2",
+            "--json",
+            "--quiet",
+            "--store",
+            str(tmp_path / "s"),
+        ],
         env={"PYTHONPATH": str(ROOT), "PATH": "/usr/bin:/bin", "HOME": str(tmp_path)},
         capture_output=True,
         text=True,
         check=False,
     )
 
-    told = "reprise: only the simulated part runs: real processes need Linux, and this is macOS\n"
-    assert (done.returncode, done.stderr) == (0, told)
+    reported = (
+        "reprise: only the simulated part runs: real processes need Linux, and this is macOS\n"
+    )
+    assert (done.returncode, done.stderr) == (0, reported)
     results = json.loads(done.stdout)
     assert (results["world"], results["valid"]) == ("sim", True)
 

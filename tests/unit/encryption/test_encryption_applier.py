@@ -76,7 +76,7 @@ TABLE = [
     ids=[line[0] for line in TABLE],
 )
 def test_decision_table(*, guard, node, epoch, index, row_index, expected, after):
-    """Each line of the table decides as the specification says, and leaves exactly that row."""
+    """Each line of the table gives its decision, and leaves exactly that row."""
     platter = stored(row_index=row_index)
     applier = applier_of(platter, guard=guard)
     registration = Registration(1, node, epoch)
@@ -204,7 +204,7 @@ def test_points_of_a_no_op():
 
 @pytest.mark.parametrize("kind", ["kill", "power"])
 def test_row_survives_at_after_set(kind):
-    """Whoever dies at reg.after_set leaves the row, a power loss included."""
+    """A node that dies at reg.after_set leaves the row, a power loss included."""
     platter = Platter()
     with pytest.raises(Crash):
         applier_of(platter, LabProbe("reg.after_set", kind)).apply_registration(

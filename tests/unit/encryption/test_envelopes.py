@@ -1,4 +1,4 @@
-"""Nonces, keys and envelopes: golden bytes of the specification, and everything that is refused."""
+"""Nonces, keys and envelopes: golden bytes, and everything that is refused."""
 
 import pytest
 

@@ -16,14 +16,14 @@ from cluster.reference.encryption.identity import NO_NODE, fnv1a64, full_node_id
     ],
 )
 def test_golden_ids(raft_id, full, low):
-    """The ids of n1 to n5 are those of the specification."""
+    """The ids of n1 to n5 are fixed for ever."""
     assert full == full_node_id(raft_id)
     assert low == node16(full)
 
 
 @pytest.mark.parametrize(("raft_id", "low"), [("n6", 0xE0A5), ("n7", 0xDEF2)])
 def test_golden_low_bits(raft_id, low):
-    """The low bits of n6 and n7 are those of the specification."""
+    """The low bits of n6 and n7 are fixed for ever."""
     assert low == node16(full_node_id(raft_id))
 
 

@@ -1,4 +1,4 @@
-"""Encryption payloads: golden bytes of the specification, and what the decoders refuse."""
+"""Encryption payloads: golden bytes, and what the decoders refuse."""
 
 import pytest
 
@@ -58,7 +58,7 @@ GOLDEN = [
 
 @pytest.mark.parametrize(("encode", "decode", "value", "text"), GOLDEN)
 def test_golden_bytes(encode, decode, value, text):
-    """Each payload has exactly the bytes of the specification, both ways."""
+    """Each payload has exactly its golden bytes, both ways."""
     assert bytes.fromhex(text) == encode(value)
     assert value == decode(bytes.fromhex(text))
 

@@ -22,13 +22,13 @@ VALUE = bytes.fromhex("1122334455660a0b 0001 0003")
 
 
 def test_golden_key():
-    """The key of key 0x12345678 and node 0xABCD is that of the specification."""
+    """The key of key 0x12345678 and node 0xABCD is fixed for ever."""
     assert registry_key(0x12345678, 0xABCD) == KEY
     assert decode_key(KEY) == (0x12345678, 0xABCD)
 
 
 def test_golden_value():
-    """The row value is that of the specification."""
+    """The row value is fixed for ever."""
     assert encode_row(ROW) == VALUE
     assert decode_row(VALUE) == ROW
 

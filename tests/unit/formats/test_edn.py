@@ -117,7 +117,7 @@ def test_damage_is_named(text: str, words: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "[1 2", '"abc', "{:a", "#tag", "#_", "#{1", '["a\\'])
-def test_unfinished_is_another_thing(text: str) -> None:
+def test_unfinished_input_is_not_called_damaged(text: str) -> None:
     """A text that ends inside a form says so: more of it may come."""
     with pytest.raises(EdnUnfinished):
         read_form(text)

@@ -192,7 +192,7 @@ EXPECTED = {
 
 
 @pytest.mark.parametrize("name", EXPECTED)
-def test_format_is_told_by_its_beginning(name: str) -> None:
+def test_format_is_reported_by_its_beginning(name: str) -> None:
     """A file needs no name for its format."""
     assert detect(GOLDEN / name) == EXPECTED[name][0]
 
@@ -231,7 +231,7 @@ BINARY = {
 
 
 @pytest.mark.parametrize("name", BINARY)
-def test_binary_format_is_told_and_read(name: str) -> None:
+def test_binary_format_is_reported_and_read(name: str) -> None:
     """Formats of bytes are told and read like others; sessions stand in the order of their numbers."""
     path = GOLDEN.parent / "binary" / name
 
@@ -241,8 +241,8 @@ def test_binary_format_is_told_and_read(name: str) -> None:
 
 def test_every_format_has_a_golden_file() -> None:
     """No reader is without its file."""
-    told = {name for name, _ in EXPECTED.values()} | {name for name, _ in BINARY.values()}
-    assert told == set(FORMATS)
+    reported = {name for name, _ in EXPECTED.values()} | {name for name, _ in BINARY.values()}
+    assert reported == set(FORMATS)
 
 
 def test_every_golden_file_is_read() -> None:

@@ -67,7 +67,7 @@ _PLAN = make_plan(
 )
 
 
-def test_the_healing_begins_with_the_resume_that_nobody_asked_for():
+def test_the_healing_begins_with_the_final_resume():
     """An exact `resume` has targets, if only none; completions name nodes and begin nothing."""
     history = [
         _fault(1.0, "resume"),
@@ -86,8 +86,8 @@ def test_a_place_in_the_order_is_reached_by_counting():
     free = new_context(1, _NoChance())
     busy = free.busy(0, NEMESIS)
     waiting = in_order((0, 1, 0, 1), once({"f": "read"}), delay_ns=5)
-    told = waiting.update(free, _event(0.0, "moment/0", "info", process=NEMESIS))
-    begun = told.update(busy, _fault(0.1, "kill"))
+    reported = waiting.update(free, _event(0.0, "moment/0", "info", process=NEMESIS))
+    begun = reported.update(busy, _fault(0.1, "kill"))
     done = begun.update(free, _fault(0.2, "kill"))
 
     assert done.operation(free.at(_S)) is PENDING
@@ -139,7 +139,7 @@ def test_an_operation_that_showed_only_after_a_fault_began_stands_behind_it():
     assert scenario.faults[1].when == InOrder(begun=1, done=1)
 
 
-def test_who_leads_is_the_last_leader_before_anything_showed():
+def test_the_leader_is_the_last_one_before_the_first_finding():
     """Somebody who led before is not meant, nor who came later."""
     history = _numbered(_event(0.1, "add"), _event(1.0, "add", "ok"))
     trace = [_led(0.3, "n1"), _led(0.6, "n2"), _led(2.0, "n1")]

@@ -34,7 +34,7 @@ _TRACE = [
 ]
 
 
-def test_a_story_is_what_happened_in_order() -> None:
+def test_main_events_are_in_order() -> None:
     """Faults, leaders, strikes and ends of operations; not what was prepared, and no steps down."""
     assert main_events(_HISTORY, _TRACE) == [
         "n1 leads",
@@ -44,10 +44,10 @@ def test_a_story_is_what_happened_in_order() -> None:
     ]
 
 
-def test_likeness_is_what_both_have_in_common() -> None:
-    """The same story is wholly alike, another not at all, half of one two thirds."""
-    story = main_events(_HISTORY, _TRACE)
+def test_similarity_is_the_share_of_common_events() -> None:
+    """The same events are wholly alike, another not at all, half of one two thirds."""
+    events = main_events(_HISTORY, _TRACE)
 
-    assert similarity_of(story, story) == 1.0
-    assert similarity_of(story, ["add fail"]) == 0.0
-    assert similarity_of(story, story[:2]) == 2 * 2 / 6
+    assert similarity_of(events, events) == 1.0
+    assert similarity_of(events, ["add fail"]) == 0.0
+    assert similarity_of(events, events[:2]) == 2 * 2 / 6

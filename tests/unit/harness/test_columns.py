@@ -96,7 +96,7 @@ def test_values_are_codes() -> None:
     assert found.values[NIL] is None
 
 
-def test_reading_nothing_is_not_reading_not() -> None:
+def test_a_read_of_nil_differs_from_a_read_without_a_value() -> None:
     """A read of None has the code NIL; a read that crashed has no result."""
     found = made("0 invoke read", "0 ok read None", "0 invoke read", "0 info read")
 
@@ -186,7 +186,7 @@ def test_numbers_have_63_bits() -> None:
     assert raised.value.position == 1
 
 
-def test_words_have_no_parts() -> None:
+def test_a_string_value_is_not_taken_apart() -> None:
     """A string is no [key, value], although Python could take its letters apart."""
     with pytest.raises(Misfit, match="is expected"):
         made("0 invoke write 'ab'", keyed=True)
@@ -213,7 +213,7 @@ def test_rows_are_small() -> None:
     assert found.nbytes / len(found) < 100
 
 
-def test_nemesis_may_do_as_it_likes() -> None:
+def test_operations_of_the_nemesis_need_not_be_paired() -> None:
     """Its operations are no rows and no reason to refuse."""
     found = made("-1 info kill", "-1 info start", "-1 info stop")
 

@@ -58,7 +58,7 @@ def serving() -> list[Event]:
     ]
 
 
-def test_a_cell_is_told_once_and_in_its_turn() -> None:
+def test_a_cell_is_listed_once_and_in_order() -> None:
     """A second time adds nothing."""
     cells = cells_of([*serving(), hit("n2"), hit("n2")])
 
@@ -78,7 +78,7 @@ def test_the_phase_of_a_strike_is_what_the_node_was_doing() -> None:
     assert {cell[4] for cell in cells_of(replaying) if cell[0] == CRASH} == {"replaying"}
 
 
-def test_a_log_is_told_by_how_it_stands_to_the_best() -> None:
+def test_a_log_is_classified_against_the_newest_one() -> None:
     """The best, shorter, of an older term, or with more entries of an older term: the last must lose some of them."""
     found = {}
     for log, entries in {

@@ -24,8 +24,8 @@ class Remote:
     def __init__(self, function: Callable[..., Any], argument: bytes, workers: list[str]) -> None:
         self.call, self.workers = (function, argument), workers
 
-    def add_done_callback(self, told: Callable[[Any], None]) -> None:
-        self._told = told
+    def add_done_callback(self, reported: Callable[[Any], None]) -> None:
+        self._told = reported
 
     def end(self, error: Exception | None = None) -> None:
         self._error = error
@@ -62,7 +62,7 @@ OURS = environment()["code"]
 
 
 @pytest.fixture
-def told() -> list[str]:
+def reported() -> list[str]:
     """The lines that the user sees."""
     return []
 
@@ -80,10 +80,10 @@ def until(happened: Callable[[], bool]) -> None:
         time.sleep(0.005)
 
 
-def test_work_goes_to_workers_with_our_code_only(told: list[str]) -> None:
+def test_work_goes_to_workers_with_our_code_only(reported: list[str]) -> None:
     """Others are named once for each difference."""
     scheduler = Scheduler(a=OURS, b="old", c="old")
-    pool = DaskPool(scheduler, "tcp://here:1", told.append)
+    pool = DaskPool(scheduler, "tcp://here:1", reported.append)
     result = pool.submit(divmod, 7, 2)
     scheduler.started[0].end()
     pool.shutdown()
@@ -91,22 +91,24 @@ def test_work_goes_to_workers_with_our_code_only(told: list[str]) -> None:
     assert result.result(0) == (3, 1)
     assert scheduler.started[0].workers == ["a"]
     assert pool.jobs == 1
-    assert len(told) == 1
-    assert told[0].startswith(f"worker b is not used: its code is old, here it is {OURS}; ")
+    assert len(reported) == 1
+    assert reported[0].startswith(f"worker b is not used: its code is old, here it is {OURS}; ")
 
 
-def test_no_usable_worker_is_a_mistake_of_the_user(told: list[str]) -> None:
+def test_no_usable_worker_is_a_mistake_of_the_user(reported: list[str]) -> None:
     """The difference stands in the error, and nowhere else."""
     with pytest.raises(UserMistake, match="no worker of tcp://here:1 can be used: its code is old"):
-        DaskPool(Scheduler(b="old"), "tcp://here:1", told.append)
+        DaskPool(Scheduler(b="old"), "tcp://here:1", reported.append)
 
-    assert told == []
+    assert reported == []
 
 
-def test_a_call_whose_workers_left_is_started_on_others_and_counts_once(told: list[str]) -> None:
+def test_a_call_whose_workers_left_is_started_on_others_and_counts_once(
+    reported: list[str],
+) -> None:
     """The late result of the first start is ignored."""
     scheduler = Scheduler(a=OURS)
-    pool = DaskPool(scheduler, "tcp://here:1", told.append)
+    pool = DaskPool(scheduler, "tcp://here:1", reported.append)
     result = pool.submit(divmod, 7, 2)
     scheduler.codes = {"b": OURS}
     until(lambda: len(scheduler.started) == 2)
@@ -120,10 +122,10 @@ def test_a_call_whose_workers_left_is_started_on_others_and_counts_once(told: li
     assert second.workers == ["b"]
 
 
-def test_a_call_that_kills_its_workers_breaks_the_pool(told: list[str]) -> None:
+def test_a_call_that_kills_its_workers_breaks_the_pool(reported: list[str]) -> None:
     """It is not tried for ever."""
     scheduler = Scheduler(a=OURS)
-    pool = DaskPool(scheduler, "tcp://here:1", told.append)
+    pool = DaskPool(scheduler, "tcp://here:1", reported.append)
     result = pool.submit(divmod, 7, 2)
     for losses in range(1, dask_pool.LOSSES_MAX + 1):
         until(lambda count=losses: len(scheduler.started) == count)
@@ -134,12 +136,12 @@ def test_a_call_that_kills_its_workers_breaks_the_pool(told: list[str]) -> None:
 
 
 def test_a_search_does_not_wait_for_ever_for_workers(
-    told: list[str], monkeypatch: pytest.MonkeyPatch
+    reported: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """When all have left and none comes, the call fails with a reason."""
     monkeypatch.setattr(dask_pool, "ABSENT_S", 0.1)
     scheduler = Scheduler(a=OURS)
-    pool = DaskPool(scheduler, "tcp://here:1", told.append)
+    pool = DaskPool(scheduler, "tcp://here:1", reported.append)
     result = pool.submit(divmod, 7, 2)
     scheduler.codes = {}
 

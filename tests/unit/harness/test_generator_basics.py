@@ -68,7 +68,7 @@ class TestPlainValues:
 
         assert generator({"f": "read", "process": 1}).operation(context) is PENDING
 
-    def test_what_nobody_can_ever_serve_is_exhausted(self) -> None:
+    def test_an_operation_that_no_thread_can_take_ends_its_generator(self) -> None:
         """Without threads, or when the process is gone, pending would be for ever."""
         nobody = two_threads().restricted(0)
         process_gone = two_threads().renumbered(0)

@@ -222,7 +222,7 @@ class TestOneOfMany:
         """A pending generator does not delay the others."""
         assert fs(quick(any_of(after("b", "ok", 1, A), B))) == ["b", "a"]
 
-    def test_any_of_tells_everybody(self) -> None:
+    def test_any_of_updates_every_generator(self) -> None:
         """An update reaches every generator, not only the one whose operation it was."""
         done = quick(limit(9, any_of(after("c", "ok", 1, A), after("c", "ok", 2, B), [C, C])))
 
@@ -334,7 +334,7 @@ class TestPace:
         ]
         assert taken[0] == Sleep(0, 0, 25)
 
-    def test_log_keeps_nobody_busy(self) -> None:
+    def test_log_keeps_no_thread_busy(self) -> None:
         """A line for the log takes no time and no thread."""
         taken = quick([log("now"), A], new_context(1, Draws()))
 

@@ -204,7 +204,7 @@ class TestLoading:
 class TestPairing:
     """Invocations and completions."""
 
-    def test_the_two_ends_find_each_other(self) -> None:
+    def test_invocations_and_completions_are_paired(self) -> None:
         """Each end knows the position of the other; what never completed has none."""
         history = numbered(read(0), read(1), read(1, "ok"), read(2), read(0, "fail"))
 

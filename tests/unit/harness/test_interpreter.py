@@ -180,7 +180,7 @@ class TestHistory:
 
         assert brief(history) == [(0, 0, "invoke", "read"), (10, 0, "ok", "read")]
 
-    def test_the_history_is_written_while_everybody_waits(self) -> None:
+    def test_the_history_is_written_while_all_clients_wait(self) -> None:
         """A killed harness leaves the invocation behind, though nothing happened after it."""
         rig = Rig(clients(READ), lambda op: (3 * SECOND_NS, op.completed("ok")))
         file = io.BytesIO()
@@ -266,7 +266,7 @@ class TestDefects:
     """Exceptions and wrong answers of clients, nemeses and generators."""
 
     def test_an_exception_of_a_client_is_info_and_a_harness_error(self) -> None:
-        """Nobody knows whether it had an effect, and somebody has to mend the client."""
+        """Its outcome is unknown, and somebody has to mend the client."""
 
         def fail(_operation: Operation) -> tuple[int, Operation]:
             raise KeyError("leader")

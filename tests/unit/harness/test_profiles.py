@@ -64,10 +64,10 @@ def test_some_runs_have_two_groups() -> None:
     chose stays.
     """
 
-    def groups(workload: str, *said: str) -> set[int]:
+    def groups(workload: str, *message: str) -> set[int]:
         plain = Scenario(workload=workload)
         tape = Tape(1).stream("profile")
-        drawn = [draw_profile(plain, frozenset(said), tape) for _ in range(100)]
+        drawn = [draw_profile(plain, frozenset(message), tape) for _ in range(100)]
         assert all(one.groups == 2 for one in drawn if one.options[PROFILE] == "damage beside")
         return {one.groups for one in drawn}
 

@@ -106,7 +106,7 @@ def test_one_run_of_each_cause_is_kept_and_can_be_replayed(tmp_path: Path) -> No
 @pytest.mark.slow
 def test_a_search_goes_on_where_it_was_ended() -> None:
     """Numbers go on, cells that were reached are not opened again, and causes that were kept are not kept again."""
-    told: list[RunBrief] = []
+    reported: list[RunBrief] = []
     kept: list[int] = []
 
     def keep(attempt: Attempt) -> str:
@@ -114,12 +114,12 @@ def test_a_search_goes_on_where_it_was_ended() -> None:
         return "kept"
 
     def half(seeds: int) -> Search:
-        memory = SearchState(tuple(told), 0.0, lambda brief, _spent_s: told.append(brief))
+        memory = SearchState(tuple(reported), 0.0, lambda brief, _spent_s: reported.append(brief))
         return searched(BROKEN, STEERED, seeds=seeds, memory=memory, keep=keep)
 
     half(15)
-    written = msgspec.json.decode(msgspec.json.encode(told), type=list[RunBrief])
-    assert written == told
+    written = msgspec.json.decode(msgspec.json.encode(reported), type=list[RunBrief])
+    assert written == reported
 
     found = half(30)
 

@@ -69,7 +69,7 @@ def test_the_first_step_that_differs_is_named_with_its_place_in_the_code() -> No
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("chance")
-def test_a_search_that_meets_chance_ends_with_255(
+def test_a_search_with_a_nondeterministic_run_ends_with_255(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """One line, no traceback, and no verdict."""

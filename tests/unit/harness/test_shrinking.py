@@ -45,7 +45,7 @@ def fault(number: int, **value: Any) -> FaultEntry:
     )
 
 
-def course(steps: int, faults: int, **fields: Any) -> RecordedSchedule:
+def schedule(steps: int, faults: int, **fields: Any) -> RecordedSchedule:
     scenario = Scenario(
         workload="wr", seed=7, nodes=3, concurrency=3, options={**EASY, "loss_percent": 5}, **fields
     )
@@ -76,7 +76,7 @@ def values(one: RecordedSchedule) -> set[int]:
 def test_what_is_needed_is_all_that_is_left() -> None:
     """Of forty operations and ten faults the two and the one that a failure needs, on one node, at round moments."""
     tried: list[RecordedSchedule] = []
-    begun = course(40, 10)
+    begun = schedule(40, 10)
 
     def fails(one: RecordedSchedule) -> bool:
         return {11, 29} <= values(one) and any(f.value.get("duration_ns") for f in one.faults)
@@ -95,7 +95,7 @@ def test_what_is_needed_is_all_that_is_left() -> None:
 
 def test_nothing_is_kept_that_did_not_fail() -> None:
     """A failure that needs everything stays as it is."""
-    begun = course(5, 2)
+    begun = schedule(5, 2)
 
     assert minimise(begun, asking(lambda one: one == begun, []), lambda _: None) == begun
 
@@ -106,12 +106,12 @@ def test_what_is_lost_by_luck_is_found_under_another_seed() -> None:
     def fails(one: RecordedSchedule) -> bool:
         return one.size[1] == 6 or (bool(one.steps) and one.scenario.seed == 3)
 
-    small = minimise(course(6, 0), asking(fails, []), lambda _: None)
+    small = minimise(schedule(6, 0), asking(fails, []), lambda _: None)
 
     assert (small.size[1], small.scenario.seed) == (1, 3)
 
 
-def test_the_same_answers_make_the_same_course() -> None:
+def test_the_same_results_shrink_to_the_same_schedule() -> None:
     """So what was answered before need not be asked again."""
 
     def fails(one: RecordedSchedule) -> bool:
@@ -120,15 +120,15 @@ def test_the_same_answers_make_the_same_course() -> None:
     first: list[RecordedSchedule] = []
     second: list[RecordedSchedule] = []
 
-    assert minimise(course(20, 4), asking(fails, first), lambda _: None) == minimise(
-        course(20, 4), asking(fails, second), lambda _: None
+    assert minimise(schedule(20, 4), asking(fails, first), lambda _: None) == minimise(
+        schedule(20, 4), asking(fails, second), lambda _: None
     )
     assert first == second
 
 
 def test_a_node_that_is_gone_is_named_nowhere() -> None:
     """Faults that meant it alone go with it, orders are without it."""
-    begun = course(1, 1)
+    begun = schedule(1, 1)
     aimed = FaultEntry(f="pause", when=At(time_s=1.0), targets=["n3"])
     both = FaultEntry(f="pause", when=At(time_s=1.0), targets=["n1", "n3", "leader"])
     begun = msgspec.structs.replace(begun, faults=(*begun.faults, aimed, both))
@@ -139,10 +139,10 @@ def test_a_node_that_is_gone_is_named_nowhere() -> None:
     assert two.faults[0].value["order"] == ["n2", "n1"]
 
 
-def test_a_fault_only_ever_says_less() -> None:
+def test_shrinking_only_simplifies_a_fault() -> None:
     """A short fault is not made longer, one that strikes once not again."""
     begun = msgspec.structs.replace(
-        course(0, 0), faults=(fault(0, duration_ns=400_000_000, again=False, nth=1),)
+        schedule(0, 0), faults=(fault(0, duration_ns=400_000_000, again=False, nth=1),)
     )
 
     assert [one.faults[0].value["duration_ns"] for one in plainer_faults(begun)] == [100_000_000]
@@ -184,7 +184,7 @@ def test_what_was_never_asked_for_is_not_lost() -> None:
     assert not fails_for(cause, results(), [put, done, ask, empty])
 
 
-def test_answers_outlive_whoever_asked(tmp_path: Path) -> None:
+def test_known_results_survive_a_restart(tmp_path: Path) -> None:
     """A line that was torn is dropped; answers about something else are none."""
     path = tmp_path / "answers.txt"
     small, big, unseen = (Scenario(workload="set", nodes=nodes) for nodes in (1, 9, 2))

@@ -84,7 +84,7 @@ def test_what_all_runs_reach_is_not_followed() -> None:
     assert {attempt.like for attempt in tried(search, 50)} == {4}
 
 
-def test_cells_that_were_tried_often_step_back() -> None:
+def test_cells_that_were_tried_often_are_chosen_less() -> None:
     """Over many attempts every rare cell has its turn."""
     search = steering()
     for number in range(10):
@@ -97,7 +97,7 @@ def test_cells_that_were_tried_often_step_back() -> None:
 
 
 @pytest.mark.slow
-def test_the_way_that_brings_more_is_taken_more_often_and_none_is_given_up() -> None:
+def test_the_better_strategy_is_used_more_and_none_is_dropped() -> None:
     """What a way brought long ago counts less than what it brings now."""
     search = steering()
     shares = []
@@ -152,12 +152,12 @@ def test_equal_searches_try_the_same() -> None:
     assert {attempt.how for attempt in attempts()} == {"fresh", "again", "altered"}
 
 
-def drawn(seed: int, said: frozenset[str] = frozenset(), **fields: object) -> Scenario:
+def drawn(seed: int, message: frozenset[str] = frozenset(), **fields: object) -> Scenario:
     scenario = Scenario(workload="set", **fields)  # type: ignore[arg-type]
-    return draw_configuration(scenario, said, Tape(seed).stream("widths"))
+    return draw_configuration(scenario, message, Tape(seed).stream("widths"))
 
 
-def test_what_nobody_said_differs_from_seed_to_seed() -> None:
+def test_open_settings_differ_from_seed_to_seed() -> None:
     """Nodes, load, timeouts, loss, and faults: of every kind, or storms of one or two."""
     scenarios = [drawn(seed) for seed in range(200)]
 
@@ -170,16 +170,20 @@ def test_what_nobody_said_differs_from_seed_to_seed() -> None:
     assert all(one.options["interval_s"] < 1 for one in storms)
 
 
-def test_what_was_said_stays_and_changes_nothing_else() -> None:
+def test_a_given_setting_stays_and_changes_no_other() -> None:
     """Every other draw of the seed is the same."""
     for seed in range(20):
         free = drawn(seed)
-        said = drawn(
+        message = drawn(
             seed, frozenset({"nodes"}), nodes=7, nemesis=["kill"], options={"heartbeat_ms": 50}
         )
-        assert (said.nodes, said.nemesis, said.options["heartbeat_ms"]) == (7, ["kill"], 50)
-        assert "election_timeout_ms" not in said.options
-        assert (said.rate, said.concurrency, said.options["loss_percent"]) == (
+        assert (message.nodes, message.nemesis, message.options["heartbeat_ms"]) == (
+            7,
+            ["kill"],
+            50,
+        )
+        assert "election_timeout_ms" not in message.options
+        assert (message.rate, message.concurrency, message.options["loss_percent"]) == (
             free.rate,
             free.concurrency,
             free.options["loss_percent"],

@@ -28,7 +28,7 @@ def test_one_nemesis_always_takes_part() -> None:
         assert "nemesis_interval_s" not in drawn
 
 
-def test_who_names_faults_gets_each_in_every_run() -> None:
+def test_named_faults_are_part_of_every_run() -> None:
     """Only their pace is drawn, and every pace comes up."""
     drawn = [plan("kill", "partition", "pause", seed=seed).drawn for seed in range(100)]
 

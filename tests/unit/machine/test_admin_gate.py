@@ -10,7 +10,7 @@ LOST = AdminNode(node="n3", leads=False)
 
 
 def test_surface():
-    """The surface has the eight methods of the specification."""
+    """The surface has eight methods."""
     assert set(METHODS) == {*MUTATORS, "GetCapability", "GetSidecarState", "ResyncSidecar"}
     assert len(METHODS) == 8
 

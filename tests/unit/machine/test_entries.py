@@ -31,7 +31,7 @@ ENTRY = bytes.fromhex("01 0000000000000007 03 01 12345678 1122334455660a0b 0003"
 
 
 def test_golden_entry():
-    """Proposal 7 with a registration has the bytes of the specification."""
+    """Proposal 7 with a registration has the golden bytes."""
     assert encode_entry(7, encode_registration_payload(REGISTRATION)) == ENTRY
 
 
@@ -51,7 +51,7 @@ def test_no_opcode(data):
 
 
 def test_golden_lease():
-    """The lease of 1,700,000,000,000 ms has the bytes of the specification."""
+    """The lease of 1,700,000,000,000 ms has the golden bytes."""
     payload = encode_lease_payload(1_700_000_000_000)
 
     assert payload == bytes.fromhex("02 0000018bcfe56800")

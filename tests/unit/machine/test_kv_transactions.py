@@ -143,7 +143,7 @@ def test_looking_at_a_state(lab):
     assert lab.machine.state_hash() == state
 
 
-def test_which_transactions_only_look():
+def test_read_only_transactions_are_recognised():
     """Reads and comparisons look; everything else changes something."""
     looking = micro_operations([["r", "a"], ["compare", "b", 1]])
 

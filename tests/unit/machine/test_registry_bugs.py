@@ -41,7 +41,7 @@ def test_a_bug_replaces_only_its_parts(bug_id):
 
 @pytest.mark.parametrize("bug_id", [bug for bug in CATALOGUE if bug.startswith("B-S")])
 def test_a_bug_is_quiet_without_its_stimulus(bug_id):
-    """A clean life without replay, faults or poison looks the same with the bug as without."""
+    """A clean incarnation without replay, faults or poison looks the same with the bug as without."""
     payloads = [registration_payload(1), registration_payload(3)]
     clean, buggy = Lab(), lab_with(bug_id)
 

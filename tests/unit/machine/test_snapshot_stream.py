@@ -38,7 +38,7 @@ def restored(stream):
 
 @pytest.mark.parametrize(("cutover", "expected"), [(0, V1), (42, V2)])
 def test_golden_headers(cutover, expected):
-    """Version 1 is written while the cutover is 0, version 2 afterwards, with the bytes of the specification."""
+    """Version 1 is written while the cutover is 0, version 2 afterwards, with the golden bytes."""
     assert encode_header(SnapshotHeader(CEILING, cutover)) == expected
 
 

@@ -418,7 +418,7 @@ def test_store_failure_before_a_registration_halts():
 @pytest.mark.parametrize("point", ["reg.get_error", "reg.close_error", "reg.set_error"])
 @pytest.mark.parametrize("mode", MODES)
 def test_registry_failure_halts_until_the_restart(point, mode):
-    """An injected failure of the registry halts this life only; the next one applies the entry."""
+    """An injected failure of the registry halts this incarnation only; the next one applies the entry."""
     lab = Lab(probe=LabProbe(point, "error"), durability=mode)
 
     outcome = lab.register(1)

@@ -106,7 +106,7 @@ def test_a_timestamp_in_the_future_is_refused():
 
 
 def test_versions_survive_a_restart_and_a_snapshot():
-    """The next life and another replica have all of them, the last timestamp and the same hash."""
+    """The next incarnation and another replica have all of them, the last timestamp and the same hash."""
     lab = Lab(mvcc=True)
     for commit_ts in (10, 20):
         write(lab, commit_ts, "k", commit_ts)

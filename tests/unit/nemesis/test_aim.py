@@ -66,15 +66,15 @@ def test_random_faults_draw_their_group() -> None:
 
 
 @pytest.mark.parametrize(
-    ("groups", "group", "told"),
+    ("groups", "group", "reported"),
     [(1, 1, "allowed: 0 (the nodes have one group)"), (2, 2, "allowed: 0 to 1"), (2, "a", "'a'")],
 )
-def test_a_group_that_does_not_exist_is_refused(groups: int, group: Any, told: str) -> None:
+def test_a_group_that_does_not_exist_is_refused(groups: int, group: Any, reported: str) -> None:
     """A fault on it would hit nobody."""
     entry = FaultEntry(f="kill", targets=["leader"], value={"group": group}, when=At(time_s=1.0))
     with pytest.raises(UserMistake) as mistake:
         check_fault(entry, NODES, groups)
-    assert told in str(mistake.value)
+    assert reported in str(mistake.value)
 
 
 def test_the_history_says_whose_leader_was_hit() -> None:

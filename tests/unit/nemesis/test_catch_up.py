@@ -61,7 +61,7 @@ def waited(world: Cluster) -> tuple[int, list[str]]:
     return world.now_ns(), ended[0].value["behind"]
 
 
-def test_whoever_has_all_is_not_waited_for() -> None:
+def test_a_node_that_has_caught_up_is_not_waited_for() -> None:
     """A healthy cluster costs no time."""
     assert waited(Cluster()) == (0, [])
 
@@ -71,22 +71,22 @@ def test_it_waits_for_an_election() -> None:
     assert waited(Cluster(led_ns=250 * MS)) == (300 * MS, [])
 
 
-def test_it_waits_for_who_was_away() -> None:
+def test_it_waits_for_a_node_that_was_down() -> None:
     """Until the last has applied all of the leader's log."""
     assert waited(Cluster(applied={"n3": (9, 1_000 * MS)})) == (1_000 * MS, [])
 
 
-def test_it_gives_up_and_names_who_is_behind() -> None:
+def test_it_gives_up_and_names_the_node_that_is_behind() -> None:
     """After as long as the cluster may take to recover."""
     assert waited(Cluster(applied={"n2": (8, 0)})) == (LIMIT_NS, ["n2"])
 
 
-def test_what_the_leader_has_not_committed_keeps_everybody_waiting() -> None:
+def test_it_waits_for_uncommitted_entries_of_the_leader() -> None:
     """Its own last entry included: before that it does not know what is committed."""
     assert waited(Cluster(commit=8)) == (LIMIT_NS, [*NODES])
 
 
-def test_who_does_not_run_is_not_waited_for() -> None:
+def test_a_node_that_is_down_is_not_waited_for() -> None:
     """A node whose right answer was to refuse stays down."""
     assert waited(Cluster(down=("n3",), applied={"n3": (0, 0)})) == (0, [])
 

@@ -10,8 +10,8 @@ from workloads.catalogue import WORKLOADS
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", sorted(WORKLOADS))
 @pytest.mark.parametrize("seed", [3, 4])
-def test_no_fault_fails_for_want_of_a_follower(workload, seed):
-    """Every story finds somebody to strike, or nothing to do."""
+def test_every_fault_works_without_a_follower(workload, seed):
+    """Every fault finds a node to hit, or does nothing."""
     done = simulate(Scenario(workload=workload, seed=seed, nodes=1, time_limit_s=6.0))
 
     assert [text for _, text in done.results["notes"] if "nemesis" in text] == []

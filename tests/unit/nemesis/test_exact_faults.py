@@ -53,7 +53,7 @@ def test_every_operation_has_one_nemesis_and_stated_needs():
 
 
 @pytest.mark.parametrize(
-    ("value", "told"),
+    ("value", "reported"),
     [
         ({"point": "eng.halt", "acton": "kill"}, "acton"),
         ({"point": "eng.hal"}, "eng.halt"),
@@ -62,9 +62,9 @@ def test_every_operation_has_one_nemesis_and_stated_needs():
         ({}, "point"),
     ],
 )
-def test_wrong_crash_orders_are_refused(value, told):
+def test_wrong_crash_orders_are_refused(value, reported):
     """An order that makes no sense is its author's mistake, and the message says what is allowed."""
-    with pytest.raises(UserMistake, match=told):
+    with pytest.raises(UserMistake, match=reported):
         crash_order(value)
 
 
@@ -133,11 +133,11 @@ def test_a_partition_cuts_the_targets_off_and_heals():
     assert done.results["valid"] is True
 
 
-STORY = {"target": "one", "order": ["n1", "n2", "n3"]}
+FAULT = {"target": "one", "order": ["n1", "n2", "n3"]}
 
 
 @pytest.mark.parametrize(
-    ("f", "targets", "value", "told"),
+    ("f", "targets", "value", "reported"),
     [
         ("kill", ["n9"], {}, "kill: target 'n9' is unknown; allowed: all, down"),
         ("kill", ["led"], {}, "did you mean 'leader'"),
@@ -156,15 +156,15 @@ STORY = {"target": "one", "order": ["n1", "n2", "n3"]}
         ("await-exit", [], {"timeout": 4}, "did you mean 'timeout_s'"),
         ("await-exit", [], {"timeout_s": -4}, ">= 0"),
         ("heal", ["n1"], {}, "heal takes no targets"),
-        ("start-partition", [], {"grudge": "x", "around_leader": False, "order": STORY["order"]}, "isolate-one"),
-        ("crash-point", [], {**STORY, "point": "reg.x", "action": "kill", "nth": 1, "opcode": -1, "again": False}, "reg.x"),
-        ("disk-fault", [], {**STORY, "kind": "eio"}, "path"),
+        ("start-partition", [], {"grudge": "x", "around_leader": False, "order": FAULT["order"]}, "isolate-one"),
+        ("crash-point", [], {**FAULT, "point": "reg.x", "action": "kill", "nth": 1, "opcode": -1, "again": False}, "reg.x"),
+        ("disk-fault", [], {**FAULT, "kind": "eio"}, "path"),
     ],
 )  # fmt: skip
-def test_a_fault_that_could_not_happen_is_refused(f, targets, value, told):
+def test_a_fault_that_could_not_happen_is_refused(f, targets, value, reported):
     """Nothing starts when a fault names a node, a word or an argument that does not exist; the line says which fault."""
     fine = fault("kill", "n1")
-    with pytest.raises(UserMistake, match=re.escape(told)) as mistake:
+    with pytest.raises(UserMistake, match=re.escape(reported)) as mistake:
         finished(fine, FaultEntry(f=f, targets=targets, value=value, when=At(time_s=1.0)))
     assert str(mistake.value).startswith("faults[1]: ")
 

@@ -34,7 +34,7 @@ def run(*faults: FaultEntry, **fields: Any) -> Finished:
     return done
 
 
-def told(done: Finished) -> list[tuple[str, str]]:
+def reported(done: Finished) -> list[tuple[str, str]]:
     return [(e.action, e.target) for e in done.trace if isinstance(e, Fault)]
 
 
@@ -56,7 +56,7 @@ def test_a_bumped_clock_is_seen_by_its_node_and_stays_until_it_is_reset() -> Non
 
     assert abs(after["wall_ns"] - before["wall_ns"] + hour_ns) < 1_000_000_000
     assert after["stamp_ns"] > before["stamp_ns"]
-    assert [action for action, _ in told(done)[:2]] == ["clock-set", "clock-right"]
+    assert [action for action, _ in reported(done)[:2]] == ["clock-set", "clock-right"]
     assert done.results["valid"] is True
     facts = done.results["facts"]
     assert (facts["clock_jumps"], facts["clock_steps_back"], facts["stamps_back"]) == (2, 1, 0)
@@ -73,7 +73,7 @@ def test_a_strobe_flickers_and_ends_right() -> None:
             duration_ns=1_000_000_000,
         )
     )
-    *acts, last = [action for action, _ in told(done) if action in ("clock-set", "clock-right")]
+    *acts, last = [action for action, _ in reported(done) if action in ("clock-set", "clock-right")]
 
     assert len(acts) >= 6
     assert last == "clock-right"
@@ -99,7 +99,7 @@ def judged(*readings: dict[str, Any]) -> Any:
 JUMP_NS = 10_000_000_000
 
 
-def test_a_timestamp_that_goes_back_is_convicted() -> None:
+def test_a_timestamp_that_goes_back_is_invalid() -> None:
     """A node that stamps by its wall clock goes back with it: invalid, and the finding names both timestamps."""
     verdict = judged(reading(JUMP_NS, JUMP_NS), reading(1, 1))
 
@@ -108,8 +108,8 @@ def test_a_timestamp_that_goes_back_is_convicted() -> None:
     assert "timestamp 1 after 10000000000" in verdict.evidence[0]["what"]
 
 
-def test_another_life_may_begin_anywhere() -> None:
-    """Timestamps are promised to grow in one life of a node."""
+def test_timestamps_may_begin_anywhere_after_a_restart() -> None:
+    """Timestamps are promised to grow in one incarnation of a node."""
     assert judged(reading(JUMP_NS, JUMP_NS), reading(1, 1, life=2)).valid is True
 
 
@@ -125,7 +125,7 @@ def test_clients_are_cut_off_until_healed() -> None:
     """Without a duration a cut is one act; what it swallowed is counted when it is healed."""
     done = run(fault("cut-clients", "all"), fault("heal", after_s=2.0))
 
-    assert told(done)[:3] == [("cut-clients", "n1 n2 n3"), ("dropped", "clients"), ("heal", "")]
+    assert reported(done)[:3] == [("cut-clients", "n1 n2 n3"), ("dropped", "clients"), ("heal", "")]
     assert done.results["facts"]["packets_dropped"] > 0
     assert done.results["valid"] is True
 
@@ -138,7 +138,7 @@ def test_links_stay_bad_until_healed() -> None:
         fault("heal", after_s=3.0),
     )
 
-    assert [action for action, _ in told(done)[:3]] == ["degrade", "dropped", "heal"]
+    assert [action for action, _ in reported(done)[:3]] == ["degrade", "dropped", "heal"]
     assert done.results["facts"]["packets_dropped"] > 0
 
 
@@ -148,7 +148,7 @@ def test_a_skew_may_stay() -> None:
         fault("skew", "n1", drift_ppm=100_000), fault("skew", "n1", after_s=2.0, drift_ppm=0)
     )
 
-    assert told(done)[:2] == [("clock-rate", "n1"), ("clock-rate", "n1")]
+    assert reported(done)[:2] == [("clock-rate", "n1"), ("clock-rate", "n1")]
 
 
 def test_a_flipped_bit_in_the_log_is_refused_by_its_node() -> None:
@@ -160,7 +160,7 @@ def test_a_flipped_bit_in_the_log_is_refused_by_its_node() -> None:
     )
 
     assert len(completed(done, "bitflip")["damage"]["n1"]["bits"]) == 300
-    assert ("disk-flip", "n1") in told(done)
+    assert ("disk-flip", "n1") in reported(done)
     causes = [e.cause for e in done.trace if isinstance(e, Stopped) and e.node == "n1"]
     assert causes[:2] == ["kill", "error"]
     assert done.results["facts"]["errors_unforced"] == 0

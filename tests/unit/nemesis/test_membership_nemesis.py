@@ -40,7 +40,7 @@ def finished(*faults, **about):
     return done
 
 
-def told(done, f):
+def reported(done, f):
     """What the completions of an operation say: (nodes, outcome)."""
     operations = [op for op in done.history if op.process == NEMESIS and op.f == f]
     return [(op.value["nodes"], op.value["outcome"]) for op in operations[1::2]]
@@ -56,8 +56,8 @@ def test_a_node_joins_by_snapshot_and_leads():
         log_entries_kept=0,
     )
     facts = done.results["facts"]
-    assert told(done, "join") == [(["n4"], "ok")]
-    assert told(done, "transfer") == [(["n4"], "ok")]
+    assert reported(done, "join") == [(["n4"], "ok")]
+    assert reported(done, "transfer") == [(["n4"], "ok")]
     assert facts["membership_changes"] == 2
     assert facts["joins_by_snapshot"] == facts["leader_transfers"] == 1
     assert [event.node for event in done.trace if isinstance(event, Installed)] == ["n4"]
@@ -71,8 +71,8 @@ def test_every_step_by_itself():
         fault("promote", "n4", after_s=1.5),
         fault("remove", "leader", after_s=2.0, kill=True),
     )
-    assert told(done, "add-learner") == told(done, "promote") == [(["n4"], "ok")]
-    ((removed,), outcome) = told(done, "remove")[0]
+    assert reported(done, "add-learner") == reported(done, "promote") == [(["n4"], "ok")]
+    ((removed,), outcome) = reported(done, "remove")[0]
     assert outcome == "ok"
     assert done.results["facts"]["membership_changes"] == 3
     assert removed in ("n1", "n2", "n3")
@@ -81,7 +81,7 @@ def test_every_step_by_itself():
 def test_a_replacement_goes_through_a_joint_configuration():
     """One step brings a newcomer in and takes a voter out, so there is a time of two halves."""
     done = finished(fault("replace", "n2", after_s=1.0))
-    assert told(done, "replace") == [(["n4"], "ok")]
+    assert reported(done, "replace") == [(["n4"], "ok")]
     halves = {
         (event.voters, event.outgoing)
         for event in done.trace
@@ -97,8 +97,8 @@ def test_what_the_cluster_cannot_spare_stays():
         fault("join", "n4", after_s=1.5),
         fault("join", "n4", after_s=2.5),
     )
-    assert told(done, "remove") == [([], "skipped: 2 voters would be left, 2 of them running")]
-    assert told(done, "join") == [(["n4"], "ok"), ([], "skipped: no spare node is left")]
+    assert reported(done, "remove") == [([], "skipped: 2 voters would be left, 2 of them running")]
+    assert reported(done, "join") == [(["n4"], "ok"), ([], "skipped: no spare node is left")]
 
 
 def test_a_learner_that_is_left_is_settled_at_the_end():
@@ -135,7 +135,7 @@ class CountsLearners(Raft):
         return majority_value([*matches, self.log.stable])
 
 
-def convicted(peer, *faults, seeds):
+def invalid(peer, *faults, seeds):
     """The promises that a run with this peer breaks, for the first of some seeds that breaks any."""
     for seed in range(seeds):
         tape = Tape(seed)
@@ -149,7 +149,7 @@ def convicted(peer, *faults, seeds):
     return []
 
 
-def test_counting_learners_is_convicted():
+def test_counting_learners_is_invalid():
     """With two learners and one voter at hand, a leader that counts them commits what no quorum holds."""
     faults = (
         fault("add-learner", "n4", after_s=1.0),
@@ -157,7 +157,7 @@ def test_counting_learners_is_convicted():
         fault("kill", "n2", "n3", after_s=1.8),
         fault("start", "n2", "n3", after_s=3.0),
     )
-    assert "commit by quorum" in convicted(CountsLearners, *faults, seeds=8)
+    assert "commit by quorum" in invalid(CountsLearners, *faults, seeds=8)
 
 
 @pytest.mark.slow

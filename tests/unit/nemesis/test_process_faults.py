@@ -50,14 +50,14 @@ def test_several_nodes_go_at_one_moment(f: str, cause: str) -> None:
 
 @pytest.mark.slow
 def test_a_restart_loop_strikes_as_often_as_it_says() -> None:
-    """Each life ends as soon as the node serves; the last one stays."""
+    """Each incarnation ends as soon as the node serves; the last one stays."""
     done = finished(fault("restart-loop", "n2", times=4, power=True))
-    lives = [
+    incarnations = [
         event.incarnation for event in done.trace if type(event) is Started and event.node == "n2"
     ]
     causes = [event.cause for event in done.trace if type(event) is Stopped and event.node == "n2"]
 
-    assert lives == [1, 2, 3, 4, 5]
+    assert incarnations == [1, 2, 3, 4, 5]
     assert causes == ["power"] * 4 + ["stop"]
     assert done.results["facts"]["restarts"] == 4
 

@@ -90,7 +90,7 @@ def test_a_node_that_is_down_is_a_definite_refusal():
     with_listener(scenario)
 
 
-def test_the_line_opens_again_after_the_node_came_back():
+def test_the_connection_opens_again_after_the_node_came_back():
     """A refused call costs nothing later: the next one tries again."""
 
     async def scenario(client, listener):
@@ -141,7 +141,7 @@ def test_a_late_answer_is_unknown_and_forgotten():
 
 
 @pytest.mark.parametrize("ending", ["lost", "garbage", "closed by the client"])
-def test_a_line_that_ends_after_sending_is_unknown(ending):
+def test_a_connection_that_ends_after_sending_leaves_the_outcome_unknown(ending):
     """However the line ends, a request that had left may have been done."""
 
     async def scenario(client, listener):
@@ -159,7 +159,7 @@ def test_a_line_that_ends_after_sending_is_unknown(ending):
     with_listener(scenario)
 
 
-def test_closing_while_the_line_opens_is_a_definite_refusal():
+def test_closing_while_connecting_is_a_definite_refusal():
     """A call whose line was never opened did not leave, whoever gave up."""
 
     async def scenario(client, listener):

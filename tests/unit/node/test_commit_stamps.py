@@ -61,11 +61,11 @@ def test_leases_are_renewed_without_writes():
 def test_no_restart_and_no_clock_set_back_repeats_a_timestamp(mode):
     """A new leader continues after everything that it has applied."""
     lab = Lab(**LEASE, applied_index_durability=mode)
-    for life in range(4):
+    for incarnation in range(4):
         lab.lead()
         for write in range(3):
-            assert lab.put("k", write, 1 + 3 * life + write).status == "ok"
-        lab.die(power=life % 2 == 1)
+            assert lab.put("k", write, 1 + 3 * incarnation + write).status == "ok"
+        lab.die(power=incarnation % 2 == 1)
         lab.now_ns = 0
 
     found = timestamps(lab)

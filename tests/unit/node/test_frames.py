@@ -36,7 +36,7 @@ def body_of(data: bytes) -> bytes:
     return body
 
 
-def test_every_kind_of_word_comes_out_as_it_went_in():
+def test_every_kind_of_frame_comes_out_as_it_went_in():
     """A word of each kind survives its frame."""
     append = Append("n1", "n2", 3, 4, 3, 4, (Entry(5, 3, b"\x00data"),))
     ask = RequestFrame(7, Request("kv", {"key": "k", "value": [1, None, "x"]}, 1))
@@ -96,13 +96,13 @@ def test_a_frame_over_the_limit_is_refused_before_it_is_collected():
         FrameReader().feed(head)
 
 
-def test_a_word_at_the_limit_passes_and_one_above_it_is_not_sent():
+def test_a_message_at_the_limit_passes_and_one_above_it_is_not_sent():
     """The longest body goes through; a longer one is the caller's mistake, and nothing is sent."""
-    room = FRAME_BYTES_MAX - (len(frame(RejectionFrame("x" * 70_000))) - 8 - 70_000)
+    space = FRAME_BYTES_MAX - (len(frame(RejectionFrame("x" * 70_000))) - 8 - 70_000)
 
-    assert len(body_of(frame(RejectionFrame("x" * room)))) == FRAME_BYTES_MAX
+    assert len(body_of(frame(RejectionFrame("x" * space)))) == FRAME_BYTES_MAX
     with pytest.raises(FrameTooLarge):
-        frame(RejectionFrame("x" * (room + 1)))
+        frame(RejectionFrame("x" * (space + 1)))
 
 
 @pytest.mark.parametrize(
@@ -114,7 +114,7 @@ def test_a_word_at_the_limit_passes_and_one_above_it_is_not_sent():
         (decode_reply_frame, HELLO),
     ],
 )
-def test_a_whole_frame_with_the_wrong_word_is_damage(decode, word):
+def test_a_whole_frame_of_the_wrong_kind_is_damage(decode, word):
     """A word that does not belong on this line is refused as damage of the line."""
     with pytest.raises(FrameDamaged, match="unexpected content of a complete frame"):
         decode(body_of(frame(word)))

@@ -10,7 +10,7 @@ from cluster.requests import CrashOrder
 
 
 def test_a_full_disk_halts_although_the_halt_cannot_be_written_down(monkeypatch):
-    """The disk fills up between log and store: exit code 78 and the store's error, as the specification says of every
+    """The disk fills up between log and store: exit code 78 and the store's error, as for every
     failure while applying; once there is space, the entry is applied.
     """
     lab = Lab()

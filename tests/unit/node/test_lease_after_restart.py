@@ -1,4 +1,4 @@
-"""The clock ceiling is stored in memory only, but no restart lowers it (specification §3.6)."""
+"""The clock ceiling is stored in memory only, but no restart lowers it."""
 
 import pytest
 from node_lab import Lab

@@ -39,8 +39,8 @@ def test_a_change_is_answered_when_it_is_applied():
     )
     assert lab.ask("status").value["configuration"] == WITH_LEARNER
     assert peers_file(lab) == b'{"node":"n1","voters":["n1"],"configuration":[["n1"],[],["n2"],2]}'
-    told = [(e.index, e.learners, e.applied) for e in lab.trace if isinstance(e, Reconfigured)]
-    assert told == [(0, (), False), (2, ("n2",), False), (2, ("n2",), True)]
+    reported = [(e.index, e.learners, e.applied) for e in lab.trace if isinstance(e, Reconfigured)]
+    assert reported == [(0, (), False), (2, ("n2",), False), (2, ("n2",), True)]
 
 
 @pytest.mark.parametrize(
@@ -65,7 +65,7 @@ def test_changes_that_are_refused(body, code, words):
     assert lab.ask("status").value["configuration"]["index"] == 0
 
 
-def test_who_does_not_lead_changes_nothing():
+def test_a_follower_refuses_a_change():
     """A node that waits to be added does not campaign, and refuses changes and transfers with a hint at most."""
     lab = Lab(name="n2", peers=())
     lab.start()
@@ -86,7 +86,7 @@ def test_a_transfer_to_the_leader_itself_is_done():
 
 
 def test_a_death_before_the_file_is_mended_at_the_next_start():
-    """The log holds the change, so the next life writes the file that the last one could not."""
+    """The log holds the change, so the next incarnation writes the file that the last one could not."""
     lab = leading()
     lab.node.arm(CrashOrder(point=POINT))
     with pytest.raises(Crash):
@@ -102,7 +102,7 @@ def test_a_death_before_the_file_is_mended_at_the_next_start():
 
 
 def test_a_change_that_died_with_its_leader_never_was():
-    """A leader that dies the moment it has appended a change has written nothing: the next life knows the old members."""
+    """A leader that dies the moment it has appended a change has written nothing: the next incarnation knows the old members."""
     lab = leading()
     lab.node.arm(CrashOrder(point="join.after_confchange_proposed"))
     with pytest.raises(Crash):
@@ -115,7 +115,7 @@ def test_a_change_that_died_with_its_leader_never_was():
 
 
 def test_a_snapshot_keeps_what_the_log_forgets():
-    """Behind a compacted log the configuration comes from the snapshot, in the next life and in a dump of the disk."""
+    """Behind a compacted log the configuration comes from the snapshot, in the next incarnation and in a dump of the disk."""
     lab = leading()
     lab.ask("membership.change", adds=["n2"])
     lab.put("a", 1, 1)

@@ -147,12 +147,12 @@ def restarted(steps):
 def check_new_epochs(lab):
     """The node serves, has its values, and encrypts under epochs that it never used."""
     before = used_epochs(lab)
-    told = len(lab.trace)
+    reported = len(lab.trace)
     lab.start()
     settled(lab)
     assert lab.ask("get", key="k").value["value"] == "kept"
     assert lab.put("k", "new", 2).status == "ok"
-    begun = {(e.dek_id, e.epoch) for e in lab.trace[told:] if isinstance(e, EpochBegun)}
+    begun = {(e.dek_id, e.epoch) for e in lab.trace[reported:] if isinstance(e, EpochBegun)}
     assert begun
     assert not begun & before
 

@@ -61,7 +61,7 @@ def test_a_proposer_is_told_when_effect_and_index_are_durable() -> None:
     assert lab.dirty_at_answer[1] == []
 
 
-def test_no_durability_claim_of_a_whole_life_is_false() -> None:
+def test_no_durability_claim_of_a_process_is_false() -> None:
     """Elections, writes, registrations and a snapshot claim nothing that the ledger denies."""
     lab = Lab()
     lab.lead()
@@ -129,7 +129,7 @@ def test_a_registration_replays_as_a_no_op_after_the_last_write() -> None:
     assert replayed == [("noop_older", 0), ("noop", 0)]
 
 
-def test_a_proposal_that_lost_its_place_is_answered_with_nobody_knows() -> None:
+def test_a_proposal_that_lost_its_place_has_an_unknown_outcome() -> None:
     """A deposed leader that proposes again at the same index answers the first proposal ``unknown``."""
     lab = Lab(peers=TRIO)
     lab.start()

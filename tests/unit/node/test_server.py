@@ -142,19 +142,19 @@ def test_a_request_is_answered():
     in_lab(scenario)
 
 
-def test_no_two_lives_number_a_request_alike():
-    """A leader's late answer to a read of an earlier life must not fit a read of this one."""
-    lives = []
+def test_request_numbers_differ_after_a_restart():
+    """A leader's late answer to a read of an earlier incarnation must not fit a read of this one."""
+    incarnations = []
 
     async def scenario(lab):
         for _ in range(3):
             await lab.client().call(Request("status", {}), SECOND_NS)
-        lives.append(lab.node.numbers)
+        incarnations.append(lab.node.numbers)
 
     in_lab(scenario, incarnation=1)
     in_lab(scenario, incarnation=2)
 
-    first, second = lives
+    first, second = incarnations
     assert len(first) == len(second) == 3
     assert not set(first) & set(second)
 
@@ -203,7 +203,7 @@ def test_the_node_is_woken_at_its_deadline():
     in_lab(scenario)
 
 
-def test_the_port_is_free_and_lines_are_closed_after_a_stop():
+def test_the_port_is_free_and_connections_are_closed_after_a_stop():
     """A stopped server leaves nothing open: its clients' lines end, and connecting is refused."""
 
     async def scenario(lab):
@@ -246,7 +246,7 @@ def test_a_port_in_use_is_an_error_of_the_caller():
         ({"mvcc": True}, "n2 keeps versions and n1 does not"),
     ],
 )
-def test_strangers_are_turned_away(changes, reason):
+def test_unknown_peers_are_refused(changes, reason):
     """A caller of another version, cluster, node or peer gets a reason and no word of his is taken."""
 
     async def scenario(lab):
@@ -278,7 +278,7 @@ def test_a_peer_without_versions_is_refused_by_a_node_with_them():
     in_lab(scenario, mvcc=True)
 
 
-def test_the_reason_arrives_though_the_caller_goes_on_talking():
+def test_the_reason_arrives_though_the_caller_goes_on_sending():
     """Words that come after the goodbye do not reset the line under it."""
 
     async def scenario(lab):
@@ -308,7 +308,7 @@ def test_a_client_of_another_cluster_learns_that_nothing_happened():
     in_lab(scenario)
 
 
-def test_garbage_closes_the_line_and_nothing_else():
+def test_garbage_closes_the_connection_and_nothing_else():
     """Bytes that are no frame end their own line; the node goes on serving others."""
 
     async def scenario(lab):

@@ -118,9 +118,9 @@ def test_a_snapshot_is_refused_until_its_data_keys_are_there() -> None:
     assert sender.ask("inspect.snapshot", 1).value == {"started": True}  # type: ignore[union-attr]
     for _ in range(8):
         sender.wake(10 * MS)
-    shelf = sender.node.replicas[1].stored_snapshots
+    snapshots = sender.node.replicas[1].stored_snapshots
     index = sender.node.replicas[1].snapshot_index
-    data = shelf.read(index, 0, 1 << 20)
+    data = snapshots.read(index, 0, 1 << 20)
     rows = sender.node.replicas[1].machine.store.scan(b"")
     joiner = Lab(name="n2", peers=("n1", "n2", "n3"), groups=2, encryption=True)
     joiner.kek = lambda: KEK

@@ -35,7 +35,7 @@ def test_events_are_read_as_they_were_written(tmp_path):
     assert 0 <= events[0].at_ns <= events[1].at_ns <= time.monotonic_ns() - began_ns
 
 
-def test_a_torn_last_line_is_left_out_and_cut_off_by_the_next_life(tmp_path):
+def test_a_torn_last_line_is_left_out_and_cut_off_at_the_next_start(tmp_path):
     """A process killed inside a write spoils nothing but the event it was writing."""
     path = tmp_path / "trace.jsonl"
     first = TraceFile(str(path), 0)
@@ -54,7 +54,7 @@ def test_a_torn_last_line_is_left_out_and_cut_off_by_the_next_life(tmp_path):
 
 
 def test_a_file_with_nothing_but_a_torn_line_becomes_empty(tmp_path):
-    """The next life of a node that died in its very first event starts a clean file."""
+    """The next incarnation of a node that died in its very first event starts a clean file."""
     path = tmp_path / "trace.jsonl"
     path.write_bytes(b'["started"')
     TraceFile(str(path), 0).close()
@@ -62,7 +62,7 @@ def test_a_file_with_nothing_but_a_torn_line_becomes_empty(tmp_path):
     assert path.read_bytes() == b""
 
 
-def test_replays_are_recognised_over_lives(tmp_path):
+def test_replays_are_recognised_across_restarts(tmp_path):
     """An entry at or below the highest one ever applied by a data directory is a replay; a halted one was not applied."""
     path = tmp_path / "trace.jsonl"
     trace = TraceFile(str(path), 0)

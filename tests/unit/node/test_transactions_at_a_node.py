@@ -22,7 +22,7 @@ def test_a_transaction_that_changes_goes_through_the_log():
     assert reply.value == {"index": 2, "decision": "kv", "result": KvResponse(True, [None, 2])}
 
 
-def test_a_transaction_that_looks_makes_no_entry():
+def test_a_read_only_transaction_makes_no_entry():
     """Reads and comparisons are answered at the read index; nobody has to name a session for them."""
     lab = leader()
     lab.put("x", 5, 1)
@@ -34,7 +34,7 @@ def test_a_transaction_that_looks_makes_no_entry():
 
 
 def test_a_follower_sends_changes_to_the_leader():
-    """A transaction that changes something is refused by whoever does not lead."""
+    """A transaction that changes something is refused by a follower."""
     lab = Lab(name="n2", peers=("n1", "n2", "n3"))
     lab.start()
     lab.receive(Heartbeat("n1", "n2", 1, 0, 1))
@@ -55,7 +55,7 @@ def test_a_transaction_that_is_none_is_its_callers_mistake():
     assert lab.node.state(0)["last_index"] == 1
 
 
-def test_a_stale_read_is_answered_by_whoever_is_asked():
+def test_a_stale_read_is_answered_by_any_node():
     """A node that hears no leader answers from its own state, when that is what was asked for."""
     lab = leader()
     lab.put("x", 5, 1)

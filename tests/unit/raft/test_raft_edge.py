@@ -329,7 +329,7 @@ def test_held_reads_are_bounded():
     assert ready.lost_reads == (READS_HELD_MAX, READS_HELD_MAX + 1)
 
 
-def test_a_read_given_up_makes_room_for_another():
+def test_a_read_that_is_given_up_frees_its_slot():
     """Requests or answers that were lost on the way do not use up a follower's places for ever."""
     raft = make("n2")
     raft.step(Heartbeat("n1", "n2", 1, 0, 1), 0)
@@ -388,8 +388,8 @@ def test_a_single_node_answers_reads_at_once():
     assert [ready.reads for ready in work(raft)] == [(ReadState(5, 1),)]
 
 
-def test_an_answer_to_nobody_is_ignored():
-    """A repeated answer, or one to an earlier life, answers nothing."""
+def test_an_answer_without_a_request_is_ignored():
+    """A repeated answer, or one to an earlier incarnation, answers nothing."""
     raft = make()
     raft.step(Heartbeat("n1", "n2", 1, 0, 1), 0)
     raft.read(5, 0)

@@ -5,7 +5,7 @@ from raft_peers import acknowledged, entries, lead, make, restored, work
 from cluster.reference.raft.messages import Append, AppendReply, HardState
 
 
-def test_news_behind_the_commit_index_is_taken_in():
+def test_entries_behind_the_commit_index_are_accepted():
     """A follower takes in what an append holds beyond what it knows to be committed, and learns what is committed now."""
     raft = make(disk=restored(HardState(1, "", 2), entries=entries(1, 2), applied=2))
 
@@ -17,7 +17,7 @@ def test_news_behind_the_commit_index_is_taken_in():
     assert ready.messages_after == (AppendReply("n2", "n1", 1, True, 3, 0, 0),)
 
 
-def test_last_words_reach_a_follower_whose_acknowledgements_are_under_way():
+def test_a_last_append_reaches_a_follower_whose_acknowledgements_are_under_way():
     """A leader that halts knows less of a follower than is true; what it says last commits there all the same."""
     leader, follower = lead(), make("n2", ("n1", "n2"))
     follower.step(Append("n1", "n2", 1, 0, 0, 1, tuple(leader.slice(1, 1))), 0)
@@ -37,8 +37,8 @@ def test_last_words_reach_a_follower_whose_acknowledgements_are_under_way():
     assert (word.prev_index, follower.commit) == (2, 3)
 
 
-def test_last_words_to_a_follower_that_never_answered_begin_where_the_log_begins():
-    """Compaction may have eaten what would prove agreement; whoever holds the rest of the log can still use them."""
+def test_a_last_append_to_a_follower_that_never_answered_begins_where_the_log_begins():
+    """Compaction may have eaten what would prove agreement; a node that holds the rest of the log can still use them."""
     raft = lead()
     acknowledged(raft)
     raft.compact(1)

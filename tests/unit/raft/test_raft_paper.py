@@ -57,7 +57,7 @@ def fill(network, name, *terms):
 
 @pytest.mark.parametrize("role", ["follower", "pre_candidate", "candidate", "leader"])
 def test_a_later_term_makes_a_follower_in_any_role(network, role):
-    """Whoever sees a later term takes it over and becomes a follower. Reference: section 5.1."""
+    """A node that sees a later term takes it over and becomes a follower. Reference: section 5.1."""
     if role == "pre_candidate":
         network.raft("n1").campaign(0)
     elif role == "candidate":
@@ -121,7 +121,7 @@ def test_a_leader_sends_heartbeats_at_their_interval(network):
     }
 
 
-def test_a_candidate_raises_its_term_votes_for_itself_and_asks_everybody(network):
+def test_a_candidate_raises_its_term_votes_for_itself_and_asks_every_voter(network):
     """To begin an election a server raises its term, votes for itself and asks all others. Reference: section 5.2."""
     network.now_ns = network.raft("n1").deadline_ns
     network["n1"].wake()

@@ -48,7 +48,7 @@ def test_one_field_says_which_strikes_and_operations_it_stands_for() -> None:
     assert mark.words == "kill, entry with opcode 3: 7 runs\npower, no entry: 9 runs"
 
 
-def test_growth_is_told_in_stretches_that_add_up() -> None:
+def test_growth_is_reported_in_stretches_that_add_up() -> None:
     """By how the runs came about."""
     spans = growth(coverage(opened=list(range(50))))
 
@@ -57,7 +57,7 @@ def test_growth_is_told_in_stretches_that_add_up() -> None:
     assert set(spans[-1].opened) == {"again"}
 
 
-def test_the_page_tells_causes_and_asks_nobody_for_anything() -> None:
+def test_the_page_shows_causes_and_loads_nothing_from_elsewhere() -> None:
     """What comes from runs is escaped, and nothing is loaded."""
     page = render_coverage_page(coverage())
 

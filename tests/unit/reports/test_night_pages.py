@@ -50,7 +50,7 @@ def pages(store: Path) -> NightFolder:
     return night
 
 
-def test_the_index_shows_first_what_needs_eyes_and_links_every_report(tmp_path: Path) -> None:
+def test_the_index_lists_failures_first_and_links_every_report(tmp_path: Path) -> None:
     """Errors, then failures, then what is left, then what passed; names are escaped, links relative."""
     page = pages(tmp_path).index.read_text(encoding="utf-8")
 

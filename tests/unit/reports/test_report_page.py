@@ -80,14 +80,14 @@ def test_unknown_run_says_what_is_missing() -> None:
     assert page.count("missing, 1 needed") == 3
 
 
-def test_page_asks_nobody_for_anything() -> None:
+def test_the_page_loads_nothing_from_elsewhere() -> None:
     """No address but the empty icon and the names of XML stands in the page."""
     page = render(synthetic_run(False))
 
     assert re.findall(r"(?:src|href)=\"(?!#|data:,)[^\"]*\"|https?://", page) == []
 
 
-def test_hostile_words_stay_words() -> None:
+def test_markup_in_data_is_escaped() -> None:
     """Text from the system under test can neither end the data block nor start an element."""
     hostile = "</script><script>alert(1)</script><!--"
     data = synthetic_run(False, operations=5)

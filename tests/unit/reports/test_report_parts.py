@@ -86,7 +86,7 @@ class TestBands:
             band.target,
         ) == ("network", 10_000, 30_000, "n1 | n2 n3")
 
-    def test_one_way_cut_is_told_by_its_links(self) -> None:
+    def test_one_way_cut_is_reported_by_its_links(self) -> None:
         """What is no clean split is told link by link."""
         (band,) = collect_fault_spans(
             [at(Fault, 10, "", action="cut", target="n1>n2")], [], 20 * MS
@@ -136,7 +136,7 @@ class TestBands:
 
         assert (band.kind, band.start_us, band.end_us) == ("crash points", 4_000, 4_000)
 
-    def test_without_a_trace_the_nemesis_tells(self) -> None:
+    def test_without_a_trace_faults_come_from_the_history(self) -> None:
         """A run against a foreign system has only its history."""
         history = [
             Operation(
@@ -233,7 +233,7 @@ class TestLanes:
         assert lane.applied == [0, 0, 1_000, 1, 3_000, -1, 5_000, 1]
 
     def test_long_line_is_thinned_at_its_steps_only(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        """A thinned line keeps the ends of every life and every step back."""
+        """A thinned line keeps the ends of every incarnation and every step back."""
         monkeypatch.setattr(lanes_room, "APPLIED_POINTS_MAX", 10)
         trace: list[Event] = [started(0), *(applied(ms, ms) for ms in range(1, 60))]
         trace += [
@@ -299,7 +299,7 @@ class TestColumns:
         ] == rows(history, 9 * MS)
 
     def test_operation_that_never_ended_lasts_to_the_end(self) -> None:
-        """Nobody knows what became of it."""
+        """Its outcome is unknown."""
         (row,) = rows([Operation(time_ns=1 * MS, f="write", value=1)], 9 * MS)
 
         assert (row.type, row.end_us) == ("info", 9_000)

@@ -48,7 +48,7 @@ def fault(ms: int, action: str, target: str = "") -> Fault:
     return at(Fault, ms, "", 0, action=action, target=target)
 
 
-def told(found: dict[str, Any], trace: list[Event]) -> list[Event]:
+def reported(found: dict[str, Any], trace: list[Event]) -> list[Event]:
     return story(found, found["time_ns"], trace)
 
 
@@ -57,8 +57,8 @@ def test_an_upgrade_before_the_finding_belongs_to_it():
     first = [at(VersionStarted, 0, node, version="1") for node in ("n1", "n2")]
     upgrades = [at(VersionStarted, ms, f"n{ms}", version="2") for ms in (1, 2)]
 
-    assert told({"time_ns": 5 * MS}, [*first, *upgrades]) == upgrades
-    assert told({"node": "n2", "time_ns": 5 * MS}, [*first, *upgrades]) == upgrades[1:]
+    assert reported({"time_ns": 5 * MS}, [*first, *upgrades]) == upgrades
+    assert reported({"node": "n2", "time_ns": 5 * MS}, [*first, *upgrades]) == upgrades[1:]
 
 
 def test_a_healed_partition_is_left_out():
@@ -69,7 +69,7 @@ def test_a_healed_partition_is_left_out():
         fault(5, "cut", "n1>n3 n3>n1"),
     )
     later = fault(9, "heal")
-    assert told({"node": "n1", "time_ns": 7 * MS}, [old, healed, new, later]) == [new]
+    assert reported({"node": "n1", "time_ns": 7 * MS}, [old, healed, new, later]) == [new]
 
 
 def test_a_fault_of_the_leader_belongs_to_an_answer_of_another_node():
@@ -77,19 +77,19 @@ def test_a_fault_of_the_leader_belongs_to_an_answer_of_another_node():
     led = role(1, "n1", "leader", 0)
     paused, resumed = fault(2, "pause", "n1"), fault(6, "resume", "n1")
 
-    assert told({"node": "n3", "time_ns": 7 * MS}, [led, paused, resumed]) == [paused, resumed]
-    assert told({"node": "n3", "time_ns": 5000 * MS}, [led, paused]) == [paused]
+    assert reported({"node": "n3", "time_ns": 7 * MS}, [led, paused, resumed]) == [paused, resumed]
+    assert reported({"node": "n3", "time_ns": 5000 * MS}, [led, paused]) == [paused]
 
 
-def test_the_last_restart_is_always_told():
+def test_the_last_restart_is_always_reported():
     """However long ago it was, with the way in which the process had ended."""
     end = at(Stopped, 10, cause="power", exit_code=-9)
     again = started(20, "n1", 2)
     trace = [started(0, "n1", 1), end, again, role(30, "n1", "follower", 3)]
-    assert told({"node": "n1", "time_ns": 90_000 * MS}, trace)[-3:] == trace[1:]
+    assert reported({"node": "n1", "time_ns": 90_000 * MS}, trace)[-3:] == trace[1:]
 
 
-def test_an_election_names_everybody_who_voted():
+def test_an_election_names_every_voter():
     """A voter that restarted between two votes of one term is told with its restart."""
     trace = [
         role(1, "n2", "candidate", 5),
@@ -101,15 +101,15 @@ def test_an_election_names_everybody_who_voted():
         role(7, "n1", "leader", 5),
         vote(8, "n2", "n3", 6),
     ]
-    assert told({"node": "n1", "time_ns": 7 * MS}, trace) == trace[:-1]
+    assert reported({"node": "n1", "time_ns": 7 * MS}, trace) == trace[:-1]
 
 
-def test_a_node_that_restarted_without_the_entry_is_told():
+def test_a_node_that_restarted_without_the_entry_is_reported():
     """An entry that was acknowledged and is gone after a restart explains its loss."""
     wrote = at(Appended, 1, "n2", entries=((4, 1, b""),), durable=False)
     without = started(3, "n2", 2, last_index=3)
     trace = [wrote, without, role(5, "n1", "leader", 2)]
-    assert told({"node": "n1", "index": 4, "time_ns": 6 * MS}, trace) == trace
+    assert reported({"node": "n1", "index": 4, "time_ns": 6 * MS}, trace) == trace
 
 
 def test_the_contradicting_read_says_how_the_node_stood():
@@ -155,7 +155,7 @@ def test_rows_that_differ_are_shown():
 def test_a_halt_is_an_event_of_its_entry():
     """The node that halted at the entry is told."""
     halt = at(Halted, 3, "n2", index=4, opcode=3, error_class="X", message="")
-    assert told({"node": "n1", "index": 4, "time_ns": 3 * MS}, [halt]) == [halt]
+    assert reported({"node": "n1", "index": 4, "time_ns": 3 * MS}, [halt]) == [halt]
 
 
 def test_a_lost_element_is_shown_with_what_ran_beside_it():
@@ -189,7 +189,7 @@ def test_replicas_that_differ_say_what_they_applied_together():
     ]
 
 
-def test_the_power_loss_that_took_an_element_is_told():
+def test_the_power_loss_that_took_an_element_is_reported():
     """A lost element is explained by the crashes before the first read without it, not by later ones."""
 
     def stopped(ms: int, incarnation: int, cause: str) -> Stopped:
@@ -210,17 +210,17 @@ def test_the_power_loss_that_took_an_element_is_told():
 
     (card,) = cards([found], Context(history=history, trace=trace))
 
-    told = [(line.at_us // 1000, line.text) for line in card.lines if line.who == "n1"]
-    assert (8, "power lost") in told
-    assert (8, "lost all or part of what it had not fsynced: bytes 0 to 3,217 of log") in told
+    reported = [(line.at_us // 1000, line.text) for line in card.lines if line.who == "n1"]
+    assert (8, "power lost") in reported
+    assert (8, "lost all or part of what it had not fsynced: bytes 0 to 3,217 of log") in reported
     assert card.sentences == [f"At the power loss, changes of log were not fsynced ({SYNCFS})."]
     assert card.crashes == "in between, n1 lost its power"
-    assert (10, "process killed") in told
-    assert max(told) == (11, "started (start 4)")
+    assert (10, "process killed") in reported
+    assert max(reported) == (11, "started (start 4)")
     assert (card.at_us, card.lines[-1].at_us) == (20_000, 20_000)
 
 
-def test_crashes_after_an_item_was_enqueued_are_told():
+def test_crashes_after_an_item_was_enqueued_are_reported():
     """An item that no client ever got names no read, so that every later crash may have taken it."""
     history = [
         Operation(process=0, type=kind, f="enqueue", value=1, time_ns=ms * MS)

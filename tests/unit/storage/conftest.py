@@ -110,7 +110,7 @@ def striking():
 
 @pytest.fixture
 def strike():
-    """End a simulated node's life as `kind` says: ``kill``, ``power`` (random) or ``lost`` (nothing un-synced stays)."""
+    """End a simulated node's run as `kind` says: ``kill``, ``power`` (random) or ``lost`` (nothing un-synced stays)."""
 
     def end(disk, kind, seed=0):
         if kind == "kill":

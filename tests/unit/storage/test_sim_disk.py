@@ -185,7 +185,7 @@ def test_an_image_is_a_disk_of_its_own():
 def test_equal_draws_give_equal_images():
     """The same work and the same draws leave the same bytes, whatever the seed of the hash."""
 
-    def life(seed):
+    def incarnation(seed):
         disk = SimDisk()
         draw = random.Random(seed)
         for name in "abc":
@@ -195,8 +195,8 @@ def test_equal_draws_give_equal_images():
         disk.power_loss(draw.randrange)
         return {name: disk.open(name).read(0, 9999) for name in disk.list("")}
 
-    assert all(life(seed) == life(seed) for seed in range(30))
-    assert len({str(life(seed)) for seed in range(30)}) > 5
+    assert all(incarnation(seed) == incarnation(seed) for seed in range(30))
+    assert len({str(incarnation(seed)) for seed in range(30)}) > 5
 
 
 def test_write_and_fsync_cost_microseconds():

@@ -245,7 +245,7 @@ def test_purge_keeps_the_newest():
     assert disk.unsynced("") == []
 
 
-def test_purge_spares_protected_ones_and_unfinished_business():
+def test_purge_spares_protected_and_unfinished_snapshots():
     """Protected indexes stay, and so does a stream file above the newest pair."""
     files = open_files(SimDisk())
     for index in (1, 2, 3):

@@ -231,7 +231,7 @@ def test_a_database_that_ends_inside_a_page_is_refused(missing):
 
 
 def test_a_full_disk_finishes_the_store_and_keeps_the_old_rows():
-    """ENOSPC in a commit: StoreFailed; the next life has the rows from before."""
+    """ENOSPC in a commit: StoreFailed; the next incarnation has the rows from before."""
     disk = new_disk()
     store = open_store(disk)
     store.batch([(b"k", b"old")], sync=True)
@@ -260,8 +260,8 @@ def test_an_error_while_opening_is_the_disks_fault():
 # -- fences ---------------------------------------------------------------------------------------------
 
 
-def test_a_forgotten_store_cannot_touch_the_next_life():
-    """A store that nobody closed is collected later and leaves the files of the new life alone."""
+def test_an_unclosed_store_cannot_change_files_after_a_restart():
+    """A store that nobody closed is collected later and leaves the files of the new incarnation alone."""
     disk = new_disk()
     old = open_store(disk)
     old.batch([(b"k", b"old")], sync=True)
@@ -344,8 +344,8 @@ def test_an_open_store_does_not_crash_the_interpreter_at_exit():
 # -- determinism ----------------------------------------------------------------------------------------
 
 
-def life(seed):
-    """A store's life with a checkpoint and a restart; returns the bytes of its disk."""
+def incarnation(seed):
+    """A store's run with a checkpoint and a restart; returns the bytes of its disk."""
     seed_sqlite_randomness(seed)
     disk = new_disk()
     for start in (0, 100):
@@ -358,7 +358,7 @@ def life(seed):
 
 def test_equal_seeds_give_equal_bytes():
     """Two runs of one seed leave the same disk image; another seed leaves other salts in the log."""
-    first, second, other = life(5), life(5), life(6)
+    first, second, other = incarnation(5), incarnation(5), incarnation(6)
 
     assert first == second
     assert first["db-wal"] != other["db-wal"]

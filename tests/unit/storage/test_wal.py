@@ -39,7 +39,7 @@ def log_of(disk, *frames, sync=True):
     return log
 
 
-# -- the plain life -----------------------------------------------------------------------------------
+# -- the plain case -----------------------------------------------------------------------------------
 
 
 def test_a_new_log_is_empty_and_durable():
@@ -126,7 +126,7 @@ def test_the_log_goes_on_after_recovery():
     ],
 )
 def test_a_crash_point_leaves_what_its_name_says(striking, strike, point, kind, kept):
-    """The record in hand is there after the restart exactly when the specification says so."""
+    """The record in hand is there after the restart exactly at the points that say so."""
     disk = SimDisk()
     log_of(disk, [(1, b"first")])
     disk.kill()
@@ -364,7 +364,7 @@ def test_a_failed_fsync_is_final():
 
 
 def test_a_full_disk_is_final_and_leaves_a_torn_tail():
-    """ENOSPC in the middle of a frame: the log fails, and the next life cuts the half frame off."""
+    """ENOSPC in the middle of a frame: the log fails, and the next incarnation cuts the half frame off."""
     disk = SimDisk()
     log = log_of(disk, [(1, b"a")])
     disk.faults.fill_up("raft", kept_bytes=10)

@@ -1,4 +1,4 @@
-"""The example that upgrades our own cluster from an older checkout."""
+"""The example that upgrades the reference cluster from an older checkout."""
 
 from __future__ import annotations
 

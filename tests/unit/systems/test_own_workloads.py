@@ -76,12 +76,12 @@ def workload(options):
 
 
 def test_a_workload_without_a_client_needs_a_system(capsys: pytest.CaptureFixture[str]) -> None:
-    """Without one it would run on our own cluster, which has no methods for its operations."""
+    """Without one it would run on the reference cluster, which has no methods for its operations."""
     assert main(["new", "workload", "ids"]) == 0
     for command in (["run"], ["run", "--world", "local"], ["search"], ["explore", "images"]):
         assert main([*command, "./ids.py"]) == 254
-        said = "./ids.py has no client for our own cluster: name a system with --system"
-        assert capsys.readouterr().err == f"reprise: {said}\n"
+        output = "./ids.py has no client for our own cluster: name a system with --system"
+        assert capsys.readouterr().err == f"reprise: {output}\n"
 
 
 def test_a_nemesis_from_a_file_is_one_of_the_catalogue(tmp_path: Path) -> None:
@@ -95,7 +95,7 @@ def test_a_nemesis_from_a_file_is_one_of_the_catalogue(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("body", "said"),
+    ("body", "output"),
     [
         ("pass", "own.py: {f}(options) returned None, not a reprise.{kind}\n"),
         ("return options['no']", "{folder}/own.py:2: KeyError: 'no' (traceback in "),
@@ -103,7 +103,7 @@ def test_a_nemesis_from_a_file_is_one_of_the_catalogue(tmp_path: Path) -> None:
 )
 @pytest.mark.parametrize("f", ["workload", "nemesis"])
 def test_a_mistake_in_a_file_is_the_users(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str], f: str, body: str, said: str
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], f: str, body: str, output: str
 ) -> None:
     """The message names the file, and the line of an exception."""
     (tmp_path / "own.py").write_text(f"def {f}(options):\n    {body}\n")
@@ -112,7 +112,7 @@ def test_a_mistake_in_a_file_is_the_users(
     assert main(["run", *given, "--system", "redis", "--time-limit", "1"]) == 254
 
     kind = {"workload": "Workload", "nemesis": "Package"}[f]
-    assert f"reprise: {said.format(f=f, kind=kind, folder=tmp_path)}" in capsys.readouterr().err
+    assert f"reprise: {output.format(f=f, kind=kind, folder=tmp_path)}" in capsys.readouterr().err
 
 
 def test_a_stored_run_brings_its_files_along(tmp_path: Path) -> None:

@@ -42,7 +42,7 @@ REFUSED = "no client: refused"
         (history("the client raised NameError: x"), "unknown", "does not work: .*NameError: x"),
     ],
 )
-def test_a_system_that_never_serves_again_is_convicted(
+def test_a_system_that_never_serves_again_is_invalid(
     seen: list[Operation], valid: Any, what: str
 ) -> None:
     """Unless it may be the client that does not work: then nothing is known about the system."""

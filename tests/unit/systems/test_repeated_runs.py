@@ -304,7 +304,7 @@ def test_the_original_is_not_proved_if_a_smaller_scenario_fails_too_rarely(
 def test_other_commands_name_the_world_and_the_option(
     failed_run: RunFolder, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """A system is repeated in its own world; our own cluster needs no repeats."""
+    """A system is repeated in its own world; the reference cluster needs no repeats."""
     assert main(["replay", str(failed_run.path), "--world", "docker"]) == 254
     assert "this run of redis is repeated where it ran" in capsys.readouterr().err
     failed_run.write_scenario(dump_scenario(Scenario(workload="set")))

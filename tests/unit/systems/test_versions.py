@@ -165,13 +165,13 @@ def test_the_trace_tells_which_node_ran_which_version_when() -> None:
 
 
 @pytest.mark.parametrize(
-    ("said", "shown"),
+    ("output", "shown"),
     [
         ("Redis server v=7.0.15 sha=00000000:0 bits=64", "Redis server v=7.0.15"),
         ("1.4: server 1.4.2 for linux; 1.5: server 1.5.0", "1.4: server 1.4.2; 1.5: server 1.5.0"),
         ("a build of today", "a build of today"),
     ],
 )
-def test_a_version_is_shown_without_how_it_was_built(said: str, shown: str) -> None:
+def test_a_version_is_shown_without_how_it_was_built(output: str, shown: str) -> None:
     """Each of several versions keeps its name."""
-    assert version_phrase(said) == shown
+    assert version_phrase(output) == shown

@@ -216,7 +216,7 @@ def test_refused_requests_fail() -> None:
     assert (done.type, done.error) == ("fail", "failed: full")
 
 
-def test_checkers_of_our_own_trace_step_aside() -> None:
+def test_checkers_that_need_a_trace_are_left_out() -> None:
     """Those that judge the history stay, and the plan names the others."""
     plan = planned("register", load_system("redis")(), dir(RedisClient))
 
@@ -242,7 +242,7 @@ def test_an_impossible_fault_is_refused_with_those_that_are_possible() -> None:
 
 
 def test_an_option_belongs_to_the_system_or_the_workload() -> None:
-    """Options of our own cluster are refused for others."""
+    """Options of the reference cluster are refused for others."""
     kind = load_system("redis")
     options = {"appendfsync": "no", "read_percent": 5}
 

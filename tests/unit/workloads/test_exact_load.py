@@ -41,7 +41,7 @@ def test_steps_come_in_order_of_their_moments(context: Context) -> None:
     ]
 
 
-def test_a_busy_client_keeps_nobody_else_waiting(context: Context) -> None:
+def test_a_busy_client_keeps_no_other_waiting(context: Context) -> None:
     """Its step waits for it; those of others come first."""
     load = exact_load(RAW, 2, last=False)
     operation, left = load.operation(context.busy(0, 1))

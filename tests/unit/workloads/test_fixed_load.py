@@ -41,7 +41,7 @@ def test_the_next_begins_after_its_delay_whatever_came_of_the_one_before(context
 
 
 @pytest.mark.parametrize("error", ["NotLeader: try n2", "Unavailable: n1 is down"])
-def test_an_operation_that_nobody_took_is_asked_again(context, error):
+def test_an_operation_that_no_node_accepted_is_sent_again(context, error):
     """A refusal for want of a leader says nothing about the operation."""
     first, left = load().operation(context)
     refused = first.completed("fail", error=error)
@@ -51,7 +51,7 @@ def test_an_operation_that_nobody_took_is_asked_again(context, error):
 
 
 @pytest.mark.parametrize(
-    ("raw", "told"),
+    ("raw", "reported"),
     [
         ([{"f": "wrte"}], "allowed: write"),
         ([{"value": 1}], "f"),
@@ -59,9 +59,9 @@ def test_an_operation_that_nobody_took_is_asked_again(context, error):
         ({"f": "write"}, "array"),
     ],
 )
-def test_lists_that_make_no_sense_are_refused(raw, told):
+def test_lists_that_make_no_sense_are_refused(raw, reported):
     """The message names the option and what is wrong with it."""
-    with pytest.raises(UserMistake, match=f"options.operations: .*{told}"):
+    with pytest.raises(UserMistake, match=f"options.operations: .*{reported}"):
         steps_from(raw, ("write",))
 
 

@@ -37,7 +37,7 @@ class LostAppends(StateMachine):
 
 
 class ForgottenAnswers(StateMachine):
-    """Every third append takes effect, and its answer is that nobody knows any more."""
+    """Every third append takes effect, and its answer is that the outcome is unknown."""
 
     def _execute(self, request, stamp):
         response = super()._execute(request, stamp)
@@ -85,21 +85,21 @@ def test_a_run_in_which_nothing_was_written_is_unknown(workload):
     assert results["valid"] == "unknown"
 
 
-def test_stale_reads_of_registers_are_convicted():
+def test_stale_reads_of_registers_are_invalid():
     """A read that returns an older value fits nowhere."""
     results = with_machine(StaleReads, "register")
     assert results["valid"] is False
     assert invariants(results, "linearizable") == {"I32"}
 
 
-def test_elements_missing_from_the_set_are_convicted():
+def test_elements_missing_from_the_set_are_invalid():
     """An element that was acknowledged must be in every later read."""
     results = with_machine(LostAppends, "set")
     assert results["valid"] is False
     assert invariants(results, "set") == {"I22"}
 
 
-def test_elements_out_of_nothing_are_convicted():
+def test_elements_that_were_never_added_are_invalid():
     """The set holds what was added and nothing else."""
     results = with_machine(Phantoms, "set")
     assert results["valid"] is False
@@ -116,9 +116,9 @@ def test_a_forgotten_answer_is_no_failure():
 @pytest.mark.parametrize("workload", ["register", "set"])
 def test_asking_a_load_changes_nothing(workload):
     """A generator may be asked, and the answer thrown away: the next value is only used up when it is dispatched."""
-    offer = WORKLOADS[workload]
-    options = offer.swarm(Stream("plan", 0), {"nodes": ("n1",), "read_percent": 0})
-    load = offer.make(options).generator
+    entry = WORKLOADS[workload]
+    options = entry.swarm(Stream("plan", 0), {"nodes": ("n1",), "read_percent": 0})
+    load = entry.make(options).generator
     first, left = load.operation(new_context(1, Stream("test", 0)))
     same, _ = load.operation(new_context(1, Stream("test", 0)))
     after, _ = left.operation(new_context(1, Stream("test", 0)))

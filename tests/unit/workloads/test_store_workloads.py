@@ -35,8 +35,8 @@ def scenario(workload, **fields):
 
 
 def generator_of(workload):
-    offer = WORKLOADS[workload]
-    return offer.make(offer.swarm(Stream("plan", 0), {"nodes": ("n1",)})).generator
+    entry = WORKLOADS[workload]
+    return entry.make(entry.swarm(Stream("plan", 0), {"nodes": ("n1",)})).generator
 
 
 class Script:
@@ -116,7 +116,7 @@ def test_asking_a_load_changes_nothing(workload):
     assert again == left
 
 
-def test_a_line_that_insists_asks_the_same_again():
+def test_a_connection_with_retries_sends_the_same_request_again():
     """The request that nobody answered is asked with its number until somebody does, and is one operation."""
     add = Operation(f="txn", value=[["append", 1, 7]])
     completed, world = ask(TransactionClient, add, LATE, LATE, done(None), insists=True)
@@ -125,14 +125,14 @@ def test_a_line_that_insists_asks_the_same_again():
     assert [one.body["sequence"] for one in world.asked] == [1, 1, 1]
 
 
-def test_a_line_that_does_not_insist_asks_once():
-    """Without an answer nobody knows."""
+def test_a_connection_without_retries_sends_once():
+    """Without an answer the outcome is unknown."""
     completed, world = ask(TransactionClient, Operation(f="txn", value=[["w", 1, 7]]), LATE)
     assert completed.type == "info"
     assert len(world.asked) == 1
 
 
-def test_doubt_is_not_lifted_by_a_refusal():
+def test_a_later_refusal_leaves_an_outcome_unknown():
     """That nobody leads now says nothing of the request that was asked before."""
     nobody = [refused("NotLeader", "another")] * 9
     replies = [LATE, *nobody * INSISTING_MAX]
@@ -241,22 +241,22 @@ def test_a_session_names_what_it_has_seen():
 
 def test_every_workload_can_be_told_its_options():
     """What a swarm draws is what the workload says it has, so a scenario can fix each of them."""
-    for name, offer in WORKLOADS.items():
-        drawn = offer.swarm(Stream("plan", 1), {})
+    for name, entry in WORKLOADS.items():
+        drawn = entry.swarm(Stream("plan", 1), {})
         if name != "registry":
-            assert set(drawn) == set(offer.options), name
+            assert set(drawn) == set(entry.options), name
             for option, value in drawn.items():
-                msgspec.convert(value, offer.options[option])
+                msgspec.convert(value, entry.options[option])
 
 
 def test_documentation_and_help_name_every_workload():
     """docs/workloads.md has a row for each, and what each is about is a whole sentence."""
     page = (Path(__file__).parents[3] / "docs/workloads.md").read_text()
     shown = CliRunner().invoke(command, ["--help"]).output
-    for name, offer in WORKLOADS.items():
+    for name, entry in WORKLOADS.items():
         assert f"| `{name}` |" in page
-        assert offer.words.split()[0] in shown
-        assert sys.modules[offer.make.__module__].__doc__.split("\n")[0] == f"{offer.words}."
+        assert entry.words.split()[0] in shown
+        assert sys.modules[entry.make.__module__].__doc__.split("\n")[0] == f"{entry.words}."
     for bug in CATALOGUE:
         if bug.startswith("K-"):
             assert f"| {bug} |" in page

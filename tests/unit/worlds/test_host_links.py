@@ -38,7 +38,7 @@ def test_the_table_is_replaced_in_one_transaction() -> None:
     assert text.startswith(render_removal("reprise_x", "bridge") + "table bridge reprise_x {\n")
 
 
-def test_clients_are_whoever_is_no_node() -> None:
+def test_every_address_but_those_of_nodes_is_a_client() -> None:
     """A node in `shut` is cut off from every address that is not a node's, in both directions."""
     text = rules(Matrix(addresses=ADDRESSES, shut=("n3",)))
 
@@ -67,7 +67,7 @@ def test_one_node_of_a_foreign_network_guards_itself() -> None:
     assert "hook forward" not in text
 
 
-def test_counters_are_told_by_link() -> None:
+def test_counters_are_reported_by_link() -> None:
     """The counters of the kernel become counts by node names; adding two results adds each link."""
     matrix = Matrix(addresses=ADDRESSES, cut=(("n1", "n2"),), shut=("n3",))
     listing = {

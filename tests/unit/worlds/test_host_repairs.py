@@ -26,7 +26,7 @@ def orphan(directory: Path) -> None:
         path.write_bytes(path.read_bytes().replace(b'"started": ', b'"started": 9'))
 
 
-def test_undoing_strikes_off(tmp_path: Path) -> None:
+def test_an_undone_change_leaves_the_journal(tmp_path: Path) -> None:
     """A change that was undone stands in no list, and a second undoing does nothing."""
     log = ChangeLog(tmp_path, "run")
     change = file_change(tmp_path / "limit")
@@ -95,7 +95,7 @@ def test_a_change_that_cannot_be_undone_stays_recorded(tmp_path: Path) -> None:
         repair(tmp_path)
 
 
-def test_a_list_that_cannot_be_read_is_told(tmp_path: Path) -> None:
+def test_a_list_that_cannot_be_read_is_reported(tmp_path: Path) -> None:
     """A broken list may hide a change: the user is asked to look."""
     (tmp_path / "run.json").write_text("{")
 

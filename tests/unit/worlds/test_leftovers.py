@@ -93,7 +93,7 @@ def test_a_file_that_is_no_list_is_shown_and_not_removed(tmp_path):
         end_leftovers(tmp_path)
 
 
-def test_a_directory_of_somebody_else_is_refused(tmp_path, monkeypatch):
+def test_a_directory_of_another_user_is_refused(tmp_path, monkeypatch):
     """Lists decide what is killed: one that another user could write is not believed."""
     monkeypatch.setattr(cleanup.tempfile, "gettempdir", lambda: str(tmp_path))
     mine = lists_directory()

@@ -71,7 +71,7 @@ def test_version_two_has_one_group_for_both(tmp_path: Path) -> None:
 
 
 def test_a_group_stands_in_the_list_before_it_is_made(tmp_path: Path) -> None:
-    """Whoever dies in between has said what to undo; no limits, no group."""
+    """A node that dies in between has said what to undo; no limits, no group."""
     made = group(tmp_path, Recorder("mkdir"), version=2)
     made.apply(7, Limits(open_files=10))
     assert list((tmp_path / "changes").iterdir()) == []

@@ -120,7 +120,7 @@ def test_more_than_the_bound_is_said(seed):
     assert b"n" * 512 * 20 in found
 
 
-def test_images_leave_the_photograph_alone():
+def test_images_leave_the_captured_disk_unchanged():
     """A photograph can be developed twice."""
     disk = SimDisk()
     durable_file(disk, "a", b"").write(0, b"x" * 1000)

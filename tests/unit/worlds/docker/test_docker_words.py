@@ -38,7 +38,7 @@ def network(text: str) -> ipaddress.IPv4Network:
     return ipaddress.IPv4Network(text)
 
 
-def test_a_subnet_is_taken_that_nobody_uses():
+def test_an_unused_subnet_is_taken():
     """Routes and other networks of Docker are avoided, a wide one that covers many subnets of ours, too."""
     assert routed_networks(ROUTES) == [network("172.17.0.0/16"), network("10.213.0.0/24")]
     assert next(iter(free_subnets(routed_networks(ROUTES)))) == network("10.213.1.0/24")

@@ -48,7 +48,7 @@ def test_a_small_device_takes_what_fits():
     assert refusal.value.errno == errno.ENOSPC
 
 
-def test_a_file_keeps_its_number_through_renames_and_not_beyond_its_life():
+def test_a_file_keeps_its_number_through_renames_until_it_is_deleted():
     """Records name a file by a number of its own; an inode that comes back is another file."""
     recorder = Recorder()
     recorder.record("create", "a", inode=5)

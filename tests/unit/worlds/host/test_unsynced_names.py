@@ -111,7 +111,7 @@ def test_what_a_rename_replaced_comes_back():
     assert names.synced(ROOT) == [replaced]
 
 
-def test_a_directory_that_is_gone_has_sent_on_what_was_moved_out_of_it():
+def test_a_file_moved_out_of_a_removed_directory_stays_where_it_was_moved():
     """A move out of it is durable where it went, and what was removed in it is let go."""
     names = UnsyncedNames()
     names.created(OTHER, "a", FILE)

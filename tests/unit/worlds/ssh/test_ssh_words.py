@@ -60,11 +60,11 @@ def test_what_is_no_host_is_refused(written):
 
 def test_the_configuration_of_ssh_fills_what_is_left_open():
     """An alias of ~/.ssh/config stands for its address, user, port and keys; what is written out wins."""
-    told = {"hostname": "10.0.0.9", "user": "ops", "port": "2200", "identityfile": ["/k"]}
+    reported = {"hostname": "10.0.0.9", "user": "ops", "port": "2200", "identityfile": ["/k"]}
 
-    place = parse_host("db", "me", lambda _name: told)
+    place = parse_host("db", "me", lambda _name: reported)
     assert (place.user, place.host, place.port, place.keys) == ("ops", "10.0.0.9", 2200, ("/k",))
-    assert parse_host("root@db:22", "me", lambda _name: told).shown == "root@10.0.0.9:22"
+    assert parse_host("root@db:22", "me", lambda _name: reported).shown == "root@10.0.0.9:22"
 
 
 def test_the_narrowest_reading_of_a_clock_holds_until_drift_has_made_it_wide():
@@ -108,10 +108,10 @@ def test_what_a_leader_commits_comes_after_what_others_made_durable():
     committed = Committed(at_ns=3_010, node="n1", incarnation=1, index=1, term=1)
     after = Appended(at_ns=3_020, node="n1", incarnation=1, entries=(), durable=True)
 
-    told = translator.lines(lines(committed, role(2_900, "leader"), appended, committed, after))
+    reported = translator.lines(lines(committed, role(2_900, "leader"), appended, committed, after))
 
     decoder = msgspec.json.Decoder(Committed | RoleChanged | Appended)
-    assert [decoder.decode(line).at_ns for line in told.splitlines()] == [
+    assert [decoder.decode(line).at_ns for line in reported.splitlines()] == [
         1_510, 1_510, 1_510, 1_610, 1_610
     ]  # fmt: skip
     assert translator.moment(3_015) == 1_610
@@ -120,19 +120,19 @@ def test_what_a_leader_commits_comes_after_what_others_made_durable():
 
 def test_frames_arrive_whole_however_they_were_cut():
     """Bytes come in any portions; what is no frame is refused, not waited for."""
-    said = [Call(1, "start", {"config": {"a": 1}}), FileChunk("disk.tar.gz", b"\0" * 300)]
-    data = b"".join(map(message_frame, said))
+    message = [Call(1, "start", {"config": {"a": 1}}), FileChunk("disk.tar.gz", b"\0" * 300)]
+    data = b"".join(map(message_frame, message))
 
     frames = FrameDecoder(ToAgent)
-    assert [m for at in range(len(data)) for m in frames.feed(data[at : at + 1])] == said
+    assert [m for at in range(len(data)) for m in frames.feed(data[at : at + 1])] == message
     with pytest.raises(ValueError, match="not a frame: b'bash: python3"):
         list(FrameDecoder(ToAgent).feed(b"bash: python3: command not found\n"))
     with pytest.raises(msgspec.ValidationError):
         list(FrameDecoder(ToAgent).feed(message_frame(Answer(1))))
 
 
-def test_of_a_trace_only_whole_lines_are_told(tmp_path):
-    """A torn last line waits; the next life may cut it off."""
+def test_of_a_trace_only_whole_lines_are_reported(tmp_path):
+    """A torn last line waits; the next incarnation may cut it off."""
     file = tmp_path / "trace.jsonl"
     tail = FileFollower(file, lines=True)
     assert list(tail.news()) == []
@@ -143,7 +143,7 @@ def test_of_a_trace_only_whole_lines_are_told(tmp_path):
     assert list(tail.news()) == [FileChunk("trace.jsonl", b"two\nthree\n")]
 
 
-def test_a_log_is_told_as_it_comes(tmp_path):
+def test_a_log_is_reported_as_it_comes(tmp_path):
     """Half a line of a log is news too; a big one comes in pieces."""
     file = tmp_path / "node.log"
     tail = FileFollower(file, lines=False)
@@ -175,7 +175,7 @@ def test_kernels_cut_where_every_user_may_and_the_harness_is_elsewhere():
     assert "would be cut off" in link_fault_obstacle({"n1": beside}, "cut")[0]
 
 
-def test_the_way_to_a_peer_is_read_from_its_route():
+def test_the_interface_to_a_peer_is_read_from_its_route():
     """Behind a gateway or on the same wire: the device is what counts."""
     assert device_of("10.0.0.2 dev eth0 src 10.0.0.1 uid 0 \\    cache ") == "eth0"
     assert device_of("10.9.0.2 via 10.0.0.1 dev ens3 src 10.0.0.7 uid 0") == "ens3"

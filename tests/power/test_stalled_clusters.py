@@ -35,26 +35,26 @@ class NeverAgrees(Raft):
 
 
 def judged(raft: type[Raft] | None, seed: int) -> dict[str, Any]:
-    """What the workload's own judge says of a run of the set with kills."""
+    """What the workload's own checker says of a run of the set with kills."""
     scenario = Scenario(
         workload="set", seed=seed, nodes=3, time_limit_s=3.0, rate=30.0, nemesis=["kill"]
     )
     tape = Tape(seed)
     plan = msgspec.structs.replace(make_plan(scenario, tape), parts=Components(raft=raft))
     results = simulate_plan(plan, tape).results
-    said = [one for one in results["evidence"] if one["checker"] == "liveness"]
-    return {**results["checkers"]["liveness"], "evidence": said}
+    output = [one for one in results["evidence"] if one["checker"] == "liveness"]
+    return {**results["checkers"]["liveness"], "evidence": output}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("broken", [HearsNoCommit, NeverAgrees])
-def test_a_cluster_that_stops_is_convicted(broken):
-    """Some of five seeds convict it, and name who stayed behind."""
+def test_a_cluster_that_stops_is_invalid(broken):
+    """Some of five seeds find it, and name who stayed behind."""
     verdicts = [judged(broken, seed) for seed in range(5)]
 
-    convicted = [verdict for verdict in verdicts if verdict["valid"] is False]
-    assert convicted
-    assert all(verdict["evidence"][0]["invariant"] == "L3" for verdict in convicted)
+    invalid = [verdict for verdict in verdicts if verdict["valid"] is False]
+    assert invalid
+    assert all(verdict["evidence"][0]["invariant"] == "L3" for verdict in invalid)
 
 
 @pytest.mark.slow

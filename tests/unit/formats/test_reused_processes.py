@@ -22,13 +22,13 @@ def source_of(text: str = "") -> Source:
 def lived(*events: tuple[int, str]) -> tuple[list[int], Source]:
     """The processes that events of (process, type) are told of, and the source with its notes."""
     source = source_of()
-    told = renumber_processes(
+    reported = renumber_processes(
         source, (Operation(process=who, type=kind, f="read") for who, kind in events)
     )
-    return [one.process for one in told], source
+    return [one.process for one in reported], source
 
 
-def test_processes_that_keep_the_law_stay() -> None:
+def test_processes_that_end_at_a_crash_keep_their_numbers() -> None:
     """Nothing is renamed, and nothing said, where nobody goes on; the nemesis may."""
     processes, source = lived(
         (0, "invoke"), (0, "info"), (1, "invoke"), (1, "ok"), (-1, "info"), (-1, "info")
@@ -39,8 +39,8 @@ def test_processes_that_keep_the_law_stay() -> None:
     assert not source.goes_on
 
 
-def test_each_life_has_its_number() -> None:
-    """Every operation behind an info belongs to the next life, and the notes say so once."""
+def test_a_process_gets_a_new_number_after_each_crash() -> None:
+    """Every operation behind an info belongs to the next incarnation, and the notes say so once."""
     processes, source = lived(
         (4, "invoke"), (4, "info"), (4, "invoke"), (4, "ok"), (4, "invoke"), (4, "info"),
         (5, "invoke"), (4, "invoke"), (4, "fail"), (5, "ok"),
@@ -59,7 +59,7 @@ def test_numbers_that_could_meet_are_refused() -> None:
 
 
 @pytest.mark.parametrize("goes_on", [False, True])
-def test_large_files_live_as_small_ones(goes_on: bool, monkeypatch) -> None:
+def test_large_files_are_renumbered_like_small_ones(goes_on: bool, monkeypatch) -> None:
     """A file that is scanned comes to the same processes."""
     monkeypatch.setattr(edn_scanned, "SCANNED_BYTES_MIN", 0)
     second = 0 if goes_on else 1
@@ -71,5 +71,5 @@ def test_large_files_live_as_small_ones(goes_on: bool, monkeypatch) -> None:
 
     events = edn_scanned.read_events(source_of(text))
 
-    told = [one.process for one in jepsen_edn.read(source_of(text))]
-    assert events.process.tolist() == told == [0, 0, *[PROCESS_OFFSET if goes_on else 1] * 2]
+    reported = [one.process for one in jepsen_edn.read(source_of(text))]
+    assert events.process.tolist() == reported == [0, 0, *[PROCESS_OFFSET if goes_on else 1] * 2]
