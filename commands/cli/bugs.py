@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -14,9 +13,16 @@ import click
 import msgspec
 
 from commands.cli.exit_codes import Exit
-from commands.cli.options import check_store, output_options, scheduler_option, store_option
+from commands.cli.options import (
+    check_store,
+    jobs_option,
+    output_options,
+    scheduler_option,
+    store_option,
+)
 from commands.cli.output import print_json
 from commands.cli.parameter_types import DURATION, LIST, unknown_name
+from commands.cli.progress import progress
 from harness.version import VERSION
 
 if TYPE_CHECKING:
@@ -76,13 +82,7 @@ def list_bugs(json: bool) -> int:
     type=DURATION,
     help="Maximum CPU time per bug; the number of seeds is limited too.",
 )
-@click.option(
-    "--jobs",
-    type=click.IntRange(1, 256),
-    default=os.cpu_count() or 1,
-    metavar="N",
-    help="Worker processes (default: one per core).",
-)
+@jobs_option
 @click.option(
     "--blind",
     is_flag=True,
@@ -107,7 +107,6 @@ def score_bugs(
     """Search for every bug in simulation; exit with 1 if one is missed."""
     from commands.campaign.search.bug_score import score
     from commands.campaign.search.dask_pool import dask_pool
-    from commands.cli.progress import progress
     from commands.cli.scenarios import USUAL
 
     check_store(store)

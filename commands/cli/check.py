@@ -19,8 +19,11 @@ import click
 import msgspec
 
 from cluster.command_name import CALLED
+from commands.cli.exit_codes import Exit, exit_for
 from commands.cli.parameter_types import DURATION, LIST
+from harness.checkers.checker import merge_valid
 from harness.errors import RunFailed, UserMistake
+from harness.run_result import CheckResult
 
 __all__ = ["command"]
 
@@ -135,8 +138,6 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
     """
     from commands.cli.check_file import check, model_for, print_check, result_line
     from commands.cli.error_handling import save_traceback
-    from commands.cli.exit_codes import Exit, exit_for
-    from harness.checkers.checker import merge_valid
     from harness.checkers.linearizable.compiled import on_compilation
     from harness.history.shown import short_lines
     from harness.history.values import plain
@@ -147,7 +148,7 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
     model_for(options)
     if not quiet:
         on_compilation(_print_compiling)
-    all_results: list[dict[str, Any]] = []
+    all_results: list[CheckResult] = []
     worst = Exit.VALID
     for path in files:
         try:
@@ -161,7 +162,7 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
             expected = isinstance(error, (UserMistake, RunFailed))
             message = short_lines(str(error)) if expected else save_traceback(error)
             click.echo(f"reprise: {message}", err=True)
-            all_results.append({"valid": "unknown", "file": str(path), "error": message})
+            all_results.append(CheckResult(valid="unknown", file=str(path), error=message))
             click.echo(result_line(all_results[-1]))
             continue
         checked.results["file"] = str(path)
@@ -173,7 +174,7 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
         page = _write_report(checked, path, values, files)
         if page is not None and len(files) == 1:
             click.echo(f"  report: {page}")
-    valid = merge_valid([results["valid"] for results in all_results])
+    valid = merge_valid([results.valid for results in all_results])
     if json:
         output = all_results[0] if len(files) == 1 else {"valid": valid, "files": all_results}
         click.echo(msgspec.json.encode(output, enc_hook=plain).decode())

@@ -16,11 +16,12 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 import msgspec
 
-from commands.cli.output import VERDICT_WORDS
 from commands.cli.parameter_types import unknown_name
+from harness.checkers.checker import verdict_word
 from harness.errors import RunFailed, UserMistake
 from harness.history.shown import printable, short_lines, shortened
 from harness.history.values import Keyword, plain
+from harness.run_result import CheckResult
 
 if TYPE_CHECKING:
     from harness.check.models import Judge
@@ -85,7 +86,7 @@ class CheckOptions(msgspec.Struct, frozen=True, kw_only=True):
 class CheckedFile(msgspec.Struct, frozen=True):
     """The results of one file, and its history."""
 
-    results: dict[str, Any]
+    results: CheckResult
     columns: Any
 
 
@@ -117,19 +118,19 @@ def _check(path: Path, wish: CheckOptions) -> CheckedFile:
         raise UserMistake(f"{path}: {TOO_DEEP}") from None
     except MemoryError:
         raise RunFailed(f"not enough memory to judge {path}") from None
-    results = {
-        "valid": verdict.valid,
-        "file": str(path),
-        "format": question.format_name,
-        "model": wish.model,
-        "words": judge.words,
-        "operations": len(question.columns),
-        "torn": short_lines(question.torn),
-        "notes": [short_lines(note) for note in question.notes],
-        "facts": verdict.facts,
-        "evidence": [_shortened(found) for found in verdict.evidence],
-        "wall_s": round(time.perf_counter() - began_s, 3),
-    }
+    results = CheckResult(
+        valid=verdict.valid,
+        file=str(path),
+        format=question.format_name,
+        model=wish.model,
+        words=judge.words,
+        operations=len(question.columns),
+        torn=short_lines(question.torn),
+        notes=[short_lines(note) for note in question.notes],
+        facts=verdict.facts,
+        evidence=[_shortened(found) for found in verdict.evidence],
+        wall_s=round(time.perf_counter() - began_s, 3),
+    )
     return CheckedFile(results, question.columns)
 
 
@@ -228,21 +229,21 @@ def result_line(results: Mapping[str, Any]) -> str:
     """Return ``file<TAB>true``, as elle-cli and Knossos print it, or ``unreadable`` if the file has
     an error.
     """
-    valid = "unreadable" if "error" in results else results["valid"]
-    return f"{results['file']}\t{valid if isinstance(valid, str) else str(valid).lower()}"
+    results = CheckResult.of(results)
+    valid = "unreadable" if results.error else results.valid
+    return f"{results.file}\t{valid if isinstance(valid, str) else str(valid).lower()}"
 
 
 def print_check(results: Mapping[str, Any]) -> None:
     """Print the verdict, time, facts and first findings of one file."""
-    size = (
-        f"{results['operations']:,} operations ({results['format']}) in {results['wall_s']:.2f} s"
-    )
-    lines = [f"{VERDICT_WORDS[results['valid']]}  {results['file']}: {results['words']}, {size}"]
-    lines += [f"  {_describe_fact(fact, value)}" for fact, value in results["facts"].items()]
-    lines += [f"  note: {note}" for note in results["notes"]]
-    if results["torn"]:
-        lines.append(f"  ignored an incomplete last line: {results['torn'][:40]!r}")
-    evidence = results["evidence"]
+    results = CheckResult.of(results)
+    size = f"{results.operations:,} operations ({results.format}) in {results.wall_s:.2f} s"
+    lines = [f"{verdict_word(results.valid).upper()}  {results.file}: {results.words}, {size}"]
+    lines += [f"  {_describe_fact(fact, value)}" for fact, value in results.facts.items()]
+    lines += [f"  note: {note}" for note in results.notes]
+    if results.torn:
+        lines.append(f"  ignored an incomplete last line: {results.torn[:40]!r}")
+    evidence = results.evidence
     for finding in evidence[:FINDINGS_SHOWN]:
         first, *more = finding["what"].split("\n")
         lines += [f"  ! {first}", *(f"    {line}" for line in more)]
@@ -274,7 +275,7 @@ def write_check_report(checked: CheckedFile, folder: Path, command: str) -> Path
     folder.mkdir(parents=True, exist_ok=True)
     for old in folder.glob("*/[0-9]*.svg"):
         old.unlink()
-    evidence = results["evidence"][:FINDINGS_MAX]
+    evidence = results.evidence[:FINDINGS_MAX]
     shown = [_operations_of(finding, checked.columns) for finding in evidence]
     page = folder / "report.html"
     page.write_text(render_check(results, shown, command), encoding="utf-8")

@@ -24,6 +24,7 @@ from typing import Final
 import click
 
 from cluster.command_name import CALLED
+from cluster.worlds.errors import WorldFailed, WorldMissing
 from commands.cli.exit_codes import Exit
 
 __all__ = ["command", "examine"]
@@ -70,7 +71,6 @@ def _local() -> str:
 
 def _docker() -> str:
     from cluster.worlds.docker.daemon import connect, require_daemon_here, require_host
-    from cluster.worlds.errors import WorldMissing
 
     try:
         client = connect()
@@ -89,7 +89,6 @@ def _node_image() -> str:
     from cluster.worlds.docker.base import OFFICIAL
     from cluster.worlds.docker.daemon import connect
     from cluster.worlds.docker.image import present_image
-    from cluster.worlds.errors import WorldMissing
 
     try:
         client = connect()
@@ -110,7 +109,6 @@ def _node_image() -> str:
 
 
 def _ssh() -> str:
-    from cluster.worlds.errors import WorldFailed, WorldMissing
     from cluster.worlds.ssh.agent_pool import examine
     from commands.campaign.run.places import reach_from_environment
 
@@ -157,7 +155,6 @@ def _describe_host(missing: Mapping[str, tuple[str, str]]) -> str:
 
 
 def _mounted_disks() -> str:
-    from cluster.worlds.errors import WorldFailed, WorldMissing
     from cluster.worlds.host.power_disk.power_disk import PowerDisk
 
     with tempfile.TemporaryDirectory() as folder:
@@ -173,7 +170,6 @@ def _mounted_disks() -> str:
 
 
 def _isolated_hosts() -> str:
-    from cluster.worlds.errors import WorldMissing
     from cluster.worlds.isolated.unprivileged import require_isolation
 
     try:
@@ -202,7 +198,6 @@ def _systems() -> str:
 
 
 def _kernel_disks() -> str:
-    from cluster.worlds.errors import WorldMissing
     from cluster.worlds.host.loop_disk import require_loop_disks
 
     try:

@@ -16,22 +16,28 @@ import msgspec
 from commands.cli.exit_codes import Exit, exit_for
 from commands.cli.options import (
     Request,
+    bug_option,
     check_store,
+    known,
     output_options,
     request_from,
     scenario_options,
     store_option,
 )
-from commands.cli.output import VERDICT_WORDS, print_json
+from commands.cli.output import print_result
 from commands.cli.parameter_types import DURATION, KEY_VALUE
+from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
 from commands.cli.workload_list import WorkloadCommand
+from harness.checkers.checker import verdict_word
+from harness.checkers.invariant_names import name_of
 from harness.errors import UserMistake
+from harness.scenario import Scenario, check_names
+from harness.store import Store, open_run
 
 if TYPE_CHECKING:
     from commands.campaign.explore.crash_pairs import Schedules
     from commands.campaign.explore.disk_images import ImageCoverage
-    from harness.scenario import Scenario
 
 __all__ = ["command"]
 
@@ -147,7 +153,6 @@ def images(*, bound: int, passes: int, **values: Any) -> int:
     power loss at a crash point could leave.
     """
     from commands.campaign.explore.disk_images import explore_images
-    from commands.cli.progress import progress
 
     request, scenario = _scenario_from(values)
     with progress("starting nodes", 0, quiet=request.quiet) as bar:
@@ -159,19 +164,11 @@ def images(*, bound: int, passes: int, **values: Any) -> int:
                 done, f"of {of} crash point passes" + (f", {wrong} findings" if wrong else "")
             ),
         )
-    if not (request.json and request.quiet):
-        click.echo(_describe_images(covered, scenario, bound))
-    if request.json:
-        about = {"workload": scenario.workload, "seed": scenario.seed, "bug": scenario.bug}
-        print_json(
-            {
-                "valid": covered.valid,
-                **about,
-                "bound": bound,
-                **msgspec.to_builtins(covered),
-                "missed": covered.missed,
-            }
-        )
+    about = {"workload": scenario.workload, "seed": scenario.seed, "bug": scenario.bug}
+    counts = {"bound": bound, **msgspec.to_builtins(covered), "missed": covered.missed}
+    text = _describe_images(covered, scenario, bound)
+    results = {"valid": covered.valid, **about, **counts}
+    print_result(text, results, json=request.json, quiet=request.quiet)
     return exit_for(covered.valid)
 
 
@@ -202,9 +199,7 @@ def images(*, bound: int, passes: int, **values: Any) -> int:
     metavar="N",
     help="Seed of the run.",
 )
-@click.option(
-    "--bug", metavar="ID", help="Run the cluster with this seeded bug (see reprise bugs list)."
-)
+@bug_option
 @store_option
 @output_options
 def crashes(
@@ -226,10 +221,6 @@ def crashes(
     """
     from commands.campaign.explore.crash_pairs import explore_crashes
     from commands.campaign.run.jobs import run_seed
-    from commands.cli.options import known
-    from commands.cli.progress import progress
-    from harness.scenario import Scenario, check_names
-    from harness.store import Store, open_run
     from reports.loading import write_report
 
     check_store(store)
@@ -244,13 +235,10 @@ def crashes(
         )
     run = ""
     if found.failed is not None:
-        start_time = start_time_now()
-        run = str(run_seed(found.failed, Store(store), start_time)["run"])
+        run = run_seed(found.failed, Store(store), start_time_now()).run
         write_report(open_run(Path(run)))
-    if not (json and quiet):
-        click.echo(_describe_crashes(found, scenario, run))
-    if json:
-        print_json({"workload": scenario.workload, **msgspec.to_builtins(found), "run": run})
+    results = {"workload": scenario.workload, **msgspec.to_builtins(found), "run": run}
+    print_result(_describe_crashes(found, scenario, run), results, json=json, quiet=quiet)
     return exit_for(found.valid)
 
 
@@ -267,7 +255,7 @@ def _describe_crashes(found: Schedules, scenario: Scenario, run: str) -> str:
     both, one, none = (found.struck[crashed] for crashed in (2, 1, 0))
     run_name = f"{scenario.workload}, seed {scenario.seed}"
     lines = [
-        f"{VERDICT_WORDS[found.valid]}  {run_name}: {tried}, {result}",
+        f"{verdict_word(found.valid).upper()}  {run_name}: {tried}, {result}",
         f"  {scope}",
         f"  both nodes crashed in {both:,} schedules, one in {one:,}, none in {none:,}",
     ]
@@ -304,13 +292,15 @@ def _describe_images(covered: ImageCoverage, scenario: Scenario, bound: int) -> 
         f"up to {covered.choices_max} unsynced sectors and directory entries at once"
     )
     lines = [
-        f"{VERDICT_WORDS[covered.valid]}  {scenario.workload}, seed {scenario.seed}: {what}",
+        f"{verdict_word(covered.valid).upper()}  {scenario.workload}, seed {scenario.seed}: {what}",
         f"  {where}",
         f"  every combination of {covered.complete} passes{bounded}",
     ]
     if covered.missed:
         lines.append(f"  not passed in this run: {', '.join(covered.missed)}")
-    lines += [f"  ! {found['invariant']}: {found['what']}" for found in covered.findings[:_SHOWN]]
+    lines += [
+        f"  ! {name_of(found['invariant'])}: {found['what']}" for found in covered.findings[:_SHOWN]
+    ]
     if covered.findings_found > _SHOWN:
         lines.append(f"  ! and {covered.findings_found - _SHOWN} more")
     return "\n".join(lines)

@@ -4,22 +4,27 @@ running cluster.
 
 from __future__ import annotations
 
+import asyncio
 import math
 import shutil
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, get_args
 
-import click
 import msgspec
 
 from cluster.command_name import CALLED
+from commands.campaign.run.world_errors import world_errors
 from commands.cli.exit_codes import exit_for
 from commands.cli.isolation import ensure_isolation
 from commands.cli.options import check_store
-from commands.cli.output import VERDICT_WORDS, print_json
+from commands.cli.output import print_result
+from commands.cli.progress import Progress, progress
 from commands.cli.timestamps import start_time_now
-from harness.errors import RunFailed, UserMistake
+from harness.checkers.checker import verdict_word
+from harness.errors import UserMistake
+from harness.scenario import Scenario
+from harness.store import RunFolder, Store, folder_name, open_run
 
 if TYPE_CHECKING:
     from cluster.systems.system import System
@@ -48,13 +53,13 @@ def explore_one_system(
 ) -> int:
     """Explore one node of the system `name` and print what was found; return the exit code."""
     from cluster.worlds.host.power_disk.power_disk import NameRule
+    from commands.campaign.explore.operation_crashes import explore_system
     from commands.campaign.systems.catalogue import load_system, name_of, with_options
     from commands.campaign.systems.plan import NAME_RULE
-    from harness.store import RunFolder, Store, folder_name
 
     kind = load_system(name, _OTHER_EXPLORERS)
     own = dict(options)
-    rule = "ext4" if NAME_RULE in kind.options else own.pop(NAME_RULE, "ext4")
+    rule: Any = "ext4" if NAME_RULE in kind.options else own.pop(NAME_RULE, "ext4")
     if rule not in get_args(NameRule):
         raise UserMistake(f"option {NAME_RULE}: allowed: {', '.join(get_args(NameRule))}")
     system = with_options(kind, own)
@@ -62,11 +67,20 @@ def explore_one_system(
     check_store(store)
     ensure_isolation()
     folder = store.absolute() / folder_name(f"explore-{name_of(kind)}") / start_time_now()
-    limits = {"crashes_max": crashes_max, "budget_s": budget_s or math.inf}
     try:
-        found = _explore(
-            system, folder, load=load, power=power, only=only, rule=rule, quiet=quiet, **limits
-        )
+        with world_errors(), progress("killing", 0, quiet=quiet) as bar:
+            exploring = explore_system(
+                system,
+                folder,
+                load=load,
+                power=power,
+                name_rule=rule,
+                only=only,
+                crashes_max=crashes_max,
+                budget_s=budget_s or math.inf,
+                progress=_counting(bar),
+            )
+            found = asyncio.run(exploring)
     except BaseException:
         if not any(folder.glob("*/data")):  # no finding was kept
             Store(store).remove(RunFolder(folder))
@@ -104,9 +118,6 @@ def explore_running_cluster(
     from commands.campaign.explore.cluster_crashes import explore_cluster
     from commands.campaign.subjects.catalogue import subject_of
     from commands.campaign.systems.catalogue import load_system, name_of
-    from commands.cli.progress import progress
-    from harness.scenario import Scenario
-    from harness.store import Store, folder_name, open_run
     from reports.loading import write_report
 
     if at is not None:
@@ -137,9 +148,7 @@ def explore_running_cluster(
             power=power,
             crashes_max=crashes_max,
             budget_s=budget_s or CLUSTER_BUDGET_S,
-            progress=lambda done, of, wrong: bar.at(
-                done, f"of {of} crashes" + (f", {wrong} findings" if wrong else "")
-            ),
+            progress=_counting(bar),
         )
     for one in found.findings:
         write_report(open_run(Path(one.folder)))
@@ -165,11 +174,8 @@ def _print(
     found: OperationCrashes, system: str, lines: list[str], *, json: bool, quiet: bool
 ) -> dict[str, Any]:
     """Print `lines`, the result as JSON, or both; return the result."""
-    if not (json and quiet):
-        click.echo("\n".join(lines))
     result = {"valid": found.valid, "system": system, **msgspec.to_builtins(found)}
-    if json:
-        print_json(result)
+    print_result("\n".join(lines), result, json=json, quiet=quiet)
     return result
 
 
@@ -184,44 +190,11 @@ def _crash(at: str, *, power: bool) -> DiskCrash:
     return msgspec.convert({"operation": kind, "number": int(number), "power": power}, DiskCrash)
 
 
-def _explore(
-    system: Any,
-    folder: Path,
-    *,
-    load: bool,
-    power: bool,
-    only: DiskCrash | None,
-    rule: Any,
-    quiet: bool,
-    **limits: Any,
-) -> OperationCrashes:
-    import asyncio
-
-    from cluster.worlds.errors import WorldFailed, WorldMissing
-    from commands.campaign.explore.operation_crashes import explore_system
-    from commands.cli.progress import progress
-
-    try:
-        with progress("killing", 0, quiet=quiet) as bar:
-            return asyncio.run(
-                explore_system(
-                    system,
-                    folder,
-                    load=load,
-                    power=power,
-                    name_rule=rule,
-                    only=only,
-                    **limits,
-                    progress=lambda done, of, wrong: bar.at(
-                        done, f"of {of} crashes" + (f", {wrong} findings" if wrong else "")
-                    ),
-                )
-            )
-    except WorldMissing as missing:
-        remedy = f"; try: {missing.remedy}" if missing.remedy else ""
-        raise UserMistake(f"{missing}{remedy}") from None
-    except WorldFailed as failure:
-        raise RunFailed(str(failure)) from failure
+def _counting(bar: Progress) -> Callable[[int, int, int], None]:
+    """Return the function that shows the crashes done, all crashes and the findings."""
+    return lambda done, of, wrong: bar.at(
+        done, f"of {of} crashes" + (f", {wrong} findings" if wrong else "")
+    )
 
 
 def _describe(found: OperationCrashes, name: str, phase: str, *, power: bool) -> list[str]:
@@ -232,7 +205,7 @@ def _describe(found: OperationCrashes, name: str, phase: str, *, power: bool) ->
         wrong = f"{len(found.findings)} of them with findings"
     how = "power lost" if power else "killed"
     lines = [
-        f"{VERDICT_WORDS[found.valid]}  {name}: {how} at {found.struck} points of {phase}, {wrong}",
+        f"{verdict_word(found.valid).upper()}  {name}: {how} at {found.struck} points of {phase}, {wrong}",
         f"  without crashes: {operations}",
     ]
     if found.struck < found.crashes:

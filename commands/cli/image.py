@@ -6,6 +6,9 @@ import time
 
 import click
 
+from commands.campaign.run.world_errors import world_errors
+from commands.cli.exit_codes import Exit
+
 __all__ = ["command"]
 
 
@@ -23,9 +26,6 @@ def command(base: str) -> int:
     """Build the image for nodes, unless it is up to date, and print its name."""
     from cluster.worlds.docker.daemon import connect
     from cluster.worlds.docker.image import node_image
-    from cluster.worlds.errors import WorldFailed, WorldMissing
-    from commands.cli.exit_codes import Exit
-    from harness.errors import RunFailed, UserMistake
 
     started_s = time.monotonic()
     built = []
@@ -34,13 +34,8 @@ def command(base: str) -> int:
         built.append(line)
         click.echo(f"reprise: {line}", err=True)
 
-    try:
+    with world_errors():
         tag = node_image(connect(), base, say)
-    except WorldMissing as missing:
-        remedy = f"; try: {missing.remedy}" if missing.remedy else ""
-        raise UserMistake(f"{missing}{remedy}") from None
-    except WorldFailed as failure:
-        raise RunFailed(str(failure)) from failure
     took_s = time.monotonic() - started_s
     click.echo(f"{tag} {'built' if built else 'is up to date'} ({took_s:.1f} s)")
     return Exit.VALID

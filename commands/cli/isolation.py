@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING
 
 import click
 
-from harness.errors import UserMistake
+from commands.campaign.run.world_errors import world_errors
+from harness.scenario import Scenario
 
 if TYPE_CHECKING:
     from cluster.worlds.ssh.addresses import SshAccess
-    from harness.scenario import Scenario
 
 __all__ = ["ensure_isolation", "prepare_worlds"]
 
@@ -31,11 +31,7 @@ def ensure_isolation() -> None:
 
     Call it before anything is done. Raises UserMistake with what to install or to allow.
     """
-    from cluster.worlds.errors import WorldMissing
     from cluster.worlds.isolated.unprivileged import enter_user_namespace
 
-    try:
+    with world_errors("--system cannot run here: "):
         enter_user_namespace()
-    except WorldMissing as missing:
-        remedy = f"; try: {missing.remedy}" if missing.remedy else ""
-        raise UserMistake(f"--system cannot run here: {missing}{remedy}") from None

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import tempfile
 import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
 
+from commands.campaign.run.world_errors import world_errors
 from commands.cli.exit_codes import exit_for
 from commands.cli.isolation import ensure_isolation
 from commands.cli.options import output_options
+from commands.cli.output import print_result
 from commands.cli.parameter_types import KEY_VALUE
-from harness.errors import RunFailed, UserMistake
+from commands.cli.progress import progress
+from harness.checkers.checker import verdict_word
 
 if TYPE_CHECKING:
     from commands.campaign.systems.client_lint import MethodLint
@@ -42,11 +46,7 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
     Replies of the database are lost on purpose. A client that then reports a failure, or sends the
     request again, makes a healthy database look broken, or hides that it is.
     """
-    import tempfile
-
     from commands.campaign.systems.catalogue import load_system, name_of, with_options
-    from commands.cli.output import VERDICT_WORDS, print_json
-    from commands.cli.progress import progress
 
     kind = load_system(
         system, "the client of the reference cluster has tests of its own; name another system"
@@ -60,30 +60,22 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
     ):
         found, unchecked, failure = _lint(under_test, Path(folder))
     valid = _verdict(found)
-    if not (json and quiet):
-        lost = sum(one.lost for one in found)
-        took_s = time.monotonic() - started_s
-        click.echo(f"{VERDICT_WORDS[valid]}  client of {name}: {lost} lost replies, {took_s:.0f} s")
-        for line in [f"    {failure}"] if failure else _lines(found, unchecked):
-            click.echo(line)
-    if json:
-        print_json(
-            {
-                "valid": valid,
-                "system": name,
-                "methods": {
-                    one.method: {
-                        "valid": _verdict([one]),
-                        "lost_replies": one.lost,
-                        "problem": one.problem,
-                        "failure": one.failure,
-                    }
-                    for one in found
-                },
-                "unchecked": unchecked,
-                "failure": failure,
-            }
-        )
+    lost, took_s = sum(one.lost for one in found), time.monotonic() - started_s
+    lines = [
+        f"{verdict_word(valid).upper()}  client of {name}: {lost} lost replies, {took_s:.0f} s"
+    ]
+    lines += [f"    {failure}"] if failure else _lines(found, unchecked)
+    methods = {
+        one.method: {
+            "valid": _verdict([one]),
+            "lost_replies": one.lost,
+            "problem": one.problem,
+            "failure": one.failure,
+        }
+        for one in found
+    }
+    results = {"valid": valid, "system": name, "methods": methods, "unchecked": unchecked}
+    print_result("\n".join(lines), {**results, "failure": failure}, json=json, quiet=quiet)
     return exit_for(valid)
 
 
@@ -102,11 +94,11 @@ def _lines(found: list[MethodLint], unchecked: list[str]) -> list[str]:
     width = max([len(one.method) for one in found], default=0)
     lines = []
     for one in found:
-        said = one.problem or "a lost reply leaves its outcome unknown"
+        outcome = one.problem or "a lost reply leaves its outcome unknown"
         if not one.problem and not one.confirmed:
             reason = one.failure or "it had no effect whose reply could be lost"
-            said = f"not checked: {reason}"
-        lines.append(f"  {'!' if one.problem else ' '} {one.method:{width}}  {said}")
+            outcome = f"not checked: {reason}"
+        lines.append(f"  {'!' if one.problem else ' '} {one.method:{width}}  {outcome}")
     if unchecked:
         lines.append(
             f"    not checked: {', '.join(unchecked)} (the client cannot read back what they do)"
@@ -121,15 +113,10 @@ def _lint(system: Any, folder: Path) -> tuple[list[MethodLint], list[str], str]:
 
     Return the verdicts, the names of other methods, and why there is no client, if so.
     """
-    from cluster.worlds.errors import WorldFailed, WorldMissing
     from commands.campaign.systems.client_lint import ClientFails, lint_system
 
     try:
-        return *lint_system(system, folder), ""
+        with world_errors():
+            return *lint_system(system, folder), ""
     except ClientFails as failure:
         return [], [], str(failure)
-    except WorldMissing as missing:
-        remedy = f"; try: {missing.remedy}" if missing.remedy else ""
-        raise UserMistake(f"{missing}{remedy}") from None
-    except WorldFailed as failure:
-        raise RunFailed(str(failure)) from failure

@@ -16,13 +16,22 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import click
+import msgspec
 
 from commands.cli.exit_codes import Exit
-from commands.cli.options import output_options, scheduler_option, store_option
+from commands.cli.options import (
+    check_store,
+    known,
+    output_options,
+    read_text,
+    scheduler_option,
+    store_option,
+)
+from commands.cli.output import print_result
+from commands.cli.progress import Progress, progress
 from harness.errors import UserMistake
 
 if TYPE_CHECKING:
-    from commands.cli.progress import Progress
     from harness.records.night_folder import NightFolder
     from harness.records.night_plan import NightPlan, Step
     from harness.records.night_progress import Outcome
@@ -54,8 +63,6 @@ def command(plan: Path, scheduler: str, store: Path, json: bool, quiet: bool) ->
     Write an index page, JUnit XML and a text summary to STORE/nights. The exit code is that of the
     worst entry.
     """
-    from commands.cli.options import check_store, read_text
-    from commands.cli.progress import progress
     from harness.records.night_folder import open_night
 
     check_store(store)
@@ -70,7 +77,6 @@ def command(plan: Path, scheduler: str, store: Path, json: bool, quiet: bool) ->
 
 def _load(plan: Path, text: str) -> NightPlan:
     from commands.campaign.nightly.plan import PlanContext, load_plan
-    from commands.cli.options import known, read_text
     from commands.cli.scenarios import USUAL
 
     about = PlanContext(
@@ -227,20 +233,10 @@ def _stop(process: Any) -> None:
 
 def _print_result(plan: NightPlan, night: NightFolder, *, json: bool, quiet: bool) -> int:
     """Print the summary and return the exit code."""
-    from commands.cli.output import print_json
     from harness.records.night_progress import grade, worst
 
     outcomes = night.progress().outcomes
     grades = [grade(step, outcomes[number]) for number, step in enumerate(plan.steps)]
-    if not (json and quiet):
-        click.echo(night.summary.read_text(encoding="utf-8"), nl=False)
-        click.echo(f"  store: {night.path.parents[2]}")
-    if json:
-        print_json(_json_of(night))
+    text = f"{night.summary.read_text(encoding='utf-8')}  store: {night.path.parents[2]}"
+    print_result(text, msgspec.json.decode(night.results.read_bytes()), json=json, quiet=quiet)
     return _EXITS[worst(grades)]
-
-
-def _json_of(night: NightFolder) -> Any:
-    import msgspec
-
-    return msgspec.json.decode(night.results.read_bytes())

@@ -69,7 +69,7 @@ def run_entry(
             if number not in done or done[number].interrupted:
                 seeded = msgspec.structs.replace(scenario, seed=seed) if step.fresh else scenario
                 summary = _run_scenario(step, seeded, store, folder, scheduler)
-                stored = open_run(Path(summary["run"]))
+                stored = open_run(Path(summary.run))
                 write_report(stored)
                 write_run(folder, number, run_line(summary, _latencies_ns(stored)))
     except KeyboardInterrupt:

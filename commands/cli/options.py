@@ -8,6 +8,7 @@ imported when a request is read, not for ``--help``.
 from __future__ import annotations
 
 import errno
+import os
 import tempfile
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -20,17 +21,30 @@ import msgspec
 from commands.cli.find_run import StoredPath
 from commands.cli.parameter_types import DURATION, KEY_VALUE, LIST, unknown_name
 from harness.errors import UserMistake
+from harness.scenario import (
+    ALL_NEMESES,
+    NO_NEMESIS,
+    PROFILE,
+    SURVIVABLE,
+    Known,
+    Scenario,
+    ScenarioError,
+    check_names,
+    load_scenario,
+    parse_concurrency,
+)
+from harness.store import RunFolder
 
 if TYPE_CHECKING:
     from commands.campaign.subjects.interface import Subject
-    from harness.scenario import Known, Scenario
-    from harness.store import RunFolder
 
 __all__ = [
     "WORLDS",
     "Request",
+    "bug_option",
     "check_store",
     "host_options",
+    "jobs_option",
     "known",
     "known_in",
     "output_options",
@@ -89,8 +103,6 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
         """Return the scenario of one run. Options override the file, the file overrides the
         defaults.
         """
-        from harness.scenario import Scenario
-
         base = self.file or Scenario(workload=workload)
         return msgspec.structs.replace(
             base, **self.changes, workload=workload, world=world, seed=seed
@@ -100,7 +112,6 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
 def known() -> Known:
     """Return every name that a scenario may contain."""
     from cluster.reference.bugs.catalogue import CATALOGUE
-    from harness.scenario import ALL_NEMESES, NO_NEMESIS, SURVIVABLE, Known
     from nemesis.catalogue import NEMESES, OPERATIONS
     from workloads.catalogue import WORKLOADS
 
@@ -137,7 +148,6 @@ def _named(values: Mapping[str, Any], what: str) -> tuple[str, ...]:
 def _scenario_in(path: Path, names: Known) -> Scenario:
     """Read the scenario file `path`. Raise UserMistake with its name."""
     from commands.campaign.subjects.catalogue import scenario_from_file
-    from harness.scenario import ScenarioError, load_scenario
 
     try:
         return scenario_from_file(load_scenario(read_text(path), names), path)
@@ -148,7 +158,6 @@ def _scenario_in(path: Path, names: Known) -> Scenario:
 def request_from(values: Mapping[str, Any]) -> Request:
     """Return the parsed options as a checked request. Raise UserMistake for an unknown name."""
     from commands.campaign.extensions import register
-    from harness.scenario import Scenario, check_names, parse_concurrency
 
     folder = values["scenario"].parent if values["scenario"] else None
     register(_named(values, "workload"), _named(values, "nemesis"), folder)
@@ -213,7 +222,6 @@ def _changes(values: Mapping[str, Any], base: Scenario) -> dict[str, Any]:
         from commands.campaign.systems.catalogue import full_name
 
         changes["system"] = full_name(values["system"])
-    from harness.scenario import PROFILE
 
     if values["nemesis"] is not None:
         changes["nemesis"] = list(values["nemesis"])
@@ -273,7 +281,6 @@ store_option: Final = click.option(
     is_eager=True,  # paths of runs may be relative to it
     help="Folder for the results of runs.",
 )
-"""The option ``--store``."""
 
 system_option: Final = click.option(
     "--system",
@@ -281,7 +288,18 @@ system_option: Final = click.option(
     help="Test this program instead of our own cluster, such as redis, ./mydb.py or ./mydb.toml "
     "(see docs/systems.md).",
 )
-"""The option ``--system``."""
+
+bug_option: Final = click.option(
+    "--bug", metavar="ID", help="Run the cluster with this seeded bug (see reprise bugs list)."
+)
+
+jobs_option: Final = click.option(
+    "--jobs",
+    type=click.IntRange(1, 256),
+    default=os.cpu_count() or 1,
+    metavar="N",
+    help="Worker processes (default: one per core).",
+)
 
 _SCENARIO_OPTIONS: Final = (
     click.option("--nodes", type=click.IntRange(1, 99), metavar="N", help="Number of nodes."),
@@ -321,9 +339,7 @@ _SCENARIO_OPTIONS: Final = (
         metavar="N",
         help="Run exactly this seed; a search starts with it.",
     ),
-    click.option(
-        "--bug", metavar="ID", help="Run the cluster with this seeded bug (see reprise bugs list)."
-    ),
+    bug_option,
     click.option(
         "--compat",
         type=click.Choice(COMPATS),

@@ -6,6 +6,7 @@ Change labels and wording here; the commands decide what is printed.
 from __future__ import annotations
 
 import shlex
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -14,9 +15,13 @@ import click
 import msgspec
 
 from cluster.command_name import CALLED, as_called
+from harness.checkers.checker import UNKNOWN, verdict_word
 from harness.checkers.finding_order import FindingKind, alike
 from harness.checkers.finding_order import summary as summary_of
+from harness.checkers.invariant_names import named_cause
 from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
+from harness.records.failure_cause import Cause
+from harness.run_result import Summary
 from harness.store import open_run
 from harness.verdict import STIMULI
 from reports.totals import totals
@@ -27,10 +32,12 @@ __all__ = [
     "finish",
     "print_json",
     "print_reproduction",
+    "print_result",
     "print_summary",
 ]
 
-VERDICT_WORDS: Final[dict[Any, str]] = {True: "VALID", False: "INVALID", "unknown": "UNKNOWN"}
+VERDICT_WORDS: Final = {valid: verdict_word(valid).upper() for valid in (True, False, UNKNOWN)}
+"""Only for programs that import it."""
 
 FINDINGS_SHOWN = 3
 CAUSES_SHOWN = 10
@@ -40,67 +47,63 @@ def finish(summary: Mapping[str, Any], *, quiet: bool) -> None:
     """Write the HTML reports of a run or search, and print its summary unless `quiet`."""
     from reports.loading import write_report
 
-    folder = open_run(Path(summary["run"]))
-    write_report(folder)
-    for group in summary.get("causes", []):
-        if group["run"] not in ("", summary["run"]):
-            write_report(open_run(Path(group["run"])))
+    summary = Summary.of(summary)
+    for run in dict.fromkeys([summary.run, *(group["run"] for group in summary.causes)]):
+        if run:
+            write_report(open_run(Path(run)))
     if not quiet:
         print_summary(summary)
 
 
 def print_reproduction(summary: Mapping[str, Any]) -> None:
     """Print whether the failure of a run was reproduced in another run or world."""
-    cause = _describe_cause(summary["cause"])
-    other_causes = [_describe_cause(other) for other in summary["causes_there"]]
+    summary = Summary.of(summary)
+    cause = Cause(**summary["cause"]).words
+    other_causes = [Cause(**other).words for other in summary["causes_there"]]
     outcome = "reproduced" if summary["again"] else "not reproduced"
-    seeds = f", seed {summary['seed']} of {summary['seeds']} tried" if "seeds" in summary else ""
-    lines = [f"{summary['world']}: {cause}: {outcome}{seeds}"]
+    seeds = f", seed {summary.seed} of {summary.seeds} tried" if summary.is_search else ""
+    lines = [f"{summary.world}: {cause}: {outcome}{seeds}"]
     if not summary["again"]:
-        verdict = VERDICT_WORDS[summary["valid"]].lower()
+        verdict = verdict_word(summary.valid)
         found = f": {', '.join(other_causes)}" if other_causes else ""
         lines.append(f"  this run is {verdict}{found}")
     lines += [
         f"  similarity of the events: {summary['likeness']:.0%}",
-        f"  report:    {summary['report']}",
-        f"  reproduce: {as_called(summary['command'])}",
+        f"  report:    {summary.report}",
+        f"  reproduce: {as_called(summary.command)}",
     ]
     click.echo("\n".join(lines))
 
 
-def _describe_cause(cause: Mapping[str, Any]) -> str:
-    after = f", after {cause['code_point']}" if cause["code_point"] else ""
-    return f"{cause['checker']}: {cause['anomaly']}{after}"
-
-
 def print_summary(summary: Mapping[str, Any]) -> None:
     """Print the verdict, facts and first findings of a run or search, and where the report is."""
+    summary = Summary.of(summary)
     lines = [_headline(summary), *_promise(summary)]
-    lines += [f"  not exercised: {words}" for words in summary.get("not_exercised", ())]
+    lines += [f"  not exercised: {words}" for words in summary.not_exercised]
     lines += [f"  {amount:>8}  {label}" for amount, label in totals(summary)]
-    kinds = alike([one for one in summary["evidence"] if not _beside_the_point(one, summary)])
+    kinds = alike([one for one in summary.evidence if not _beside_the_point(one, summary)])
     lines += [_finding_line(kind) for kind in kinds[:FINDINGS_SHOWN]]
     if len(kinds) > FINDINGS_SHOWN:
         lines.append(f"  ! and {len(kinds) - FINDINGS_SHOWN} more in the report")
-    if summary["valid"] is False and (files := summary.get("facts", {}).get(NOT_FSYNCED)):
+    if summary.valid is False and (files := summary.facts.get(NOT_FSYNCED)):
         lines += _not_fsynced(files)
     lines += _disk_limit(summary)
-    lines += cause_lines(summary.get("causes", []))
-    if "coverage" in summary:
-        cells = ", ".join(f"{count:,} {kind}" for kind, count in summary["cells"].items())
-        lines.append(f"  coverage:  {cells or 'no'} cells; {summary['coverage']}")
-    lines.append(f"  report:    {summary['report']}")
-    if summary["valid"] is not True:
-        lines.append(f"  reproduce: {as_called(summary['command'])}")
-    if summary["valid"] is False and shlex.split(summary["command"])[1] == "replay":
-        lines.append(f"  shrink:    {CALLED} shrink {shlex.quote(summary['run'])}")
+    lines += cause_lines(summary.causes)
+    if summary.coverage:
+        cells = ", ".join(f"{count:,} {kind}" for kind, count in summary.cells.items())
+        lines.append(f"  coverage:  {cells or 'no'} cells; {summary.coverage}")
+    lines.append(f"  report:    {summary.report}")
+    if summary.valid is not True:
+        lines.append(f"  reproduce: {as_called(summary.command)}")
+    if summary.valid is False and shlex.split(summary.command)[1] == "replay":
+        lines.append(f"  shrink:    {CALLED} shrink {shlex.quote(summary.run)}")
     click.echo("\n".join(lines))
 
 
-def _beside_the_point(found: Mapping[str, Any], summary: Mapping[str, Any]) -> bool:
+def _beside_the_point(found: Mapping[str, Any], summary: Summary) -> bool:
     """Return whether a finding only says that a pass would mean nothing, and the run did not pass."""
     proves_nothing = found["checker"] == STIMULI or found.get("invariant") == "stimulus"
-    return proves_nothing and summary["valid"] is False
+    return proves_nothing and summary.valid is False
 
 
 def _finding_line(kind: FindingKind) -> str:
@@ -116,30 +119,30 @@ def _not_fsynced(files: Mapping[str, int]) -> list[str]:
     return [f"  changes that were not fsynced at a power loss: {shown}{more}"]
 
 
-def _disk_limit(summary: Mapping[str, Any]) -> list[str]:
-    """Return the limit of the mounted disk, if it could be why another system has failed."""
-    facts = summary.get("facts", {})
+def _disk_limit(summary: Summary) -> list[str]:
+    """Return the limit of the mounted disk, if it could be why a system has failed."""
+    facts = summary.facts
     lost_power = facts.get("power_losses") or facts.get(NOT_FSYNCED)
-    applies = summary["valid"] is False and "disk_rule" in summary and lost_power
+    applies = summary.valid is False and summary.disk_rule and lost_power
     return [f"  limit:     {SYNCFS}"] if applies else []
 
 
-def _promise(summary: Mapping[str, Any]) -> list[str]:
-    """Return what another system than our own cluster was checked against."""
-    if "promise" not in summary:
+def _promise(summary: Summary) -> list[str]:
+    """Return what a system was checked against."""
+    if not summary.disk_rule:
         return []
     from reports.wording import options_phrase, version_phrase, versions_phrase
 
-    options = options_phrase(summary.get("system_options") or {})
-    versions = versions_phrase(summary.get("versions") or {})
-    source = f", {summary['promise_source']}" if summary["promise_source"] else ""
-    program = f"; {version_phrase(summary['program'])}" if summary["program"] else ""
-    aside = ", ".join(summary["stepped_aside"])
+    options = options_phrase(summary.system_options)
+    versions = versions_phrase(summary.versions)
+    source = f", {summary.promise_source}" if summary.promise_source else ""
+    program = f"; {version_phrase(summary.program)}" if summary.program else ""
+    aside = ", ".join(summary.stepped_aside)
     return [
         *([f"  options:   {options}"] if options else []),
-        *([f"  promise:   {summary['promise']}{source}{program}"] if summary["promise"] else []),
+        *([f"  promise:   {summary.promise}{source}{program}"] if summary.promise else []),
         *([f"  versions:  {versions}"] if versions else []),
-        f"  disk:      loses at a power loss all or part of what was not fsynced; file names by a model of {summary['disk_rule']}",
+        f"  disk:      loses at a power loss all or part of what was not fsynced; file names by a model of {summary.disk_rule}",
         *([f"  skipped:   {aside}: they examine the nodes of our own cluster"] if aside else []),
     ]
 
@@ -150,20 +153,28 @@ def cause_lines(groups: Sequence[Mapping[str, Any]]) -> list[str]:
     However many seeds are invalid, the causes of those that are unknown are shown too.
     """
     lines: list[str] = []
-    shown = {True: 0, False: 0}
+    shown: Counter[bool] = Counter()
     for group in groups:
         is_unknown = group["cause"].endswith(": unknown")
         if shown[is_unknown] < CAUSES_SHOWN:
             shown[is_unknown] += 1
             lines.append(
-                f"  {group['runs']:>8,}  not valid: {group['cause']}; first seed {group['seed']}"
+                f"  {group['runs']:>8,}  not valid: {named_cause(group['cause'])}; first seed {group['seed']}"
             )
             if is_unknown and group["run"]:
                 evidence = open_run(Path(group["run"])).read_results().evidence
                 lines += [f"  {'':>8}    {summary_of(found)}" for found in evidence[:1]]
-    if more := len(groups) - sum(shown.values()):
+    if more := len(groups) - shown.total():
         lines.append(f"  {'':>8}  and {more} more causes")
     return lines
+
+
+def print_result(text: str, results: Mapping[str, Any], *, json: bool, quiet: bool) -> None:
+    """Print `text`, and with `json` the `results` after it; with both options only these."""
+    if not (json and quiet):
+        click.echo(text)
+    if json:
+        print_json(results)
 
 
 def print_json(results: Mapping[str, Any]) -> None:
@@ -171,21 +182,21 @@ def print_json(results: Mapping[str, Any]) -> None:
     click.echo(msgspec.json.encode(results).decode())
 
 
-def _headline(summary: Mapping[str, Any]) -> str:
-    verdict = VERDICT_WORDS[summary["valid"]]
-    where = f"{summary['workload']} on {summary.get('system') or summary['world']}"
-    if "seeds" not in summary:
-        return f"{verdict}  {where}, seed {summary['seed']}"
-    failed, seeds = len(summary["seeds_not_valid"]), summary["seeds"]
-    unknown = summary.get("seeds_unknown", 0)
-    result = "all valid" if summary["valid"] is True else "each valid on its own"
+def _headline(summary: Summary) -> str:
+    verdict = verdict_word(summary.valid).upper()
+    where = f"{summary.workload} on {summary.get('system') or summary.world}"
+    if not summary.is_search:
+        return f"{verdict}  {where}, seed {summary.seed}"
+    failed, seeds = len(summary.seeds_not_valid), summary.seeds
+    unknown = summary.seeds_unknown
+    result = "all valid" if summary.valid is True else "each valid on its own"
     if failed:
         result = f"{failed} not valid"
         if unknown:
             proved_nothing = f"{unknown} proved nothing"
             invalid = f"{failed - unknown} invalid, " if failed > unknown else ""
             result = f"{invalid}{proved_nothing}"
-        result += f"; showing seed {summary['seed']}"
-    interrupted = "; interrupted" if summary["interrupted"] else ""
-    amount = f"{seeds} seed{'s'[: seeds != 1]} in {summary['wall_s']:.1f} s"
+        result += f"; showing seed {summary.seed}"
+    interrupted = "; interrupted" if summary.interrupted else ""
+    amount = f"{seeds} {'seed' if seeds == 1 else 'seeds'} in {summary.wall_s:.1f} s"
     return f"{verdict}  {where}: {amount}, {result}{interrupted}"

@@ -6,14 +6,15 @@ import os
 import re
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from commands.cli.options import WORLDS, known
 from commands.cli.timestamps import start_time_now
+from harness.checkers.checker import Verdict
 from harness.errors import UserMistake, allowed_names
+from harness.scenario import load_scenario
+from harness.store import Store
 from reports.results.run_data import Result, load
-
-if TYPE_CHECKING:
-    from harness.checkers.checker import Verdict
 
 __all__ = ["Result", "check", "load", "run"]
 
@@ -37,9 +38,6 @@ def run(
     from commands.campaign.run.jobs import prepare, run_seed
     from commands.campaign.subjects.catalogue import subject_of
     from commands.campaign.systems.catalogue import full_name
-    from commands.cli.options import WORLDS, known
-    from harness.scenario import load_scenario
-    from harness.store import Store
     from harness.toml_writer import dumps
 
     _check_types(workload=workload, system=system, options=settings.get("options", {}))
@@ -91,8 +89,6 @@ def _scenario_keys(scenario: str | Path, settings: Mapping[str, Any]) -> dict[st
     from commands.campaign.extensions import files_in, register
     from commands.campaign.systems.catalogue import absolute_paths
     from commands.campaign.systems.execution import found_system
-    from commands.cli.options import known
-    from harness.scenario import load_scenario
     from harness.toml_reader import parse_toml, read_toml_text
 
     if not isinstance(scenario, str | Path):
@@ -117,7 +113,6 @@ def check(history: str | Path, model: str, **options: Any) -> Verdict:
     """
     from commands.cli.check_file import SETTINGS, CheckOptions
     from commands.cli.check_file import check as check_file
-    from harness.checkers.checker import Verdict
 
     if not isinstance(history, str | os.PathLike):
         raise UserMistake(f"history: give the path of a file, not {type(history).__name__}")
@@ -128,4 +123,4 @@ def check(history: str | Path, model: str, **options: Any) -> Verdict:
     given = {setting: options.pop(name) for name, setting in SETTINGS.items() if name in options}
     options["settings"] = {**options.get("settings", {}), **given}
     results = check_file(Path(history), CheckOptions(model=model, **options)).results
-    return Verdict(valid=results["valid"], facts=results["facts"], evidence=results["evidence"])
+    return Verdict(valid=results.valid, facts=results.facts, evidence=results.evidence)

@@ -11,8 +11,19 @@ from typing import Any
 import click
 
 from commands.cli.find_run import StoredPath
-from commands.cli.options import WORLDS, host_options, output_options, store_option
+from commands.cli.options import (
+    WORLDS,
+    check_store,
+    host_options,
+    known_in,
+    output_options,
+    reach_from,
+    store_option,
+)
+from commands.cli.progress import progress
+from commands.cli.timestamps import start_time_now
 from harness.errors import UserMistake
+from harness.store import Store, open_run
 
 __all__ = ["command"]
 
@@ -51,7 +62,6 @@ def command(
     """
     from commands.campaign.subjects.catalogue import subject_of_run
     from commands.cli.stored_run import conclude, job_for
-    from harness.store import open_run
 
     if world is not None and times is not None:
         raise UserMistake("give --times or --world, not both")
@@ -63,12 +73,7 @@ def command(
 
 def _in_world(run: Path, world: str, *, json: bool, quiet: bool, values: Mapping[str, Any]) -> int:
     from commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
-    from commands.cli.exit_codes import Exit
-    from commands.cli.options import check_store, known_in, reach_from
-    from commands.cli.output import finish, print_json, print_reproduction
-    from commands.cli.progress import progress
-    from commands.cli.timestamps import start_time_now
-    from harness.store import Store, open_run
+    from commands.cli.stored_run import conclude_reproduction
 
     check_store(values["store"])
     failure = failure_for_world(open_run(run), known_in(open_run(run)), world)
@@ -82,9 +87,4 @@ def _in_world(run: Path, world: str, *, json: bool, quiet: bool, values: Mapping
             reach_from(values),
         )
         bar.at(1, "checked")
-    finish(summary, quiet=True)
-    if not (json and quiet):
-        print_reproduction(summary)
-    if json:
-        print_json(summary)
-    return Exit.VALID if summary["again"] else Exit.UNKNOWN
+    return conclude_reproduction(summary, json=json, quiet=quiet)

@@ -7,6 +7,8 @@ from pathlib import Path
 
 import click
 
+from harness.store import Store, open_run
+
 __all__ = ["command"]
 
 
@@ -19,7 +21,6 @@ def command(path: Path) -> int:
     index of its runs.
     """
     from commands.cli.find_run import find_run_path
-    from harness.store import Store, open_run
     from reports.index_page import write_index
     from reports.loading import write_report
 

@@ -5,7 +5,7 @@ the worlds.
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 from click.core import ParameterSource
@@ -20,14 +20,16 @@ from commands.cli.options import (
     scenario_options,
     system_option,
 )
+from commands.cli.output import finish, print_json
 from commands.cli.parameter_types import LIST
+from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
 from commands.cli.workload_list import WorkloadCommand
-from harness.errors import UserMistake
-
-if TYPE_CHECKING:
-    from harness.scenario import Scenario
-    from harness.store import Store
+from harness.checkers.checker import merge_valid
+from harness.errors import RunFailed, UserMistake
+from harness.run_result import Summary
+from harness.scenario import Scenario
+from harness.store import Store
 
 __all__ = ["command"]
 
@@ -64,12 +66,8 @@ def command(**values: Any) -> int:
 
 def _run(request: Request) -> int:
     from cluster.worlds.platforms import linux_obstacle
-    from commands.cli.output import finish, print_json
     from commands.cli.scenarios import scenarios_from
     from commands.cli.world_comparison import compare, print_comparison
-    from harness.checkers.checker import merge_valid
-    from harness.errors import RunFailed
-    from harness.store import Store
 
     workload = request.workload or request.subject.default_workload()
     worlds: tuple[str, ...] = (request.subject.default_world,)
@@ -82,7 +80,7 @@ def _run(request: Request) -> int:
     prepare_worlds(*scenarios, reach=request.reach)
     store = Store(request.store)
     start_time = start_time_now()
-    summaries: list[dict[str, Any]] = []
+    summaries: list[Summary] = []
     for scenario in scenarios:
         try:
             summary = _in_one_world(scenario, request, store, start_time)
@@ -90,14 +88,16 @@ def _run(request: Request) -> int:
             if len(scenarios) == 1:
                 raise
             click.echo(f"reprise: {scenario.world}: {failure}", err=True)
-            summaries.append({"world": scenario.world, "valid": "unknown", "failed": str(failure)})
+            summaries.append(
+                Summary(world=scenario.world, valid="unknown").replace(failed=str(failure))
+            )
             continue
         summaries.append(summary)
         finish(summary, quiet=request.json and request.quiet)
-        if summary.get("interrupted"):
+        if summary.interrupted:
             break
-    valid = merge_valid([summary["valid"] for summary in summaries])
-    result = summaries[0]
+    valid = merge_valid([summary.valid for summary in summaries])
+    result: dict[str, Any] = summaries[0]
     if len(scenarios) > 1:
         rows = compare(summaries)
         if not (request.json and request.quiet):
@@ -107,17 +107,14 @@ def _run(request: Request) -> int:
         print_json(result)
     if any("failed" in summary for summary in summaries):
         return Exit.INTERNAL
-    return exit_for(valid, interrupted=any(summary.get("interrupted") for summary in summaries))
+    return exit_for(valid, interrupted=any(summary.interrupted for summary in summaries))
 
 
-def _in_one_world(
-    scenario: Scenario, request: Request, store: Store, start_time: str
-) -> dict[str, Any]:
+def _in_one_world(scenario: Scenario, request: Request, store: Store, start_time: str) -> Summary:
     """Run `scenario` and return its summary: one run, or many seeds in simulation if no seed was
     given.
     """
     from commands.campaign.run.jobs import run_seed, run_seeds
-    from commands.cli.progress import progress
 
     what = f"{scenario.workload} on {request.subject.describe_nodes(scenario)}"
     if not scenario.simulated:

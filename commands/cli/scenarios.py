@@ -3,18 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import msgspec
 
 from commands.campaign.run.guarantees import EARNING, GUARANTEES
 from commands.campaign.subjects.reference import USUAL
+from commands.cli.options import Request
 from harness.errors import UserMistake
-from harness.scenario import check_values, parse_concurrency
-
-if TYPE_CHECKING:
-    from commands.cli.options import Request
-    from harness.scenario import Scenario
+from harness.scenario import Scenario, check_values, parse_concurrency
 
 __all__ = ["USUAL", "scenarios_from"]
 

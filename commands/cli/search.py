@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -12,21 +11,23 @@ from commands.cli.exit_codes import exit_for
 from commands.cli.isolation import prepare_worlds
 from commands.cli.options import (
     Request,
+    jobs_option,
+    known_in,
     output_options,
     request_from,
     scenario_options,
     scheduler_option,
     system_option,
 )
+from commands.cli.output import finish, print_json
 from commands.cli.parameter_types import DURATION
 from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
 from commands.cli.workload_list import WorkloadCommand
 from harness.errors import UserMistake
-
-if TYPE_CHECKING:
-    from harness.run_result import Summary
-    from harness.scenario import Scenario
+from harness.run_result import Summary
+from harness.scenario import Scenario
+from harness.store import Store, open_run
 
 __all__ = ["command"]
 
@@ -46,13 +47,7 @@ REAL_TIME_SEEDS = 20
 @system_option
 @click.option("--budget", "budget_s", type=DURATION, help="How long to search, such as 10m.")
 @click.option("--keep-going", is_flag=True, help="Continue after a seed that is not valid.")
-@click.option(
-    "--jobs",
-    type=click.IntRange(1, 256),
-    default=os.cpu_count() or 1,
-    metavar="N",
-    help="Worker processes (default: one per core).",
-)
+@jobs_option
 @click.option("--steer", "steered", is_flag=True, hidden=True)
 @click.option(
     "--wide",
@@ -107,7 +102,6 @@ def command(
     """
     from commands.campaign.run.jobs import run_seeds, runner_of
     from commands.campaign.search.many_seeds import SearchMode
-    from harness.store import Store
 
     if seeds is not None and budget_s is not None:
         raise UserMistake("give --seeds or --budget, not both")
@@ -168,8 +162,6 @@ def _scenario(request: Request, *, wide: bool, mixed: bool) -> Scenario:
 
 def _finish(summary: Summary, request: Request) -> int:
     """Write the pages of a search and print its result; return the exit code."""
-    from commands.cli.output import finish, print_json
-
     finish(summary, quiet=request.json and request.quiet)
     if request.json:
         print_json(summary)
@@ -184,10 +176,7 @@ def _search_like(
     `altered` says whether an option was given that would change the run.
     """
     from commands.campaign.cross_world.replay import failure_for_world, search_reproduction
-    from commands.cli.exit_codes import Exit
-    from commands.cli.options import known_in
-    from commands.cli.output import finish, print_json, print_reproduction
-    from harness.store import Store, open_run
+    from commands.cli.stored_run import conclude_reproduction
 
     if altered:
         raise UserMistake(
@@ -212,12 +201,7 @@ def _search_like(
             budget_s=budget_s,
             progress=lambda tried: bar.at(tried, ""),
         )
-    finish(summary, quiet=True)
-    if not (request.json and request.quiet):
-        print_reproduction(summary)
-    if request.json:
-        print_json(summary)
-    return Exit.VALID if summary["again"] else Exit.UNKNOWN
+    return conclude_reproduction(summary, json=request.json, quiet=request.quiet)
 
 
 def _chosen_fields(request: Request) -> frozenset[str]:

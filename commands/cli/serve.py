@@ -7,6 +7,7 @@ from pathlib import Path
 import click
 
 from commands.cli.options import store_option
+from harness.errors import UserMistake
 
 __all__ = ["command"]
 
@@ -28,8 +29,6 @@ def command(store: Path, port: int) -> int:
     Nothing is changed, and other machines cannot connect.
     """
     from importlib.util import find_spec
-
-    from harness.errors import UserMistake
 
     if find_spec("flask") is None:
         raise UserMistake(

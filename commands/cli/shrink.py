@@ -4,15 +4,15 @@ and a page.
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 from typing import Any
 
 import click
 
 from commands.cli.find_run import StoredPath
-from commands.cli.options import host_options, output_options, store_option
+from commands.cli.options import host_options, jobs_option, output_options, store_option
 from commands.cli.parameter_types import DURATION
+from harness.store import open_run
 
 __all__ = ["command"]
 
@@ -25,13 +25,7 @@ __all__ = ["command"]
     type=DURATION,
     help="How long to try (default: 60s, or 5m for a system). Run the command again to continue.",
 )
-@click.option(
-    "--jobs",
-    type=click.IntRange(1, 256),
-    default=os.cpu_count() or 1,
-    metavar="N",
-    help="Worker processes (default: one per core).",
-)
+@jobs_option
 @store_option
 @host_options
 @output_options
@@ -48,7 +42,6 @@ def command(
     """
     from commands.campaign.subjects.catalogue import subject_of_run
     from commands.cli.stored_run import conclude, job_for
-    from harness.store import open_run
 
     job = job_for(open_run(run), values, quiet=quiet)
     return conclude(subject_of_run(job.run).shrink(job, budget_s, jobs), json=json, quiet=quiet)

@@ -1,4 +1,4 @@
-"""What ``replay`` and ``shrink`` share: the job for a stored run, and how its conclusion is shown."""
+"""What ``replay``, ``shrink`` and ``search --like`` share: the job for a stored run, and how its conclusion is shown."""
 
 from __future__ import annotations
 
@@ -12,11 +12,12 @@ from commands.campaign.subjects.interface import Conclusion, Job
 from commands.cli.exit_codes import Exit
 from commands.cli.isolation import prepare_worlds
 from commands.cli.options import known_in, reach_from
-from commands.cli.output import print_json
+from commands.cli.output import finish, print_json, print_reproduction
 from commands.cli.progress import progress
+from harness.run_result import Summary
 from harness.store import RunFolder
 
-__all__ = ["conclude", "job_for"]
+__all__ = ["conclude", "conclude_reproduction", "job_for"]
 
 _EXITS: Final = {
     "confirmed": Exit.VALID,
@@ -46,3 +47,13 @@ def conclude(conclusion: Conclusion, *, json: bool, quiet: bool) -> int:
     if json:
         print_json(conclusion.summary)
     return _EXITS[conclusion.end]
+
+
+def conclude_reproduction(summary: Summary, *, json: bool, quiet: bool) -> int:
+    """Write the report of a run that should fail like another, print whether it did, and return the exit code."""
+    finish(summary, quiet=True)
+    if not (json and quiet):
+        print_reproduction(summary)
+    if json:
+        print_json(summary)
+    return Exit.VALID if summary["again"] else Exit.UNKNOWN

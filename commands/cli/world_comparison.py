@@ -11,6 +11,9 @@ from typing import Any, Final
 
 import click
 
+from harness.checkers.checker import verdict_word
+from harness.run_result import Summary
+
 __all__ = ["compare", "print_comparison"]
 
 _FACTS: Final = (
@@ -27,7 +30,6 @@ _FACTS: Final = (
 )
 """Fact -> heading of its column."""
 
-_WORDS: Final[dict[Any, str]] = {True: "valid", False: "invalid", "unknown": "unknown"}
 _NANOSECONDS: Final = 1e9
 
 
@@ -38,20 +40,21 @@ def compare(summaries: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
     `only_elsewhere` lists facts that occurred only in other worlds. A summary with ``failed`` is a
     run that could not be carried out.
     """
-    seen = [_facts(summary) for summary in summaries]
+    runs = [Summary.of(summary) for summary in summaries]
+    seen = [_facts(run) for run in runs]
     anywhere = {fact for facts in seen for fact, amount in facts.items() if amount}
     return [
         {
-            "world": summary["world"],
-            "verdict": "failed" if "failed" in summary else _WORDS[summary["valid"]],
-            "wall_s": summary.get("wall_s", round(summary.get("duration_ns", 0) / _NANOSECONDS, 3)),
+            "world": summary.world,
+            "verdict": "failed" if "failed" in summary else verdict_word(summary.valid),
+            "wall_s": summary.wall_s or round(summary.duration_ns / _NANOSECONDS, 3),
             "facts": facts,
             "only_elsewhere": [
                 fact for fact, _ in _FACTS if fact in anywhere and not facts.get(fact)
             ],
-            "report": summary.get("report", summary.get("failed", "")),
+            "report": summary.report or summary.get("failed", ""),
         }
-        for summary, facts in zip(summaries, seen, strict=True)
+        for summary, facts in zip(runs, seen, strict=True)
     ]
 
 
@@ -73,9 +76,9 @@ def print_comparison(rows: Sequence[Mapping[str, Any]]) -> None:
     click.echo("\n".join(lines))
 
 
-def _facts(summary: Mapping[str, Any]) -> dict[str, int]:
+def _facts(summary: Summary) -> dict[str, int]:
     """Return the compared facts of a run; tables are summed."""
-    facts = summary.get("facts", {})
+    facts = summary.facts
     found = {fact: facts[fact] for fact, _ in _FACTS if fact in facts}
     return {
         fact: sum(value.values()) if isinstance(value, Mapping) else value

@@ -124,7 +124,7 @@ def _fails_alike(failure: FailureToReproduce, seed: int) -> bool:
 
 def _compared(failure: FailureToReproduce, summary: Summary) -> Summary:
     """Return the `summary` of a run with its comparison to the first run."""
-    folder = open_run(Path(summary["run"]))
+    folder = open_run(Path(summary.run))
     history = folder.read_history().operations
     return summary.replace(
         again=fails_for(failure.cause, summary, history),

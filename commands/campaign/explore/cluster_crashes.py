@@ -26,6 +26,7 @@ from commands.campaign.explore.operation_crashes import KINDS, CrashFinding, Ope
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.storing import store_finished
 from commands.campaign.systems.execution import execute_system
+from commands.campaign.systems.repeats import LOST_MAX
 from harness.checkers.checker import Valid, merge_valid
 from harness.checkers.run.exact_faults import ExactFaults
 from harness.checkers.run.logged_errors import LoggedErrors
@@ -57,8 +58,6 @@ RUN_S = 30.0
 """No crash begins later in a run; what is left then waits for the next one."""
 ALONE_TIMES = 2
 """How often a suspected crash is repeated alone."""
-LOST_MAX = 3
-"""So many runs may end without a verdict because the system did not start."""
 
 
 class ClusterCrash(msgspec.Struct, frozen=True):
@@ -223,9 +222,9 @@ class _Exploration:
             self._scenario, nemesis=[NO_NEMESIS], time_limit_s=WARM_UP_S + RECORDED_S + 1
         )
         finished, folder = self._run(scenario, beside=watch)
-        if finished.results["valid"] is not True:
+        if finished.results.valid is not True:
             store_finished(finished, folder)
-            what = finished.results["evidence"][0]["what"]
+            what = finished.results.evidence[0]["what"]
             raise RunFailed(f"the system fails without crashes: {what}; see {folder.path}")
         self._store.remove(folder)
         return records, start_s
@@ -234,7 +233,7 @@ class _Exploration:
         """Crash nodes for `load_s` seconds, and return how many of `waiting` had their turn."""
         finished, folder = self._run(self._with_crashes(waiting, load_s))
         crashes = crashes_in(finished.history)
-        valid = verdict_of(finished.results["checkers"])
+        valid = verdict_of(finished.results.checkers)
         tried = len(crashes)
         if valid is False and crashes:
             place = suspect(_main_finding(finished), finished.history)
@@ -242,7 +241,7 @@ class _Exploration:
             self._keep(waiting[place], crashes[place], finished, folder)
         elif valid is not True or not crashes:
             store_finished(finished, folder)
-            reason = next((one["what"] for one in finished.results["evidence"]), "no crash began")
+            reason = next((one["what"] for one in finished.results.evidence), "no crash began")
             self.unknown.append(f"{reason}; see {folder.path}")
             tried = max(1, tried)
         else:
@@ -260,7 +259,7 @@ class _Exploration:
         scenario = self._with_crashes([suspected], 1.0)
         for _ in range(ALONE_TIMES if together else 0):
             again, its_folder = self._run(scenario)
-            if again.results["valid"] is False and (alone := crashes_in(again.history)):
+            if again.results.valid is False and (alone := crashes_in(again.history)):
                 self._store.remove(folder)
                 [crash], finished, folder, together = alone, again, its_folder, ""
                 break
@@ -298,8 +297,7 @@ class _Exploration:
 
 def _main_finding(finished: Finished) -> Mapping[str, Any]:
     """Return the first finding of a run; a line of a log comes last, because its time is not known."""
-    evidence: list[Mapping[str, Any]] = finished.results["evidence"]
-    return min(evidence, key=lambda found: found["checker"] == LoggedErrors.name)
+    return min(finished.results.evidence, key=lambda found: found["checker"] == LoggedErrors.name)
 
 
 async def _roles(world: SystemWorld) -> dict[str, str]:

@@ -135,15 +135,15 @@ def explore_crashes(
         faults = _faults(crashes)
         crashing = msgspec.structs.replace(short, nemesis=[], faults=faults)
         results = simulate(crashing).results
-        hit = sum(results["facts"]["crash_points_hit"].values())
+        hit = sum(results.facts["crash_points_hit"].values())
         struck[hit] += 1
         progress(tried, len(schedules), struck[2])
-        if results["valid"] is not True:
-            valid = results["valid"]
+        if results.valid is not True:
+            valid = results.valid
             about = {
                 "failed": crashing,
                 "failed_number": tried,
-                "evidence": tuple(results["evidence"]),
+                "evidence": tuple(results.evidence),
             }
             break
     if not struck[2]:

@@ -29,6 +29,7 @@ from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import end_clients, open_client
 from cluster.worlds.system.programs import command_of, find_program
 from cluster.worlds.world import DiskCrash
+from harness.checkers.checker import Valid
 from harness.errors import UserMistake
 
 __all__ = [
@@ -70,7 +71,7 @@ class OperationCrashes(msgspec.Struct, frozen=True, kw_only=True):
     that had their turn.
     """
 
-    valid: bool | str
+    valid: Valid
     operations: dict[str, int]
     crashes: int
     struck: int

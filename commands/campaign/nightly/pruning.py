@@ -71,6 +71,6 @@ def _runs_of(night: NightFolder, store: Path) -> Iterable[RunFolder]:
 
 def _passed(run: RunFolder) -> bool:
     try:
-        return run.read_results()["valid"] is True
+        return run.read_results().valid is True
     except NotARunFolder:
         return False

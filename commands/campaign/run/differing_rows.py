@@ -32,6 +32,7 @@ from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate_plan
 from harness.checkers.raft.committed_log import GroupLog, committed_logs, kv_requests
 from harness.run_keys import revealed
+from harness.run_result import CheckerResult
 
 __all__ = ["ROWS_MAX", "with_differing_rows"]
 
@@ -46,9 +47,9 @@ def with_differing_rows(finished: Finished) -> Finished:
 
     Without such a finding, or if a second run does not reach both states, return it unchanged.
     """
-    agreement = finished.results["checkers"].get("agreement", {})
-    found = next((one for one in agreement.get("evidence", ()) if "expected_hash" in one), None)
-    if found is None or finished.scenario.world != "sim":
+    agreement = finished.results.checkers.get("agreement", CheckerResult())
+    found = next((one for one in agreement.evidence if "expected_hash" in one), None)
+    if found is None or not finished.scenario.simulated:
         return finished
     index = found["index"]
     states = _states_at(index, finished)
@@ -63,7 +64,7 @@ def with_differing_rows(finished: Finished) -> Finished:
     rows = [_row(key, expected.get(key), actual.get(key), log, index) for key in differing]
     rows.sort(key=lambda row: bool(row["session"]))
     found |= {"rows": rows[:ROWS_MAX], "rows_differing": len(rows)}
-    for copy in finished.results["evidence"]:
+    for copy in finished.results.evidence:
         if copy.get("state_hash") == found["state_hash"] and copy.get("index") == index:
             copy |= {"rows": found["rows"], "rows_differing": len(rows)}
     return finished

@@ -19,7 +19,7 @@ from cluster.worlds.docker.image import node_image
 from cluster.worlds.docker.system_hosts import ContainerHosts
 from cluster.worlds.docker.system_image import ImageSource, system_image
 from cluster.worlds.docker.world import DockerOptions, DockerWorld
-from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.errors import WorldMissing
 from cluster.worlds.isolated.hosts import IsolatedHosts
 from cluster.worlds.local.world import LocalOptions, LocalWorld
 from cluster.worlds.platforms import require_linux
@@ -33,8 +33,9 @@ from commands.campaign.run.cleanup import clean_up_killed_runs
 from commands.campaign.run.plan import Plan
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.ssh_hosts import PORT_MAX, reach_from_environment
+from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.images import files_of, image_source
-from harness.errors import RunFailed, UserMistake
+from harness.errors import UserMistake
 from harness.scenario import Scenario
 
 __all__ = [
@@ -86,15 +87,10 @@ def prepare_place(world: str, needs: Needs, say: Say, reach: SshAccess | None = 
     with the remedy.
     """
     place = PLACES[world]
-    try:
+    with world_errors(f"the world {world} cannot run here: "):
         place.prepare(needs, reach or reach_from_environment(os.environ), say)
         for line in clean_up_killed_runs(containers=place.makes_containers):
             say(line)
-    except WorldMissing as missing:
-        remedy = f"; try: {missing.remedy}" if missing.remedy else ""
-        raise UserMistake(f"the world {world} cannot run here: {missing}{remedy}") from None
-    except WorldFailed as failure:
-        raise RunFailed(str(failure)) from failure
 
 
 def make_world(plan: Plan, directory: Path, reach: SshAccess | None = None) -> ProcessWorld:

@@ -8,12 +8,11 @@ import time
 from typing import Any
 
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.process.world import ProcessWorld
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished, final_state, judge_run
 from commands.campaign.run.places import make_world
-from commands.campaign.run.plan import Plan, make_plan
+from commands.campaign.run.plan import make_plan
 from harness.checkers.raft.invariants import RaftChecker
 from harness.errors import RunFailed
 from harness.history.journal import Journal
@@ -34,11 +33,21 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
     plan = make_plan(scenario, tape)
     folder.write_scenario(dump_scenario(scenario))
     state: dict[str, Any] = {}
+
+    async def main() -> None:
+        try:
+            await world.up()
+            folder.begin()
+            await interpret(plan.test, world, journal, tape.stream("generator"))
+            state.update(await final_state(world, plan.node.groups))
+        finally:
+            await world.down()
+
     with folder.open_history() as file:
         journal = Journal(file, time.monotonic_ns)
         try:
             world = make_world(plan, folder.path, reach)
-            world.run(_main(plan, world, journal, tape, state, folder=folder))
+            world.run(main())
         except WorldFailed as failure:
             raise RunFailed(str(failure)) from failure
     journal.facts |= world.facts()
@@ -53,21 +62,3 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
         fingerprint="",
         duration_ns=world.now_ns(),
     )
-
-
-async def _main(
-    plan: Plan,
-    world: ProcessWorld,
-    journal: Journal,
-    tape: Tape,
-    state: dict[str, Any],
-    *,
-    folder: RunFolder,
-) -> None:
-    try:
-        await world.up()
-        folder.begin()
-        await interpret(plan.test, world, journal, tape.stream("generator"))
-        state.update(await final_state(world, plan.node.groups))
-    finally:
-        await world.down()

@@ -44,15 +44,15 @@ def replay(folder: RunFolder, known: Known) -> dict[str, Any]:
     differs = [
         what
         for what, same in (
-            ("fingerprint", before.get("fingerprint") == now["fingerprint"]),
-            ("verdict", before["valid"] == now["valid"]),
+            ("fingerprint", before.fingerprint == now.fingerprint),
+            ("verdict", before.valid == now.valid),
             ("history", history == encoder.encode_lines(finished.history)),
             ("trace", trace == encoder.encode_lines(finished.trace)),
         )
         if not same
     ]
     now_versions = environment()
-    old_versions = {"code": "an earlier release", **before.get("environment", {})}
+    old_versions = {"code": "an earlier release", **before.environment}
     other_versions = {
         name: [version, now_versions.get(name, "gone")]
         for name, version in old_versions.items()
@@ -61,13 +61,13 @@ def replay(folder: RunFolder, known: Known) -> dict[str, Any]:
     return {
         "identical": not differs,
         "differs": differs,
-        "fingerprint": now["fingerprint"],
-        "fingerprint_before": before.get("fingerprint"),
-        "valid": now["valid"],
-        "valid_before": before["valid"],
+        "fingerprint": now.fingerprint,
+        "fingerprint_before": before.fingerprint,
+        "valid": now.valid,
+        "valid_before": before.valid,
         "same_code": not other_versions,
         "other_environment": other_versions,
-        "words": _words(differs, other_versions, now["fingerprint"]),
+        "words": _words(differs, other_versions, now.fingerprint),
     }
 
 

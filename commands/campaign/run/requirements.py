@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import msgspec
 
-from cluster.worlds.errors import WorldMissing
 from cluster.worlds.host.power_disk.power_disk import require_mount
 from cluster.worlds.tape import Tape
 from commands.campaign.run.options import check_options
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.world_abilities import CAPABILITIES, supported_faults
+from commands.campaign.run.world_errors import world_errors
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 from workloads.catalogue import WORKLOADS
@@ -63,7 +63,5 @@ def _check_mounted(world: str) -> None:
             f"option disk: the world {world!r} has no mounted disks; worlds with them: {', '.join(_MOUNTED)}"
         )
     if world in ("local", "docker"):
-        try:
+        with world_errors("option disk: "):
             require_mount()
-        except WorldMissing as missing:
-            raise UserMistake(f"option disk: {missing}; try: {missing.remedy}") from None

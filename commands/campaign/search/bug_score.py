@@ -113,13 +113,13 @@ def _search(
             results = finish(Attempt(seed, scenario(seed)), interrupt).results
         except OutOfTime:
             break
-        judged = results["checkers"]
+        judged = results.checkers
         caught_by = tuple(
-            name for name in bug.caught_by if name in judged and judged[name]["valid"] is False
+            name for name in bug.caught_by if name in judged and judged[name].valid is False
         )
         spent_s = time.process_time() - began_s
-        if results["valid"] is False and caught_by:
-            what = judged[caught_by[0]]["evidence"][0]["what"]
+        if results.valid is False and caught_by:
+            what = judged[caught_by[0]].evidence[0]["what"]
             return BugScore(
                 id=bug.id,
                 found=True,

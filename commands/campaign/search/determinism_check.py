@@ -81,7 +81,7 @@ def check_determinism(attempt: Attempt, first: Finished) -> None:
     """Carry out `attempt` again. Raises NotDeterministic with the first difference if the run is
     not equal to `first`.
     """
-    before, now = (run.results["fingerprint"] for run in (first, finish(attempt)))
+    before, now = (run.results.fingerprint for run in (first, finish(attempt)))
     if before == now:
         return
     problem = f"seed {attempt.scenario.seed} ran twice and gave {before} and {now}"
@@ -105,7 +105,7 @@ def first_difference(attempt: Attempt, first: Finished) -> str | None:
     missing = next(events, None)
     if missing is not None:
         return f"they differ at the end: there is no further event; before: {_event_words(missing)}"
-    if again.results["fingerprint"] == first.results["fingerprint"]:
+    if again.results.fingerprint == first.results.fingerprint:
         return None
     for operation, other in zip(again.history, first.history, strict=False):
         if operation != other:

@@ -10,8 +10,8 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
-from concurrent.futures import Future
 from concurrent.futures.process import BrokenProcessPool
+from functools import partial
 from math import inf
 from typing import Any, Protocol
 
@@ -148,49 +148,34 @@ def run_attempts(
     depend on these records, so their number in progress is always the same. `until(attempt)` is the
     time (`time.time`) at which to end it. Raises OutOfTime then, WorkerDied and NotDeterministic.
     """
-    if jobs == 1 and workers is None:
-        yield from _in_this_process(decide, is_checked, until, runner)
-        return
-    pool = workers or worker_pool(jobs)
-    started: deque[tuple[Attempt, Future[AttemptResult]]] = deque()
+    pool = workers or (worker_pool(jobs) if jobs > 1 else None)
+    started: deque[tuple[Attempt, Callable[[], AttemptResult]]] = deque()
+
+    def run_here(attempt: Attempt) -> AttemptResult:
+        return runner.carry_out(attempt, checked=is_checked(attempt.number), until=until(attempt))
+
+    def start(attempt: Attempt) -> Callable[[], AttemptResult]:
+        if pool is None:
+            return partial(run_here, attempt)
+        checked = is_checked(attempt.number)
+        return pool.submit(runner.carry_out, attempt, checked=checked, until=until(attempt)).result
+
     try:
         while True:
+            # One process decides as far ahead as several would, so that the attempts are the same.
             ahead = LAG if steered else max(LAG, 2 * (workers.jobs if workers else jobs))
             while len(started) < ahead and (attempt := decide()) is not None:
-                checked = is_checked(attempt.number)
-                future = pool.submit(
-                    runner.carry_out, attempt, checked=checked, until=until(attempt)
-                )
-                started.append((attempt, future))
+                started.append((attempt, start(attempt)))
             if not started:
                 return
-            attempt, future = started.popleft()
+            attempt, result = started.popleft()
             try:
-                reached = future.result()
+                reached = result()
             except BrokenProcessPool as error:
                 raise WorkerDied(
                     f"a worker process died while it ran seed {attempt.scenario.seed} or one of the next"
                 ) from error
             yield reached
     finally:
-        pool.shutdown(wait=True, cancel_futures=True)
-
-
-def _in_this_process(
-    decide: Callable[[], Attempt | None],
-    is_checked: Callable[[int], bool],
-    until: Callable[[Attempt], float],
-    runner: SeedRunner,
-) -> Iterator[AttemptResult]:
-    """Carry out the attempts in this process.
-
-    It decides as far ahead as several processes would, so that the attempts are the same.
-    """
-    started: deque[Attempt] = deque()
-    while True:
-        while len(started) < LAG and (attempt := decide()) is not None:
-            started.append(attempt)
-        if not started:
-            return
-        attempt = started.popleft()
-        yield runner.carry_out(attempt, checked=is_checked(attempt.number), until=until(attempt))
+        if pool is not None:
+            pool.shutdown(wait=True, cancel_futures=True)

@@ -44,7 +44,7 @@ def find_closest_passing_run(
             finished = simulate(scenario_of(other))
         except (RunStuck, UserMistake):
             continue
-        if finished.results["valid"] is False:
+        if finished.results.valid is False:
             continue
         passed += 1
         same = _same(failing.trace, finished.trace)
@@ -71,7 +71,7 @@ def _sibling(
     )
     return ClosestPassingRun(
         left_out=left_out,
-        valid=passing.results["valid"],
+        valid=passing.results.valid,
         same=same,
         parted_at_ns=min([event.at_ns for event in (*here[:1], *there[:1])], default=-1),
         common=list(failing.trace[max(0, same - COMMON_SHOWN) : same]),

@@ -159,10 +159,10 @@ def _replays(finished: Finished, over: Callable[[], bool]) -> tuple[int, int]:
     """Repeat the run `finished` up to `REPLAYS` times, at least once; return the number of runs and
     of identical ones.
     """
-    fingerprint = finished.results["fingerprint"]
+    fingerprint = finished.results.fingerprint
     done = identical = 0
     while done < REPLAYS and not (done and over()):
-        identical += simulate(finished.scenario).results["fingerprint"] == fingerprint
+        identical += simulate(finished.scenario).results.fingerprint == fingerprint
         done += 1
     return done, identical
 
@@ -174,8 +174,7 @@ def _words(size: tuple[int, int, int]) -> str:
 
 def describe_shrunk(summary: Mapping[str, Any]) -> str:
     """Return the summary of `shrink` as text."""
-    before, cause = summary["before"], summary["cause"]
-    after = f", after {cause['code_point']}" if cause["code_point"] else ""
+    before = summary["before"]
     if summary["complete"]:
         end = "nothing more can be removed"
     elif summary["interrupted"]:
@@ -186,7 +185,7 @@ def describe_shrunk(summary: Mapping[str, Any]) -> str:
         f"{name} {summary[name]} (of {before[name]})" for name in ("operations", "faults", "nodes")
     )
     lines = [
-        f"{cause['checker']}: {cause['anomaly']}{after}",
+        Cause(**summary["cause"]).words,
         f"  {sizes}; {end}",
         f"  {summary['identical']} of {summary['replays']} replays identical byte for byte",
         f"  scenario: {summary['scenario']}",

@@ -55,11 +55,9 @@ def verdict_when_mended(scenario: Scenario) -> Valid:
     cannot be run to its end.
     """
     try:
-        finished = simulate(msgspec.structs.replace(scenario, bug="", compat=""))
+        return simulate(msgspec.structs.replace(scenario, bug="", compat="")).results.valid
     except (UserMistake, RunStuck):
         return False
-    valid: Valid = finished.results["valid"]
-    return valid
 
 
 def needs_bug(scenario: Scenario, cause: Cause | None = None) -> bool:  # noqa: ARG001 - the first release took it

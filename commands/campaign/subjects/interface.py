@@ -18,6 +18,7 @@ from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import Needs, Say
+from harness.errors import UserMistake
 from harness.scenario import Known, Scenario
 from harness.store import RunFolder
 
@@ -52,7 +53,10 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Subject(Protocol):
-    """The reference cluster, or a system. Methods raise UserMistake for what the subject cannot do."""
+    """The reference cluster, or a system. Methods raise UserMistake for what the subject cannot do.
+
+    Those with a body are right for a subject that has nothing to add.
+    """
 
     default_world: str
 
@@ -66,9 +70,11 @@ class Subject(Protocol):
 
     def file_defaults(self) -> Mapping[str, Any]:
         """Return what a scenario file gets for missing keys, where that is not the default of `Scenario`."""
+        return {}
 
     def with_whole_paths(self, options: dict[str, Any], folder: Path) -> dict[str, Any]:
         """Return `options` with the paths among them resolved against `folder`."""
+        return options
 
     def check(self, scenario: Scenario) -> None:
         """Raise UserMistake if `scenario` cannot run as written, as far as that shows before a start."""
@@ -77,6 +83,7 @@ class Subject(Protocol):
 
     def needs_namespaces(self, world: str) -> bool:
         """Return whether this process must be root, at least in a user namespace, to run in `world`."""
+        return False
 
     def needs(self, scenario: Scenario, say: Say) -> Needs:
         """Return what a run on real nodes needs of its place; `say` gets warnings."""
@@ -94,11 +101,13 @@ class Subject(Protocol):
 
     def can_search(self, world: str) -> bool:
         """Return whether many seeds may be run in `world`."""
+        return True
 
     def draw_settings(
         self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool
     ) -> Scenario:
         """Return `scenario` with what one seed of a search draws; the fields `chosen` by the user stay."""
+        return scenario
 
     def simulate(
         self,
@@ -107,9 +116,11 @@ class Subject(Protocol):
         interrupt: Callable[[], None] | None = None,
     ) -> Finished:
         """Plan, simulate and judge one seed of a search, see `commands.campaign.run.simulation`."""
+        raise UserMistake(f"{scenario.system} cannot be simulated")
 
     def needed_facts(self, scenario: Scenario, seeds: int) -> Mapping[str, int]:
         """Return the smallest sums of facts with which a simulated search of so many seeds passes."""
+        return {}
 
     # Repeat a stored run.
 

@@ -69,17 +69,8 @@ class ReferenceCluster(Subject):
     def usual_size(self, world: str, hosts: int = 0) -> Mapping[str, Any]:
         return {**self._sizes.get(world, {}), **({"nodes": hosts} if hosts else {})}
 
-    def file_defaults(self) -> Mapping[str, Any]:
-        return {}
-
-    def with_whole_paths(self, options: dict[str, Any], folder: Path) -> dict[str, Any]:
-        return options
-
     def check(self, scenario: Scenario) -> None:
         check_requirements(scenario)
-
-    def needs_namespaces(self, world: str) -> bool:
-        return False
 
     def needs(self, scenario: Scenario, say: Say) -> Needs:
         plan = make_plan(scenario, Tape(scenario.seed))

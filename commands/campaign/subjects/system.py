@@ -4,14 +4,12 @@ by repeats. Its default faults and their pace are in `commands.campaign.systems.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from collections.abc import Set as AbstractSet
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
 from cluster.systems.placeholders import NAMES
 from cluster.worlds.ssh.addresses import SshAccess
-from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import Needs, Say, prepared_image
 from commands.campaign.shrink.statistical import describe_shrunk, shrink_system
@@ -108,25 +106,6 @@ class SystemUnderTest(Subject):
 
     def execute(self, scenario: Scenario, folder: RunFolder, reach: SshAccess | None) -> Finished:
         return execute_system(scenario, folder, reach)
-
-    def can_search(self, world: str) -> bool:
-        return True
-
-    def draw_settings(
-        self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool
-    ) -> Scenario:
-        return scenario
-
-    def simulate(
-        self,
-        scenario: Scenario,
-        recorded: Mapping[str, Sequence[int]] | None = None,
-        interrupt: Callable[[], None] | None = None,
-    ) -> Finished:
-        raise UserMistake(f"{self._name} cannot be simulated: only the reference cluster can")
-
-    def needed_facts(self, scenario: Scenario, seeds: int) -> Mapping[str, int]:
-        return {}
 
     def replay(self, job: Job, times: int | None) -> Conclusion:
         failure = _prepared_failure(job)

@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from cluster.systems.system import System
-from cluster.worlds.errors import SystemMistake, WorldFailed, WorldMissing
+from cluster.worlds.errors import SystemMistake
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
@@ -24,6 +24,7 @@ from commands.campaign.extensions import keep_files
 from commands.campaign.run.outcome import Finished, judge_run
 from commands.campaign.run.places import PLACES, make_hosts
 from commands.campaign.run.shared_plan import node_names
+from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.catalogue import (
     changed_options,
     is_file,
@@ -39,7 +40,7 @@ from commands.campaign.systems.plan import (
 )
 from commands.campaign.systems.versions import first_versions, running_versions
 from harness.checkers.run.unused_disks import FILES
-from harness.errors import RunFailed, UserMistake
+from harness.errors import UserMistake
 from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret
 from harness.runner.test import triggers_of
@@ -158,39 +159,32 @@ def execute_system(
     """
     kind = load_system(scenario.system)
     system = system_with_options(kind, scenario)
-    if dockerfile := scenario.options.get("dockerfile"):  # the scenario runs again from elsewhere
-        options = {**scenario.options, "dockerfile": str(Path(dockerfile).absolute())}
-        scenario = msgspec.structs.replace(scenario, options=options)
-    folder.write_scenario(dump_scenario(scenario))
-    if is_file(scenario.system):
-        shutil.copy(scenario.system, folder.path / _name_of_copy(scenario.system))
-    keep_files(folder)
+    scenario = _store_scenario(scenario, folder)
     tape = Tape(scenario.seed)
     plans: list[SystemPlan] = []
-    with folder.open_history() as file:
+
+    async def main() -> None:
+        try:
+            await world.up()
+            methods = await world.client_methods()
+            plans.append(plan_system(scenario, tape, system, methods, world.first_start_ns))
+            folder.begin()
+            world.begin()
+            watching = asyncio.create_task(beside(world)) if beside is not None else None
+            await interpret(plans[0].test, world, journal, tape.stream("generator"))
+            if watching is not None:
+                await watching
+        finally:
+            await world.down()
+
+    with folder.open_history() as file, world_errors(f"{scenario.system} cannot run here: "):
         journal = Journal(file, time.monotonic_ns)
         try:
             world = _world(scenario, system, folder.path, reach)
-            world.run(
-                _main(
-                    scenario=scenario,
-                    world=world,
-                    journal=journal,
-                    tape=tape,
-                    system=system,
-                    plans=plans,
-                    beside=beside,
-                    folder=folder,
-                )
-            )
-        except WorldMissing as missing:
-            remedy = f"; try: {missing.remedy}" if missing.remedy else ""
-            raise UserMistake(f"{scenario.system} cannot run here: {missing}{remedy}") from None
+            world.run(main())
         except SystemMistake as mistake:
             folder.began = False  # a system that is refused has no run
             raise UserMistake(f"{scenario.system}: {mistake}") from None
-        except WorldFailed as failure:
-            raise RunFailed(str(failure)) from failure
     [plan] = plans
     finished = judge_run(
         plan=plan,
@@ -216,6 +210,18 @@ def execute_system(
     return msgspec.structs.replace(finished, replayable=finished.results.valid is False)
 
 
+def _store_scenario(scenario: Scenario, folder: RunFolder) -> Scenario:
+    """Write `scenario` and the files that it names to `folder`, and return it as written."""
+    if dockerfile := scenario.options.get("dockerfile"):  # the scenario runs again from elsewhere
+        options = {**scenario.options, "dockerfile": str(Path(dockerfile).absolute())}
+        scenario = msgspec.structs.replace(scenario, options=options)
+    folder.write_scenario(dump_scenario(scenario))
+    if is_file(scenario.system):
+        shutil.copy(scenario.system, folder.path / _name_of_copy(scenario.system))
+    keep_files(folder)
+    return scenario
+
+
 def _world(scenario: Scenario, system: System, path: Path, reach: SshAccess | None) -> SystemWorld:
     rule = _name_rule(scenario)
     return SystemWorld(
@@ -231,31 +237,6 @@ def _world(scenario: Scenario, system: System, path: Path, reach: SshAccess | No
 def _name_rule(scenario: Scenario) -> str:
     """Return how disks keep file names, see `PowerDisk`."""
     return str(scenario.options.get(NAME_RULE, "ext4"))
-
-
-async def _main(
-    *,
-    scenario: Scenario,
-    world: SystemWorld,
-    journal: Journal,
-    tape: Tape,
-    system: System,
-    plans: list[SystemPlan],
-    beside: Beside | None,
-    folder: RunFolder,
-) -> None:
-    try:
-        await world.up()
-        methods = await world.client_methods()
-        plans.append(plan_system(scenario, tape, system, methods, world.first_start_ns))
-        folder.begin()
-        world.begin()
-        watching = asyncio.create_task(beside(world)) if beside is not None else None
-        await interpret(plans[0].test, world, journal, tape.stream("generator"))
-        if watching is not None:
-            await watching
-    finally:
-        await world.down()
 
 
 def _has_files(disk: Path) -> bool:

@@ -92,6 +92,6 @@ def check_faults(
                 reason += " (-o versions=old=PROGRAM,new=PROGRAM)"
             raise UnsupportedByWorld(
                 f"nemesis {name}: {reason}; {scenario.system} with {scenario.nodes} "
-                f"node{'s'[: scenario.nodes != 1]} can have: {', '.join(possible)}"
+                f"{'node' if scenario.nodes == 1 else 'nodes'} can have: {', '.join(possible)}"
             )
     return named

@@ -46,7 +46,7 @@ ENOUGH = 5
 """So many failures without a miss are answer enough: at a rate below 1 in 2 they happen once in 32."""
 
 LOST_MAX = 3
-"""So many repeats may end without a verdict, because the system did not start."""
+"""So many runs of one job may end without a verdict, because the system did not start."""
 
 
 class Failure(msgspec.Struct, frozen=True, kw_only=True):
@@ -129,17 +129,15 @@ def recorded_failure(run: RunFolder, known: Known, reach: SshAccess | None = Non
     scenario = load_scenario(run.read_scenario(), known)
     system = found_system(scenario.system, run.path)
     scenario = msgspec.structs.replace(scenario, system=system)
-    words = next(
-        found["what"] for found in results["evidence"] if found["checker"] == cause.checker
-    )
+    words = next(found["what"] for found in results.evidence if found["checker"] == cause.checker)
     return Failure(
         run=run,
         scenario=written_down(
-            scenario, results["plan"], run.read_history().operations, run.read_trace()
+            scenario, results.plan, run.read_history().operations, run.read_trace()
         ),
         cause=cause,
         words=f"{cause.checker}: {words.splitlines()[0].rstrip(':')}",
-        program=results.get("program", ""),
+        program=results.program,
         reach=reach,
     )
 
@@ -169,7 +167,7 @@ def repeat_failure(
         shutil.rmtree(passed, ignore_errors=True)
     else:
         folder = passed
-    program = kept.finished.results["program"]
+    program = kept.finished.results.program
     return {
         "again": failed > 0,
         "runs": runs,

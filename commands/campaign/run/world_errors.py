@@ -1,0 +1,23 @@
+"""Turn the errors of a world into those of the harness, which say who is at fault."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from cluster.worlds.errors import WorldFailed, WorldMissing
+from harness.errors import RunFailed, UserMistake
+
+__all__ = ["world_errors"]
+
+
+@contextmanager
+def world_errors(prefix: str = "") -> Iterator[None]:
+    """Raise UserMistake with `prefix` and the remedy for WorldMissing, and RunFailed for WorldFailed."""
+    try:
+        yield
+    except WorldMissing as missing:
+        remedy = f"; try: {missing.remedy}" if missing.remedy else ""
+        raise UserMistake(f"{prefix}{missing}{remedy}") from None
+    except WorldFailed as failure:
+        raise RunFailed(str(failure)) from failure
