@@ -2,7 +2,7 @@
 
 They are named by a file (``run ./ids.py``, ``--nemesis ./slow.py``), or registered by an installed
 package as entry points of the groups ``reprise.workloads`` (a module) and ``reprise.nemeses`` (a
-function). Both look like our own: a module with a function ``workload(options)``, and a function that
+function). Both look like those that ship: a module with a function ``workload(options)``, and a function that
 returns a `nemesis.package.Package`, in a file called ``nemesis``.
 
 ``METHODS`` of a workload lists the methods that it needs of a system's client.

@@ -1,7 +1,7 @@
 """``reprise doctor``: show which worlds work on this machine, and the command that installs what is
 missing.
 
-To add a check, write a function that returns what it found or raises `_Missing`, and add it to a
+To add a check, write a function that returns what it found or raises `WorldMissing`, and add it to a
 table below. Checks try the real thing (a container engine, a bound port, a signal) instead of
 looking for a program's name.
 """
@@ -18,6 +18,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Mapping
+from contextlib import closing
 from pathlib import Path
 from typing import Final
 
@@ -25,17 +26,10 @@ import click
 
 from cluster.command_name import CALLED
 from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.platforms import linux_obstacle
 from commands.cli.exit_codes import Exit
 
 __all__ = ["command", "examine"]
-
-
-class _Missing(Exception):
-    """Something does not work here. `remedy` is the command that installs it, or empty."""
-
-    def __init__(self, reason: str, remedy: str = "") -> None:
-        super().__init__(reason)
-        self.remedy = remedy
 
 
 def _sim() -> str:
@@ -44,7 +38,7 @@ def _sim() -> str:
         import crc32c  # noqa: F401 - only whether it can be imported
     except ImportError as error:
         environment = shlex.quote(str(Path(__file__).parents[2] / ".venv"))
-        raise _Missing(str(error), f"rm -rf {environment} && {CALLED} --version") from None
+        raise WorldMissing(str(error), f"rm -rf {environment} && {CALLED} --version") from None
     with apsw.Connection(":memory:") as connection:
         connection.execute("create table probe(x); insert into probe values (1)")
     return f"SQLite {apsw.sqlite_lib_version()} through apsw {apsw.apsw_version()}"
@@ -55,33 +49,27 @@ def _local() -> str:
         try:
             listener.bind(("127.0.0.1", 0))
         except OSError as error:
-            raise _Missing(f"cannot open a port on 127.0.0.1: {error}") from None
+            raise WorldMissing(f"cannot open a port on 127.0.0.1: {error}") from None
     with tempfile.TemporaryFile() as file:
         try:
             os.fsync(file.fileno())
         except OSError as error:
-            raise _Missing(f"fsync in {tempfile.gettempdir()} fails: {error}") from None
+            raise WorldMissing(f"fsync in {tempfile.gettempdir()} fails: {error}") from None
     child = subprocess.Popen([sys.executable, "-c", "import signal; signal.pause()"])
     child.send_signal(signal.SIGSTOP)
     child.send_signal(signal.SIGKILL)
     if child.wait() != -signal.SIGKILL:
-        raise _Missing("a process could not be killed")
+        raise WorldMissing("a process could not be killed")
     return f"loopback, signals, fsync in {tempfile.gettempdir()}"
 
 
 def _docker() -> str:
     from cluster.worlds.docker.daemon import connect, require_daemon_here, require_host
 
-    try:
-        client = connect()
-        try:
-            version = client.version()["Version"]
-            require_host()
-            require_daemon_here(client)
-        finally:
-            client.close()
-    except WorldMissing as missing:
-        raise _Missing(str(missing), missing.remedy) from None
+    with closing(connect()) as client:
+        version = client.version()["Version"]
+        require_host()
+        require_daemon_here(client)
     return f"Docker {version}, root, nft"
 
 
@@ -90,21 +78,15 @@ def _node_image() -> str:
     from cluster.worlds.docker.daemon import connect
     from cluster.worlds.docker.image import present_image
 
-    try:
-        client = connect()
-        try:
-            tag = present_image(client)
-        finally:
-            client.close()
-    except WorldMissing as missing:
-        raise _Missing(str(missing), missing.remedy) from None
+    with closing(connect()) as client:
+        tag = present_image(client)
     if tag is None and shutil.which("mmdebstrap") is None:
-        raise _Missing(
+        raise WorldMissing(
             f"not built; if {OFFICIAL} cannot be pulled, the base image is made with mmdebstrap",
             "apt-get install -y mmdebstrap",
         )
     if tag is None:
-        raise _Missing("not built or out of date; the first run builds it", f"{CALLED} image")
+        raise WorldMissing("not built or out of date; the first run builds it", f"{CALLED} image")
     return tag
 
 
@@ -116,18 +98,13 @@ def _ssh() -> str:
         import paramiko
         import tenacity  # noqa: F401 - only whether it can be imported
     except ImportError as error:
-        raise _Missing(str(error), "pip install 'reprise-harness[worlds]'") from None
+        raise WorldMissing(str(error), "pip install 'reprise-harness[worlds]'") from None
     reach = reach_from_environment(os.environ)
     if not reach.hosts:
         return (
             f"paramiko {paramiko.__version__}; set REPRISE_HOSTS=user@host,... to examine hosts too"
         )
-    try:
-        found = examine(reach, len(reach.hosts))
-    except WorldMissing as missing:
-        raise _Missing(str(missing), missing.remedy) from None
-    except WorldFailed as failure:
-        raise _Missing(str(failure)) from None
+    found = examine(reach, len(reach.hosts))
     return "; ".join(
         f"{host}: {_describe_host(result.missing)}"
         for host, result in zip(reach.hosts, found, strict=True)
@@ -158,24 +135,16 @@ def _mounted_disks() -> str:
     from cluster.worlds.host.power_disk.power_disk import PowerDisk
 
     with tempfile.TemporaryDirectory() as folder:
-        try:
-            with PowerDisk(Path(folder, "source"), Path(folder, "mount")) as disk:
-                Path(disk.mount, "probe").write_bytes(b"x")
-                disk.power_loss()
-        except WorldMissing as missing:
-            raise _Missing(str(missing), missing.remedy) from None
-        except WorldFailed as failure:
-            raise _Missing(str(failure)) from None
+        with PowerDisk(Path(folder, "source"), Path(folder, "mount")) as disk:
+            Path(disk.mount, "probe").write_bytes(b"x")
+            disk.power_loss()
     return "FUSE: power loss can be simulated for nodes' disks (-o disk=mounted)"
 
 
 def _isolated_hosts() -> str:
     from cluster.worlds.isolated.unprivileged import require_isolation
 
-    try:
-        require_isolation()
-    except WorldMissing as missing:
-        raise _Missing(str(missing), missing.remedy) from None
+    require_isolation()
     how = "root" if os.geteuid() == 0 else "user namespaces, without root"
     return f"databases of others run in namespaces of their own ({how})"
 
@@ -193,7 +162,7 @@ def _systems() -> str:
     missing = [f"{name} is not installed" for name, remedy in install.items() if remedy]
     if missing:
         remedies = dict.fromkeys(filter(None, install.values()))
-        raise _Missing("; ".join(missing), " && ".join(remedies))
+        raise WorldMissing("; ".join(missing), " && ".join(remedies))
     return f"--system {', '.join(install)}"
 
 
@@ -203,14 +172,14 @@ def _kernel_disks() -> str:
     try:
         require_loop_disks()
     except WorldMissing as missing:
-        raise _Missing(f"{missing}; tests that need them are skipped", missing.remedy) from None
+        raise WorldMissing(f"{missing}; tests that need them are skipped", missing.remedy) from None
     return "ext4 and xfs on loop devices, root"
 
 
 def _browser() -> str:
     found = shutil.which("chromium")
     if found is None:
-        raise _Missing(
+        raise WorldMissing(
             "no chromium; tests of the HTML report are skipped", "apt-get install -y chromium"
         )
     return found
@@ -236,8 +205,6 @@ def examine() -> dict[str, dict[str, str]]:
     """Return the result of every check: name -> ``state`` (works, missing), ``detail``,
     ``install``.
     """
-    from cluster.worlds.platforms import linux_obstacle
-
     obstacle = linux_obstacle()
     return {
         name: {"state": "missing", "detail": obstacle, "install": ""}
@@ -250,16 +217,15 @@ def examine() -> dict[str, dict[str, str]]:
 def _run(check: Callable[[], str]) -> dict[str, str]:
     try:
         return {"state": "works", "detail": check(), "install": ""}
-    except _Missing as missing:
-        return {"state": "missing", "detail": str(missing), "install": missing.remedy}
+    except WorldFailed as failure:
+        remedy = failure.remedy if isinstance(failure, WorldMissing) else ""
+        return {"state": "missing", "detail": str(failure), "install": remedy}
 
 
 @click.command(name="doctor")
 @click.option("--json", is_flag=True, help="Print the findings as one line of JSON.")
 def command(json: bool) -> int:
     """Show which worlds work on this machine, and what to install for the others."""
-    from cluster.worlds.platforms import linux_obstacle
-
     found = examine()
     if json:
         click.echo(json_text.dumps(found))

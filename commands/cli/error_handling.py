@@ -42,8 +42,8 @@ COMMANDS: Final[dict[str, str]] = {
     "serve": "Browse the runs of a store in a web browser on this machine.",
     "export": "Write operations, faults and events of a run as Parquet or CSV.",
     "inspect": "Show what a stopped node has on its disk, without changing it.",
-    "keys": "Administer the data keys of a running cluster of our own nodes.",
-    "repair": "Make a stopped node of our own cluster start again.",
+    "keys": "Administer the data keys of a running reference cluster.",
+    "repair": "Make a stopped node of the reference cluster start again.",
     "image": "Build the Docker image for nodes.",
     "doctor": "Show which worlds work on this machine, and what to install for the others.",
     "test": "Run the project's own tests.",
@@ -119,7 +119,7 @@ def _run_command(arguments: list[str]) -> int:
         return _fail(f"the disk is full: {failure}", Exit.INTERNAL)
     except MemoryError:
         return _fail("not enough memory", Exit.INTERNAL)
-    except Exception as error:  # noqa: BLE001 - every other exception is a defect, of a user's file or of ours
+    except Exception as error:  # noqa: BLE001 - every other exception is a defect, of a user's file or of Reprise
         from harness.user_files import mistake_in_file
 
         if line := mistake_in_file(error):

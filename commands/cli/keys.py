@@ -1,4 +1,4 @@
-"""``reprise keys``: administer the data keys of a running cluster of our own nodes."""
+"""``reprise keys``: administer the data keys of a running reference cluster."""
 
 from __future__ import annotations
 
@@ -95,7 +95,7 @@ def rotate(purpose: str, nodes: dict[str, tuple[str, int]], key_file: Path | Non
     """Create a new data key for PURPOSE: storage (values) or raft (log entries)."""
     present = _ask(nodes, "GetSidecarState", {})
     if present.status != "ok":
-        return _told(present, "")
+        return _print_reply(present, "")
     key_id = max(map(int, present.value["wrapped_deks_by_id"]), default=0) + 1
     body = {"purpose": purpose, "new_dek_id": key_id, "wrapped_new_dek": _new_key(key_file)}
     return _change(nodes, "RotateDEK", body, f"data key {key_id} is in use")
@@ -149,10 +149,10 @@ def protect(key_file: Path, name: str) -> int:
 
 
 def _change(nodes: dict[str, tuple[str, int]], method: str, body: dict[str, Any], done: str) -> int:
-    return _told(_ask(nodes, method, body), done)
+    return _print_reply(_ask(nodes, method, body), done)
 
 
-def _told(reply: Any, done: str) -> int:
+def _print_reply(reply: Any, done: str) -> int:
     """Print the outcome and return the exit code."""
     if reply.status == "ok":
         click.echo(f"{done} (since entry {reply.value['index']})")

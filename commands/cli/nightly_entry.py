@@ -8,11 +8,9 @@ finished run leaves a line in the entry's folder, and ``error.txt`` says why it 
 
 from __future__ import annotations
 
-import multiprocessing
 import os
 import signal
 import sys
-import threading
 import traceback
 from functools import partial
 from importlib.util import find_spec
@@ -25,6 +23,7 @@ from commands.campaign.extensions import reload
 from commands.campaign.nightly.search_progress import search_progress
 from commands.campaign.run.jobs import prepare, run_seed, run_seeds
 from commands.campaign.search.many_seeds import PLAIN, SearchMode, SearchState
+from commands.campaign.search.worker_process import end_with_parent
 from commands.campaign.subjects.catalogue import subject_of_run
 from commands.campaign.subjects.interface import Job
 from commands.cli.options import known_in
@@ -121,17 +120,10 @@ def _lead_session(log: Path) -> None:
     """Lead a session of its own, exit with the parent, and write output to `log`."""
     os.setsid()
     signal.signal(signal.SIGINT, signal.default_int_handler)
-    threading.Thread(target=_exit_with_parent, daemon=True).start()
+    end_with_parent()
     file = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
     os.dup2(file, sys.stdout.fileno())
     os.dup2(file, sys.stderr.fileno())
-
-
-def _exit_with_parent() -> None:
-    parent = multiprocessing.parent_process()
-    if parent is not None:
-        parent.join()
-        os._exit(1)
 
 
 def _run_scenario(

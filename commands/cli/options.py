@@ -285,7 +285,7 @@ store_option: Final = click.option(
 system_option: Final = click.option(
     "--system",
     metavar="NAME|FILE",
-    help="Test this program instead of our own cluster, such as redis, ./mydb.py or ./mydb.toml "
+    help="Test this program instead of the reference cluster, such as redis, ./mydb.py or ./mydb.toml "
     "(see docs/systems.md).",
 )
 
@@ -307,7 +307,7 @@ _SCENARIO_OPTIONS: Final = (
         "--groups",
         type=click.IntRange(1, 16),
         metavar="N",
-        help="Number of Raft groups of every node of our own cluster; each has a part of the keys.",
+        help="Number of Raft groups of every node of the reference cluster; each has a part of the keys.",
     ),
     click.option(
         "--time-limit",

@@ -143,7 +143,11 @@ def _promise(summary: Summary) -> list[str]:
         *([f"  promise:   {summary.promise}{source}{program}"] if summary.promise else []),
         *([f"  versions:  {versions}"] if versions else []),
         f"  disk:      loses at a power loss all or part of what was not fsynced; file names by a model of {summary.disk_rule}",
-        *([f"  skipped:   {aside}: they examine the nodes of our own cluster"] if aside else []),
+        *(
+            [f"  skipped:   {aside}: they examine the nodes of the reference cluster"]
+            if aside
+            else []
+        ),
     ]
 
 

@@ -29,7 +29,7 @@ def run(
 ) -> Result:
     """Run `workload`, or a `scenario`, and return its result.
 
-    `system` is a name or a file, as for ``--system``; without it our own cluster runs in simulation.
+    `system` is a name or a file, as for ``--system``; without it the reference cluster runs in simulation.
     `scenario` is the path of a scenario file, or its text. `settings` are those of a scenario, and
     override it: `nodes`, `concurrency`, `rate`, `time_limit_s`, `seed`, `nemesis`, `options`,
     `world` ... Raises a `HarnessError` for anything unknown, and if the system does not start.

@@ -1,4 +1,4 @@
-"""``reprise repair``: make a stopped node of our own cluster start again (docs/data-keys.md)."""
+"""``reprise repair``: make a stopped node of the reference cluster start again (docs/data-keys.md)."""
 
 from __future__ import annotations
 

@@ -17,5 +17,5 @@ class WorkloadCommand(click.Command):
         from workloads.catalogue import WORKLOADS
 
         with formatter.section("Workloads"):
-            formatter.write_dl([(name, offer.words) for name, offer in sorted(WORKLOADS.items())])
+            formatter.write_dl([(name, entry.words) for name, entry in sorted(WORKLOADS.items())])
         super().format_epilog(ctx, formatter)

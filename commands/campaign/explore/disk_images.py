@@ -147,12 +147,12 @@ def explore_images(
         observers=(capturer.promises.observe,),
         make_world=partial(ObservedWorld, watcher=capturer),
     )
-    judge = ImageChecker(finished.trace)
+    checker = ImageChecker(finished.trace)
     # A separate tape: these draws do not belong to the run.
     below = Tape(scenario.seed).stream("images").below
     return _boot_all(
         capturer.captures,
-        judge=judge,
+        checker=checker,
         parts=plan.parts,
         bound=bound,
         below=below,
@@ -161,9 +161,9 @@ def explore_images(
 
 
 def _boot_all(
-    photographs: Sequence[DiskCapture],
+    captures: Sequence[DiskCapture],
     *,
-    judge: ImageChecker,
+    checker: ImageChecker,
     parts: Components,
     bound: int,
     below: Callable[[int], int],
@@ -173,23 +173,23 @@ def _boot_all(
     findings: list[dict[str, Any]] = []
     counts = dict.fromkeys(("complete", "choices_max", "combinations", "images", "boots"), 0)
     found = 0
-    for done, capture in enumerate(photographs, 1):
+    for done, capture in enumerate(captures, 1):
         points[capture.point] = points.get(capture.point, 0) + 1
-        album, images = legal_images(capture.disk, bound, below)
+        counted, images = legal_images(capture.disk, bound, below)
         for image in images:
             seen = _boot(capture, image, parts)
             counts["boots"] += 1 + len(seen.again)
-            problems = judge.judge(capture.promised, seen)
+            problems = checker.checker(capture.promised, seen)
             found += len(problems)
             findings += problems[: FINDINGS_MAX - len(findings)]
-        counts["complete"] += album.complete
-        counts["choices_max"] = max(counts["choices_max"], album.choices)
-        counts["combinations"] += album.tried
-        counts["images"] += album.images
-        progress(done, len(photographs), found)
+        counts["complete"] += counted.complete
+        counts["choices_max"] = max(counts["choices_max"], counted.choices)
+        counts["combinations"] += counted.tried
+        counts["images"] += counted.images
+        progress(done, len(captures), found)
     return ImageCoverage(
         points=points,
-        photographs=len(photographs),
+        photographs=len(captures),
         findings=findings,
         findings_found=found,
         **counts,

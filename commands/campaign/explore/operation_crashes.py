@@ -12,7 +12,8 @@ import math
 import re
 import time
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
@@ -29,6 +30,7 @@ from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import end_clients, open_client
 from cluster.worlds.system.programs import command_of, find_program
 from cluster.worlds.world import DiskCrash
+from commands.campaign.run.shared_plan import node_names
 from harness.checkers.checker import Valid
 from harness.errors import UserMistake
 
@@ -142,63 +144,36 @@ async def explore_system(
     `progress` gets the crashes done, all crashes and the findings. Raises WorldFailed if the system
     does not even start without crashes, or UserMistake if it may need its other nodes.
     """
-    names = [f"n{number}" for number in range(1, HOSTS + 1)]
-    hosts = IsolatedHosts(names, folder, name_rule=name_rule)
-    await hosts.open()
-    try:
-        trials = [_Trial(system, host, folder) for host in hosts.hosts.values()]
-        return await _explore(
-            trials,
-            folder,
-            load=load,
-            power=power,
-            only=only,
-            crashes_max=crashes_max,
-            end_s=time.monotonic() + budget_s,
-            progress=progress,
-        )
-    finally:
-        end_clients(system)
-        hosts.close()
+    async with _trials(system, folder, name_rule) as every_trial:
+        end_s = time.monotonic() + budget_s
+        trials = every_trial[:1] if only else every_trial
+        await asyncio.gather(*(trial.prepare(load=load) for trial in trials))
+        records, start_s = await trials[0].record(load=load)
+        crashes = crashes_of(records, power=power)
+        if only is not None:
+            paths = [record.path for record in records if record.operation == only.operation]
+            crashes = [(only, path) for path in paths[only.number - 1 : only.number]]
+        limit_s = max(READY_MIN_S, SLOWER * start_s)
+        waiting = crashes[:crashes_max][::-1]
+        allowed = len(waiting)
+        findings: list[CrashFinding] = []
+        struck = done = 0
 
+        async def work(trial: _Trial) -> None:
+            nonlocal struck, done
+            while waiting and time.monotonic() < end_s:
+                crash, path = waiting.pop()
+                met, what = await trial.crash(crash, load=load, limit_s=limit_s)
+                struck += met
+                done += 1
+                if what:
+                    kept = await trial.keep(
+                        folder / "findings" / f"{crash.operation}-{crash.number}"
+                    )
+                    findings.append(CrashFinding(crash, path, what, str(kept)))
+                progress(done, allowed, len(findings))
 
-async def _explore(
-    trials: Sequence[_Trial],
-    folder: Path,
-    *,
-    load: bool,
-    power: bool,
-    only: DiskCrash | None,
-    crashes_max: int | None,
-    end_s: float,
-    progress: Callable[[int, int, int], None],
-) -> OperationCrashes:
-    trials = trials[:1] if only else trials
-    await asyncio.gather(*(trial.prepare(load=load) for trial in trials))
-    records, start_s = await trials[0].record(load=load)
-    crashes = crashes_of(records, power=power)
-    if only is not None:
-        paths = [record.path for record in records if record.operation == only.operation]
-        crashes = [(only, path) for path in paths[only.number - 1 : only.number]]
-    limit_s = max(READY_MIN_S, SLOWER * start_s)
-    waiting = crashes[:crashes_max][::-1]
-    allowed = len(waiting)
-    findings: list[CrashFinding] = []
-    struck = done = 0
-
-    async def work(trial: _Trial) -> None:
-        nonlocal struck, done
-        while waiting and time.monotonic() < end_s:
-            crash, path = waiting.pop()
-            met, what = await trial.crash(crash, load=load, limit_s=limit_s)
-            struck += met
-            done += 1
-            if what:
-                kept = await trial.keep(folder / "findings" / f"{crash.operation}-{crash.number}")
-                findings.append(CrashFinding(crash, path, what, str(kept)))
-            progress(done, allowed, len(findings))
-
-    await asyncio.gather(*map(work, trials))
+        await asyncio.gather(*map(work, trials))
     order = [crash for crash, _ in crashes]
     findings.sort(key=lambda finding: order.index(finding.crash))
     operations = Counter(record.operation for record in records)
@@ -211,6 +186,17 @@ async def _explore(
         start_s=start_s,
         findings=findings,
     )
+
+
+@asynccontextmanager
+async def _trials(system: System, folder: Path, name_rule: NameRule) -> AsyncIterator[list[_Trial]]:
+    hosts = IsolatedHosts([*node_names(HOSTS)], folder, name_rule=name_rule)
+    await hosts.open()
+    try:
+        yield [_Trial(system, host, folder) for host in hosts.hosts.values()]
+    finally:
+        end_clients(system)
+        hosts.close()
 
 
 class _Trial:

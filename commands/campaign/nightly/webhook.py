@@ -96,7 +96,7 @@ def _message(path: str, summary: str) -> dict[str, Any]:
 
 
 def _reason(error: object) -> str:
-    """Return words of our own or of the system: those of Python's errors quote the address."""
+    """Return fixed words or those of the operating system: those of Python's errors quote the address."""
     if isinstance(error, TimeoutError):
         return f"it did not answer in {TIMEOUT_S:g} s"
     if isinstance(error, ssl.SSLCertVerificationError):

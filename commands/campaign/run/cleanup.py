@@ -8,6 +8,8 @@ harnesses that no longer exist.
 
 from __future__ import annotations
 
+from contextlib import closing
+
 from cluster.worlds.docker.cleanup import remove_leftovers
 from cluster.worlds.docker.daemon import connect
 from cluster.worlds.host.power_disk.power_disk import remove_stale, unmount_stale
@@ -24,13 +26,10 @@ def clean_up_killed_runs(*, containers: bool) -> list[str]:
     """
     removed = []
     if containers:
-        client = connect()
-        try:
+        with closing(connect()) as client:
             removed += [
                 f"{name}: left by a killed run, removed" for name in remove_leftovers(client)
             ]
-        finally:
-            client.close()
     removed += [
         f"process {pid}: left by a killed run, ended" for pid in end_leftovers(lists_directory())
     ]

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Mapping
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -128,16 +129,13 @@ def prepared_image(say: Say, source: ImageSource | None = None) -> str:
     if it is missing or outdated. Raises WorldMissing and WorldFailed.
     """
     require_host()
-    client = connect()
-    try:
+    with closing(connect()) as client:
         require_daemon_here(client)
         base = os.environ.get("REPRISE_BASE_IMAGE", "")
         if source is None:
             return node_image(client, base, say)
         _images[source] = system_image(client, source, base, say)
         return _images[source]
-    finally:
-        client.close()
 
 
 def _say_nothing(_line: str) -> None:

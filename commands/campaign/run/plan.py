@@ -164,7 +164,7 @@ def _refuse_impossible(scenario: Scenario) -> None:
     """
     if scenario.system != REFERENCE:
         raise UserMistake(
-            f"{scenario.system} cannot be simulated: only our own cluster can; reprise replay repeats a "
+            f"{scenario.system} cannot be simulated: only the reference cluster can; reprise replay repeats a "
             "failing run of it, and reprise shrink makes it smaller"
         )
     one_group = WORKLOADS[scenario.workload].one_group
@@ -196,7 +196,7 @@ def _as_listed(scenario: Scenario, workload: Workload) -> tuple[Workload, Genera
     """
     if workload.client is NO_CLIENT:
         raise UserMistake(
-            f"{scenario.workload} has no client for our own cluster: name a system with --system"
+            f"{scenario.workload} has no client for the reference cluster: name a system with --system"
         )
     raw = scenario.options.get(EXACT)
     if raw is None:

@@ -11,7 +11,7 @@ from cluster.worlds.host.power_disk.power_disk import require_mount
 from cluster.worlds.tape import Tape
 from commands.campaign.run.options import check_options
 from commands.campaign.run.plan import make_plan
-from commands.campaign.run.world_abilities import CAPABILITIES, supported_faults
+from commands.campaign.run.world_abilities import CAPABILITIES, ON_THIS_MACHINE, supported_faults
 from commands.campaign.run.world_errors import world_errors
 from harness.errors import UserMistake
 from harness.scenario import Scenario
@@ -19,8 +19,6 @@ from workloads.catalogue import WORKLOADS
 from workloads.listed_values import check_listed_values
 
 __all__ = ["UnsupportedByWorld", "check_requirements"]
-
-_MOUNTED = ("sim", "local", "docker", "ssh")
 
 
 class UnsupportedByWorld(UserMistake):
@@ -34,8 +32,10 @@ def check_requirements(scenario: Scenario) -> None:
     check_options(scenario.options, scenario.workload, WORKLOADS[scenario.workload].options)
     check_listed_values(scenario.workload, scenario.options)
     plan = make_plan(scenario, Tape(scenario.seed))
-    if scenario.options.get("disk") == "mounted":
-        _check_mounted(scenario.world)
+    # Simulated disks need nothing; remote hosts are checked when they are reached.
+    if scenario.options.get("disk") == "mounted" and scenario.world in ON_THIS_MACHINE:
+        with world_errors("option disk: "):
+            require_mount()
     missing = sorted(plan.needs - supported_faults(scenario))
     if missing:
         able = sorted(world for world, words in CAPABILITIES.items() if plan.needs <= words)
@@ -49,19 +49,5 @@ def _with_mounted_disks(scenario: Scenario, needs: frozenset[str]) -> str:
     """Return a hint if the world of `scenario` would support `needs` with mounted disks."""
     options = {**scenario.options, "disk": "mounted"}
     mounted = msgspec.structs.replace(scenario, options=options)
-    able = scenario.world in _MOUNTED and needs <= supported_faults(mounted)
+    able = needs <= supported_faults(mounted)
     return "; this one too with -o disk=mounted" if able else ""
-
-
-def _check_mounted(world: str) -> None:
-    """Raise UserMistake if `world` has no mounted disks or this machine cannot mount them.
-
-    Simulated disks need nothing; remote hosts are checked when they are reached.
-    """
-    if world not in _MOUNTED:
-        raise UnsupportedByWorld(
-            f"option disk: the world {world!r} has no mounted disks; worlds with them: {', '.join(_MOUNTED)}"
-        )
-    if world in ("local", "docker"):
-        with world_errors("option disk: "):
-            require_mount()

@@ -83,8 +83,17 @@ def simulate_plan(
     )
     journal = Journal()
     state: dict[str, Any] = {}
+
+    async def main() -> None:
+        await world.up()
+        try:
+            await interpret(plan.test, world, journal, tape.stream("generator"))
+            state.update(await final_state(world, plan.node.groups))
+        finally:
+            await world.down()
+
     try:
-        world.kernel.run(_main(plan, world, journal, tape, state))
+        world.kernel.run(main())
     except Livelock as livelock:
         test = msgspec.structs.replace(
             plan.test, checkers=(LivelockFound(livelock.at_ns, str(livelock)),), stimuli={}
@@ -101,17 +110,6 @@ def simulate_plan(
         duration_ns=world.now_ns(),
         events=world.kernel.events,
     )
-
-
-async def _main(
-    plan: Plan, world: SimWorld, journal: Journal, tape: Tape, state: dict[str, Any]
-) -> None:
-    await world.up()
-    try:
-        await interpret(plan.test, world, journal, tape.stream("generator"))
-        state.update(await final_state(world, plan.node.groups))
-    finally:
-        await world.down()
 
 
 def _fingerprint(world: SimWorld, history: Sequence[Operation]) -> str:

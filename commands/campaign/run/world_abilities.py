@@ -12,47 +12,23 @@ from typing import Any
 from commands.campaign.run.shared_plan import expand_groups, possible_nemeses
 from harness.scenario import Scenario
 
-__all__ = ["CAPABILITIES", "named_nemeses", "supported_faults"]
+__all__ = ["CAPABILITIES", "ON_THIS_MACHINE", "named_nemeses", "supported_faults"]
 
 _PROCESSES = frozenset(
     {"kill", "power", "pause", "cut", "crash-points", "inspect", "disk-dump", "membership"}
 )
 
-_ON_THIS_MACHINE = ("local", "docker")
+ON_THIS_MACHINE = ("local", "docker")
 """Worlds whose mounted disks are on this machine."""
 
+_EVERYWHERE = _PROCESSES | {"clock-rate", "file-faults", "realtime"}
+_LINKS = {"cut-clients", "link-faults"}
+
 CAPABILITIES: dict[str, frozenset[str]] = {
-    "sim": _PROCESSES
-    | {
-        "link-faults",
-        "clock-rate",
-        "disk-faults",
-        "cut-clients",
-        "file-faults",
-        "realtime",
-        "disk-errors",
-    },
-    "local": _PROCESSES | {"clock-rate", "file-faults", "limit-files", "realtime"},
-    "docker": _PROCESSES
-    | {
-        "clock-rate",
-        "cut-clients",
-        "file-faults",
-        "limit-files",
-        "limits",
-        "link-faults",
-        "realtime",
-    },
-    "ssh": _PROCESSES
-    | {
-        "clock-rate",
-        "cut-clients",
-        "file-faults",
-        "limit-files",
-        "limits",
-        "link-faults",
-        "realtime",
-    },
+    "sim": _EVERYWHERE | _LINKS | {"disk-faults", "disk-errors"},
+    "local": _EVERYWHERE | {"limit-files"},
+    "docker": _EVERYWHERE | _LINKS | {"limit-files", "limits"},
+    "ssh": _EVERYWHERE | _LINKS | {"limit-files", "limits"},
 }
 """World -> what it supports.
 
@@ -69,7 +45,7 @@ def supported_faults(scenario: Scenario) -> frozenset[str]:
     supported = CAPABILITIES[scenario.world]
     if scenario.options.get("disk") == "mounted":
         supported |= {"disk-faults"} | (
-            {"limit-disk"} if scenario.world in _ON_THIS_MACHINE else set()
+            {"limit-disk"} if scenario.world in ON_THIS_MACHINE else set()
         )
     return supported
 

@@ -1,6 +1,6 @@
 """Measure how many of the seeded bugs are found: the regression test of the harness itself.
 
-Each bug has a scenario and a number of seeds (`cluster.reference.bugs.bug.Way`). It counts as found when a
+Each bug has a scenario and a number of seeds (`cluster.reference.bugs.bug.BugScenario`). It counts as found when a
 run is invalid and one of the checkers that must catch this bug reports a violation; a violation of
 another kind does not count.
 

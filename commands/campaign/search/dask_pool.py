@@ -2,7 +2,7 @@
 
 `DaskPool` hands out calls like a process pool. It adds three rules:
 
-* Only workers with our code and libraries get work, because others could give other results.
+* Only workers with the same code and libraries get work, because others could give other results.
 * A call whose workers are all lost is started again on others, and its result is delivered once.
 * A worker carries out one call at a time: SQLite's random numbers belong to the whole process.
 """
@@ -61,7 +61,7 @@ _one_at_a_time = threading.Lock()
 class _Call:
     """Unpickling this object carries out the call, and the call's result takes its place.
 
-    The scheduler then sees nothing but `pickle.loads` and bytes, and does not need our code.
+    The scheduler then sees nothing but `pickle.loads` and bytes, and does not need the code of Reprise.
     """
 
     def __init__(self, *call: Any) -> None:
@@ -100,7 +100,7 @@ class DaskPool:
         self._tasks: set[_Task] = set()
         self._checked: dict[str, str] = {}
         """Worker -> why it is not used, "" if it is."""
-        self._told: set[str] = set()
+        self._reported: set[str] = set()
         self._workers: frozenset[str] = frozenset()
         self._seen_s = time.monotonic()
         self._closed = threading.Event()
@@ -204,8 +204,8 @@ class DaskPool:
             self._seen_s = time.monotonic()
             for worker in new:
                 problem = self._checked[worker]
-                if problem and problem not in self._told:
-                    self._told.add(problem)
+                if problem and problem not in self._reported:
+                    self._reported.add(problem)
                     self._say(f"worker {worker} is not used: {problem}")
         return bool(self._workers)
 

@@ -1,7 +1,7 @@
 """Check that a run depends on its seed only: carry out some runs twice, and find where they differ.
 
 If the fingerprints differ, the run is carried out once more and *watched*: every random draw and
-every trace event is a step with its place in our code, compared with the first run. The first step
+every trace event is a step with its place in the code, compared with the first run. The first step
 that differs shows the defect: code there, or code that led there, depends on something that is not
 on the tape, such as a clock, an address, the order of a set, or the remains of an earlier run. A
 watched run costs several times a plain one, so only these runs are watched.
@@ -159,7 +159,7 @@ class _WatchedStream(Stream):
 
 
 def _where(frame: FrameType | None) -> str:
-    """Return the innermost place in our own code at or above `frame`."""
+    """Return the innermost place in the code of Reprise at or above `frame`."""
     while frame is not None:
         path = Path(frame.f_code.co_filename)
         if path.is_relative_to(_ROOT):

@@ -386,9 +386,9 @@ def _at(time_s: float, f: str, targets: list[str] | None = None, **value: Any) -
     return FaultEntry(f=f, targets=targets or [], value=value, when=when)
 
 
-def draw_profile(scenario: Scenario, said: AbstractSet[str], draw: Stream) -> Scenario:
+def draw_profile(scenario: Scenario, chosen: AbstractSet[str], draw: Stream) -> Scenario:
     """Return `scenario` with the settings of one profile, except its own options and the fields
-    `said`.
+    `chosen`.
 
     A scenario that names its faults, or lists its operations, stays as it is. The registry has its
     usual faults only, which reach what is special about it; the other workloads run on the same nodes.
@@ -398,19 +398,19 @@ def draw_profile(scenario: Scenario, said: AbstractSet[str], draw: Stream) -> Sc
     if scenario.nemesis or scenario.faults or EXACT in scenario.options:
         return scenario
     workload = WORKLOADS[scenario.workload]
-    offered = PROFILES + (KEY_PROFILES if workload.encryption else ())
-    offered += VERSION_PROFILES if scenario.workload == "mvcc" else ()
-    drawn = [make for share, make in offered for _ in range(share)]
+    profiles = PROFILES + (KEY_PROFILES if workload.encryption else ())
+    profiles += VERSION_PROFILES if scenario.workload == "mvcc" else ()
+    drawn = [make for share, make in profiles for _ in range(share)]
     make = drawn[draw.below(len(drawn))]
     unfit = (scenario.workload, make) == ("lifecycle", _damage) or (
         make is _old_copies and scenario.groups > 1
     )
     if scenario.workload == "registry" or unfit:
         make = _usual
-    elif make is _damage and not workload.one_group and "groups" not in said and draw.below(2):
+    elif make is _damage and not workload.one_group and "groups" not in chosen and draw.below(2):
         make = _damage_beside
     changes = {"time_limit_s": SHORT_S, **make(draw)}
-    if changes.get("faults") and said & {"nodes", "time_limit_s"}:
+    if changes.get("faults") and chosen & {"nodes", "time_limit_s"}:
         return scenario  # The faults name nodes and moments that may not exist.
     if scenario.workload in _ON_TWO_GROUPS and not draw.below(TWO_GROUPS_EVERY):
         changes["groups"] = 1 if make is _old_copies else 2
@@ -418,5 +418,5 @@ def draw_profile(scenario: Scenario, said: AbstractSet[str], draw: Stream) -> Sc
         changes["options"]["poison"] = "rollback"
     name = make.__name__.strip("_").replace("_", " ")
     options = {PROFILE: name, **changes.pop("options"), **scenario.options}
-    fields = {name: value for name, value in changes.items() if name not in said}
+    fields = {name: value for name, value in changes.items() if name not in chosen}
     return msgspec.structs.replace(scenario, **fields, options=options)

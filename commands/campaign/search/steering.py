@@ -45,7 +45,7 @@ _RARE_RUNS: Final = 3
 """A cell is rare if at most this many runs reached it; each attempt to reach it again allows one
 more.
 """
-_WAYS: Final[tuple[How, ...]] = ("fresh", "again", "altered")
+_KINDS: Final[tuple[How, ...]] = ("fresh", "again", "altered")
 _FLOOR: Final = 0.2
 """The minimum share of each kind of attempt."""
 _MEMORY: Final = 0.05
@@ -84,21 +84,21 @@ class Steering:
         self._draw = draw
         self._seen: dict[Cell, _Seen] = {}
         self._kept: dict[int, _Kept] = {}
-        self._opened_per_run = dict.fromkeys(_WAYS, 1.0)
+        self._opened_per_run = dict.fromkeys(_KINDS, 1.0)
 
     def attempt(self, fresh: Attempt) -> Attempt:
         """Return `fresh`, or another attempt with its number and seed."""
-        way, fraction = self._way(self._draw.fraction()), self._draw.fraction()
+        kind, fraction = self._kind(self._draw.fraction()), self._draw.fraction()
         side = self._draw.below(len(_GROUPS))
-        chosen = None if way == "fresh" else self._rare(fraction)
+        chosen = None if kind == "fresh" else self._rare(fraction)
         if chosen is None:
             return fresh
         chosen.tried += 1
         kept = self._kept[chosen.first]
         scenario = msgspec.structs.replace(kept.scenario, seed=fresh.scenario.seed)
-        if way == "altered":
+        if kind == "altered":
             scenario = altered(scenario, fresh.scenario, side)
-        return Attempt(fresh.number, scenario, way, chosen.first, kept.plan)
+        return Attempt(fresh.number, scenario, kind, chosen.first, kept.plan)
 
     def took(
         self, attempt: Attempt, cells: Iterable[Cell], plan: Mapping[str, list[int]] | None
@@ -134,14 +134,14 @@ class Steering:
         """Return how many runs reached each cell."""
         return {cell: seen.runs for cell, seen in self._seen.items()}
 
-    def _way(self, fraction: float) -> How:
+    def _kind(self, fraction: float) -> How:
         """Return the kind of the next attempt: each has a minimum share, and more in proportion to
         the cells that it opens.
         """
-        rest = (1 - _FLOOR * len(_WAYS)) / (sum(self._opened_per_run.values()) or 1.0)
-        sums = accumulate(_FLOOR + rest * self._opened_per_run[way] for way in _WAYS)
+        rest = (1 - _FLOOR * len(_KINDS)) / (sum(self._opened_per_run.values()) or 1.0)
+        sums = accumulate(_FLOOR + rest * self._opened_per_run[kind] for kind in _KINDS)
         return next(
-            (way for way, total in zip(_WAYS, sums, strict=True) if total > fraction), "fresh"
+            (kind for kind, total in zip(_KINDS, sums, strict=True) if total > fraction), "fresh"
         )
 
     def _rare(self, fraction: float) -> _Seen | None:

@@ -13,7 +13,7 @@ from typing import Protocol, TypeVar
 
 from commands.campaign.extensions import registered_files, reload
 
-__all__ = ["Workers", "initialise_worker", "worker_pool"]
+__all__ = ["Workers", "end_with_parent", "initialise_worker", "worker_pool"]
 
 Returned = TypeVar("Returned")
 
@@ -57,11 +57,16 @@ def initialise_worker(
     sees it closed.
     """
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    threading.Thread(target=_end_with_parent, daemon=True).start()
+    end_with_parent()
     reload(workloads, nemeses, files)
 
 
-def _end_with_parent() -> None:
+def end_with_parent() -> None:
+    """Let this process exit when its parent does, even if that was killed."""
+    threading.Thread(target=_exit_after_parent, daemon=True).start()
+
+
+def _exit_after_parent() -> None:
     parent = multiprocessing.parent_process()
     if parent is not None:
         parent.join()

@@ -1,4 +1,4 @@
-"""Give a shrunk schedule an end with which its run is valid once the bug is mended.
+"""Give a shrunk schedule an end with which its run is valid once the bug is fixed.
 
 Shrinking leaves out all that the failure does not need, and with it all that a pass needs. So after
 the healing the workload runs again, for `closing_operations` operations, and makes its final ones.
@@ -12,7 +12,7 @@ import msgspec
 
 from commands.campaign.run.plan import CLOSING
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
-from commands.campaign.shrink.trials import fails_alike, verdict_when_mended
+from commands.campaign.shrink.trials import fails_alike, verdict_without_bug
 from harness.records.failure_cause import Cause
 
 __all__ = ["closed"]
@@ -35,7 +35,7 @@ def closed(failing: Sequence[RecordedSchedule], cause: Cause, *, seeded: bool) -
             scenario = scenario_of(candidate)
             if not fails_alike(scenario, cause):
                 continue
-            if not seeded or verdict_when_mended(scenario) is True:
+            if not seeded or verdict_without_bug(scenario) is True:
                 return candidate
             fallback = fallback or candidate
     return fallback or failing[-1]

@@ -24,7 +24,7 @@ from harness.errors import RunFailed, RunStuck, UserMistake
 from harness.records.failure_cause import Cause, fails_for
 from harness.scenario import Scenario
 
-__all__ = ["OutOfTime", "Trials", "fails_alike", "needs_bug", "verdict_when_mended"]
+__all__ = ["OutOfTime", "Trials", "fails_alike", "needs_bug", "verdict_without_bug"]
 
 POOL_PAYS_S = 0.02
 """A shorter run costs less than handing it to another process."""
@@ -50,7 +50,7 @@ def fails_alike(scenario: Scenario, cause: Cause) -> bool:
     return fails_for(cause, finished.results, finished.history)
 
 
-def verdict_when_mended(scenario: Scenario) -> Valid:
+def verdict_without_bug(scenario: Scenario) -> Valid:
     """Return the verdict of `scenario` without its seeded bug and with the repaired rules; False if it
     cannot be run to its end.
     """
@@ -62,7 +62,7 @@ def verdict_when_mended(scenario: Scenario) -> Valid:
 
 def needs_bug(scenario: Scenario, cause: Cause | None = None) -> bool:  # noqa: ARG001 - the first release took it
     """Return whether `scenario` has a seeded bug, or the original rules, and is not invalid without."""
-    return bool(scenario.bug or scenario.compat) and verdict_when_mended(scenario) is not False
+    return bool(scenario.bug or scenario.compat) and verdict_without_bug(scenario) is not False
 
 
 def _alike(scenario: Scenario, cause: Cause, *, bugs_own: bool) -> bool:

@@ -1,1 +1,1 @@
-"""Runs of systems other than our own cluster: `catalogue` finds them, `plan` and `execution` run them."""
+"""Runs of systems: `catalogue` finds them, `plan` and `execution` run them."""

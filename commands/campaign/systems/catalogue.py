@@ -51,7 +51,7 @@ _INSTEAD_OF_COMPOSE = (
 
 
 def system_names() -> list[str]:
-    """Return the names for ``--system``, our own cluster first."""
+    """Return the names for ``--system``, the reference cluster first."""
     return [REFERENCE, *sorted(registered_systems())]
 
 

@@ -84,9 +84,9 @@ def check_system(scenario: Scenario) -> None:
             f"--system {scenario.system} runs in the worlds {', '.join(PLACES)}, not in {scenario.world}"
         )
     if scenario.bug or scenario.compat:
-        raise UserMistake("--bug and --compat are for our own cluster, not for other systems")
+        raise UserMistake("--bug and --compat are for the reference cluster, not for systems")
     if scenario.groups > 1:
-        raise UserMistake("groups: only our own cluster has several Raft groups")
+        raise UserMistake("groups: only the reference cluster has several Raft groups")
     if kind.nodes == 1 < scenario.nodes:
         raise UserMistake(f"{name_of(kind)} is no cluster: it has one node, not {scenario.nodes}")
     if not kind.port and kind.ready is System.ready:

@@ -87,7 +87,9 @@ def check_faults(
     for name in named:
         if name not in possible:
             lacking = sorted(NEMESES[name](about).needs - able)
-            reason = f"it needs {', '.join(lacking)}" if lacking else "it is for our own cluster"
+            reason = (
+                f"it needs {', '.join(lacking)}" if lacking else "it is for the reference cluster"
+            )
             if VERSIONS in lacking:
                 reason += " (-o versions=old=PROGRAM,new=PROGRAM)"
             raise UnsupportedByWorld(

@@ -59,7 +59,7 @@ OPTIONS = ("interval_s",)
 
 
 class SystemPlan(Planned, frozen=True, kw_only=True):
-    """The plan of a run. `aside` are the checkers that need the trace of our own cluster."""
+    """The plan of a run. `aside` are the checkers that need the trace of the reference cluster."""
 
     promise: str
     aside: tuple[str, ...]
@@ -72,7 +72,7 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
     entry = WORKLOADS[scenario.workload]
     for name in rest:
         if name in CLUSTER_OPTIONS and name not in OPTIONS:
-            raise UserMistake(f"option {name} is one of our own cluster, not of other systems")
+            raise UserMistake(f"option {name} is for the reference cluster, not for systems")
         if name in IMAGE_OPTIONS and scenario.world != "docker":
             raise UserMistake(f"option {name} needs --world docker")
     allowed = {
@@ -157,7 +157,7 @@ def _options(scenario: Scenario, tape: Tape, adapter: OnSystem, system: System) 
             needed = ", ".join(adapter.methods)
             raise UserMistake(f"option {name} must be {value} for a client that has only {needed}")
     if EXACT in given:
-        raise UserMistake(f"option {EXACT} is one of our own cluster, not of other systems")
+        raise UserMistake(f"option {EXACT} is for the reference cluster, not for systems")
     nodes = node_names(scenario.nodes)
     drawn = WORKLOADS[scenario.workload].swarm(tape.stream("plan"), {**given, "nodes": nodes})
     least = {

@@ -249,7 +249,7 @@ def test_an_option_belongs_to_the_system_or_the_workload() -> None:
     assert system_with_options(kind, Scenario(workload="set", options=options)).options == {
         "appendfsync": "no"
     }
-    with pytest.raises(UserMistake, match="option durability is one of our own cluster"):
+    with pytest.raises(UserMistake, match="option durability is for the reference cluster"):
         system_with_options(kind, Scenario(workload="set", options={"durability": "data"}))
 
 
