@@ -37,7 +37,7 @@ def measure(workload: str, first: int, seeds: int, jobs: int) -> dict[str, Any]:
         stop_at_first=False,
         progress=lambda _done, _failed: None,
         keep=lambda _attempt: "",
-        manner=SearchMode(profiles=True, self_check=0.0),
+        mode=SearchMode(profiles=True, self_check=0.0),
     )
     verdicts = [brief.valid for brief in found.briefs]
     return {

@@ -44,7 +44,7 @@ def searched(seeds: int, jobs: int) -> dict[str, float]:
         stop_at_first=False,
         progress=lambda _done, _failed: None,
         keep=lambda _attempt: "",
-        manner=SearchMode(self_check=0.0),
+        mode=SearchMode(self_check=0.0),
     )
     return {"wall_s": found.wall_s, "runs_s": found.cpu_s, "own_s": time.process_time() - own_s}
 
@@ -79,7 +79,7 @@ def finished_seeds(seconds: float, jobs: int, done: SimpleQueue[tuple[int, list[
             stop_at_first=False,
             progress=lambda _done, _failed: times.append(time.monotonic()),
             keep=lambda _attempt: "",
-            manner=SearchMode(self_check=0.0),
+            mode=SearchMode(self_check=0.0),
             workers=workers,
         )
     done.put((jobs, times))

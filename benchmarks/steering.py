@@ -1,11 +1,11 @@
 """What of a search pays: how many runs, and how much CPU time, until a seeded bug is found, in three manners.
 
 Each bug of the catalogue is looked for as somebody would who knows nothing of it: by the workload that can show it, with none of the
-timings, faults and sizes that its own scenario has. The manners are: seeds of the usual scenario *as said*; a *wide* search,
+timings, faults and sizes that its own scenario has. The manners are: seeds of the usual scenario *as chosen*; a *wide* search,
 which draws nodes, timeouts, load and storms of faults; and a *steered* one, which is wide and follows what few runs reached. All have the
 same seeds, and a fresh run of a steered search is the run of that number in the wide one.
 
-A ratio compares a manner with the one before it, over the pairs of which at least one found the bug; above one the later paid. One that
+A ratio compares a mode with the one before it, over the pairs of which at least one found the bug; above one the later paid. One that
 found nothing counts with its whole budget, which makes the difference look smaller than it is. For steering the pairs are told
 apart in which the wide search was done within 16 runs, before anything can be learnt.
 
@@ -30,33 +30,33 @@ from commands.campaign.search.many_seeds import SearchMode, search
 from commands.campaign.search.steering import LAG
 from harness.scenario import Scenario
 
-MANNERS = {
-    "as said": SearchMode(self_check=0.0),
+MODES = {
+    "as chosen": SearchMode(self_check=0.0),
     "wide": SearchMode(wide=True, self_check=0.0),
     "steered": SearchMode(wide=True, steered=True, self_check=0.0),
 }
 SEEDS_APART = 1_000_000
 
 
-def hunt(bug: str, manner: str, number: int, runs: int) -> dict[str, Any]:
+def hunt(bug: str, mode: str, number: int, runs: int) -> dict[str, Any]:
     """One search for one bug: in how many runs it was found (0: not at all), and what that took."""
-    way = CATALOGUE[bug].scenario
-    assert way is not None, "only bugs with a scenario are looked for"
+    scenario = CATALOGUE[bug].scenario
+    assert scenario is not None, "only bugs with a scenario are looked for"
     seed = (number + 1) * SEEDS_APART
     found = search(
-        Scenario(workload=way.workload, time_limit_s=6.0, bug=bug, seed=seed),
+        Scenario(workload=scenario.workload, time_limit_s=6.0, bug=bug, seed=seed),
         seeds=runs,
         budget_s=None,
         jobs=1,
         stop_at_first=True,
         progress=lambda _done, _failed: None,
         keep=lambda _attempt: "",
-        manner=MANNERS[manner],
+        mode=MODES[mode],
     )
     last = found.briefs[-1]
     return {
         "bug": bug,
-        "manner": manner,
+        "manner": mode,
         "search": number,
         "runs": len(found.briefs),
         "found": found.valid is False,
@@ -70,12 +70,10 @@ def hunt(bug: str, manner: str, number: int, runs: int) -> dict[str, Any]:
 def compared(
     hunts: Sequence[dict[str, Any]], one: str, other: str, more_than: int = 0
 ) -> dict[str, Any]:
-    """How manner `other` did beside manner `one`, over the searches in which `one` needed more than so many runs."""
+    """How mode `other` did beside mode `one`, over the searches in which `one` needed more than so many runs."""
     by = {(hunt["bug"], hunt["search"], hunt["manner"]): hunt for hunt in hunts}
     pairs = [
-        (hunt, by[bug, number, other])
-        for (bug, number, manner), hunt in by.items()
-        if manner == one
+        (hunt, by[bug, number, other]) for (bug, number, mode), hunt in by.items() if mode == one
     ]
     telling = [
         pair
@@ -117,9 +115,9 @@ def compared(
 
 
 def summed(hunts: Sequence[dict[str, Any]]) -> dict[str, Any]:
-    """Each manner beside the one before it."""
+    """Each mode beside the one before it."""
     return {
-        "wide beside as said": compared(hunts, "as said", "wide"),
+        "wide beside as chosen": compared(hunts, "as chosen", "wide"),
         "steered beside wide": compared(hunts, "wide", "steered"),
         "steered beside wide, where there was time to learn": compared(
             hunts, "wide", "steered", LAG
@@ -140,7 +138,7 @@ def main() -> None:
     hunts = []
     with ProcessPoolExecutor(options.jobs) as pool:
         asked = [
-            [pool.submit(hunt, bug, manner, number, options.runs) for manner in MANNERS]
+            [pool.submit(hunt, bug, mode, number, options.runs) for mode in MODES]
             for bug in options.bugs
             for number in range(options.searches)
         ]

@@ -90,7 +90,7 @@ class CheckedFile(msgspec.Struct, frozen=True):
     columns: Any
 
 
-def check(path: Path, wish: CheckOptions) -> CheckedFile:
+def check(path: Path, options: CheckOptions) -> CheckedFile:
     """Check one file.
 
     Raise UserMistake if it cannot be checked with these options, HistoryDamaged if it cannot be
@@ -99,19 +99,19 @@ def check(path: Path, wish: CheckOptions) -> CheckedFile:
     from harness.history.columns import without_collector
 
     with without_collector():
-        checked = _check(path, wish)
+        checked = _check(path, options)
         gc.freeze()  # these objects live until the end; rescanning them took a third of the time
         return checked
 
 
-def _check(path: Path, wish: CheckOptions) -> CheckedFile:
+def _check(path: Path, options: CheckOptions) -> CheckedFile:
     from harness.formats.source import TOO_DEEP
 
     began_s = time.perf_counter()
     try:
-        judge = model_for(wish)
-        question = _check_request(path, wish, judge)
-        verdict = judge.ask(question)
+        model = model_for(options)
+        question = _check_request(path, options, model)
+        verdict = model.ask(question)
     except OSError as error:
         raise UserMistake(f"cannot read {path}: {error.strerror or error}") from None
     except RecursionError:
@@ -122,8 +122,8 @@ def _check(path: Path, wish: CheckOptions) -> CheckedFile:
         valid=verdict.valid,
         file=str(path),
         format=question.format_name,
-        model=wish.model,
-        words=judge.words,
+        model=options.model,
+        words=model.words,
         operations=len(question.columns),
         torn=short_lines(question.torn),
         notes=[short_lines(note) for note in question.notes],
@@ -142,40 +142,40 @@ def _shortened(found: Mapping[str, Any]) -> dict[str, Any]:
     return short | {"what": short_lines(found["what"])}
 
 
-def model_for(wish: CheckOptions) -> Judge:
-    """Return the model that `wish` names. Raise UserMistake if the options do not fit it."""
+def model_for(options: CheckOptions) -> Judge:
+    """Return the model that `options` names. Raise UserMistake if the options do not fit it."""
     from harness.check.models import JUDGES
     from harness.checkers.transactions.lattice import anomalies_by_name, forbidden_by
     from harness.formats.catalogue import FORMATS
 
-    if wish.model not in JUDGES:
-        raise _unknown_model(wish.model, JUDGES)
-    judge = JUDGES[wish.model]
-    if (wish.consistency_models or wish.anomalies) and not judge.transactions:
+    if options.model not in JUDGES:
+        raise _unknown_model(options.model, JUDGES)
+    model = JUDGES[options.model]
+    if (options.consistency_models or options.anomalies) and not model.transactions:
         raise UserMistake(
-            f"the model {wish.model} has no consistency models; only models of transactions do"
+            f"the model {options.model} has no consistency models; only models of transactions do"
         )
-    forbidden_by(wish.consistency_models)
-    anomalies_by_name(wish.anomalies)
-    for name in wish.settings:
-        if name not in judge.settings:
-            raise UserMistake(f"{_SETTINGS[name]} does not apply to the model {wish.model}")
-    if _is_any(wish.initial):
-        if not judge.any_initial:
+    forbidden_by(options.consistency_models)
+    anomalies_by_name(options.anomalies)
+    for name in options.settings:
+        if name not in model.settings:
+            raise UserMistake(f"{_SETTINGS[name]} does not apply to the model {options.model}")
+    if _is_any(options.initial):
+        if not model.any_initial:
             able = ", ".join(name for name, one in JUDGES.items() if one.any_initial)
             raise UserMistake(
-                f"--initial any does not apply to the model {wish.model}, only to {able}"
+                f"--initial any does not apply to the model {options.model}, only to {able}"
             )
-    elif wish.initial is not None and not judge.initial:
-        other = "; it takes --initial any" if judge.any_initial else ""
+    elif options.initial is not None and not model.initial:
+        other = "; it takes --initial any" if model.any_initial else ""
         raise UserMistake(
-            f"--initial does not apply to the model {wish.model}, only to registers{other}"
+            f"--initial does not apply to the model {options.model}, only to registers{other}"
         )
-    if wish.silent_nil is not None and not judge.nil:
-        raise UserMistake(f"--nil does not apply to the model {wish.model}, only to registers")
-    if wish.format_name not in {"auto", "json", *FORMATS}:
-        raise unknown_name("format", wish.format_name, ["auto", "json", *FORMATS])
-    return judge
+    if options.silent_nil is not None and not model.nil:
+        raise UserMistake(f"--nil does not apply to the model {options.model}, only to registers")
+    if options.format_name not in {"auto", "json", *FORMATS}:
+        raise unknown_name("format", options.format_name, ["auto", "json", *FORMATS])
+    return model
 
 
 def _is_any(initial: Any) -> bool:
@@ -198,7 +198,7 @@ def _unknown_model(name: str, known: Iterable[str]) -> UserMistake:
     return unknown_name("model", name, known)
 
 
-def _check_request(path: Path, wish: CheckOptions, judge: Judge) -> Question:
+def _check_request(path: Path, options: CheckOptions, model: Judge) -> Question:
     """Return the request for one file. Raise UserMistake if its format is unknown, and OSError."""
     from harness.check.models import CONVENTIONS
     from harness.check.operations import ANY_INITIAL
@@ -206,22 +206,22 @@ def _check_request(path: Path, wish: CheckOptions, judge: Judge) -> Question:
     from harness.formats.catalogue import detect, find_history
 
     path = find_history(path)
-    name = wish.format_name
+    name = options.format_name
     if name in {"auto", "json"}:
         name = detect(path)
-        if wish.format_name == "json" and "json" not in name:
+        if options.format_name == "json" and "json" not in name:
             raise UserMistake(f"{path} is not JSON; it looks like {name}")
     return Question(
         path,
         format_name=name,
-        specs=CONVENTIONS[judge.convention],
-        keyed=wish.independent,
-        budget_s=wish.budget_s,
-        consistency_models=wish.consistency_models,
-        anomalies=wish.anomalies,
-        initial=ANY_INITIAL if _is_any(wish.initial) else wish.initial,
-        silent_nil=wish.silent_nil,
-        settings=wish.settings,
+        specs=CONVENTIONS[model.convention],
+        keyed=options.independent,
+        budget_s=options.budget_s,
+        consistency_models=options.consistency_models,
+        anomalies=options.anomalies,
+        initial=ANY_INITIAL if _is_any(options.initial) else options.initial,
+        silent_nil=options.silent_nil,
+        settings=options.settings,
     )
 
 

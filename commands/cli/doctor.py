@@ -134,10 +134,12 @@ def _describe_host(missing: Mapping[str, tuple[str, str]]) -> str:
 def _mounted_disks() -> str:
     from cluster.worlds.host.power_disk.power_disk import PowerDisk
 
-    with tempfile.TemporaryDirectory() as folder:
-        with PowerDisk(Path(folder, "source"), Path(folder, "mount")) as disk:
-            Path(disk.mount, "probe").write_bytes(b"x")
-            disk.power_loss()
+    with (
+        tempfile.TemporaryDirectory() as top,
+        PowerDisk(Path(top, "source"), Path(top, "mount")) as disk,
+    ):
+        Path(disk.mount, "probe").write_bytes(b"x")
+        disk.power_loss()
     return "FUSE: power loss can be simulated for nodes' disks (-o disk=mounted)"
 
 

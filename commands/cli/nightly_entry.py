@@ -142,7 +142,7 @@ def _run_scenario(
             jobs=os.cpu_count() or 1,
             stop_at_first=not step.keep_going,
             progress=_ignore,
-            manner=PLAIN if step.said is None else SearchMode(profiles=True, said=step.said),
+            mode=PLAIN if step.chosen is None else SearchMode(profiles=True, chosen=step.chosen),
             memory=SearchState(briefs, spent_s, remember),
             scheduler=scheduler,
             say=click.echo,

@@ -114,7 +114,7 @@ def command(
         steered=steered,
         wide=wide,
         profiles=not wide and request.file is None,
-        said=_chosen_fields(request),
+        chosen=_chosen_fields(request),
         self_check=self_check_percent / 100,
     )
     scenario = _scenario(request, wide=wide, mixed=mixed)
@@ -138,7 +138,7 @@ def command(
             budget_s=budget_s,
             jobs=jobs,
             stop_at_first=not keep_going,
-            manner=mode,
+            mode=mode,
             progress=lambda done, failed: bar.at(done, f"{failed} not valid" if failed else ""),
             scheduler=scheduler,
             say=bar.say,

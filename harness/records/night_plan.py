@@ -24,7 +24,7 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
     fresh: bool
     """Whether its first seed comes from the nightly run, because the plan names none."""
     scenarios: tuple[Scenario, ...]
-    said: frozenset[str] | None = None
+    chosen: frozenset[str] | None = None
     """The fields of the scenario that the plan sets; None if a scenario file sets all."""
 
 

@@ -145,3 +145,16 @@ def test_an_argument_that_was_renamed_is_taken_under_its_old_name() -> None:
     assert bugs.bug_of(problem, **about).way is scenario
     assert bank.BankClient(line=scenario)._connection is scenario
     bank.BankClient().ask(line=None, operation=None).close()
+
+
+@pytest.mark.slow
+def test_a_search_takes_the_old_names_of_its_arguments() -> None:
+    """``manner`` is `mode`, and its ``said`` is `chosen`."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", DeprecationWarning)
+        old = importlib.import_module("harness.campaign.search")
+        mode = old.Manner(wide=True, said=frozenset({"nodes"}))
+        scenario = importlib.import_module("harness.scenario").Scenario(workload="set", nodes=4)
+
+        assert mode.said == mode.chosen == {"nodes"}
+        assert old.fresh_attempt(scenario, 0, manner=mode).scenario.nodes == 4

@@ -66,7 +66,7 @@ def scenario_by_events(
 ) -> Scenario:
     """Return the run of `plan` with this `history` and `trace` as a scenario for `world`."""
     history = _without_refused(history)
-    course = schedule_of(plan, history)
+    schedule = schedule_of(plan, history)
     healing = healing_position(history)
     stretch = TIMING_MS[world][0] / TIMING_MS[plan.scenario.world][0]
     leader = leader_in(trace, history)
@@ -75,22 +75,22 @@ def scenario_by_events(
     steps = [
         msgspec.structs.replace(step, at_s=0.0, when=when)
         for step, when in zip(
-            course.steps, [*_operation_order(load), *_operation_order(last)], strict=False
+            schedule.steps, [*_operation_order(load), *_operation_order(last)], strict=False
         )
     ]
     faults = [
         _stretched(msgspec.structs.replace(fault, when=when), stretch)
-        for fault, when in zip(course.faults, _fault_order(load), strict=True)
+        for fault, when in zip(schedule.faults, _fault_order(load), strict=True)
     ]
     if leader:
         faults.insert(0, _transfer_to(leader))
     return msgspec.structs.replace(
-        course.scenario,
+        schedule.scenario,
         world=world,
         faults=faults,
         time_limit_s=round(_pauses_s(steps, faults) + PATIENCE_S, 3),
         options=_options(
-            course.scenario.options,
+            schedule.scenario.options,
             steps,
             links=world == plan.scenario.world == "sim",
             stretch=stretch,

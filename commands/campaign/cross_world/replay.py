@@ -13,6 +13,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.reference.old_fields import OldFields
 from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.cross_world.similarity import main_events, similarity_of
 from commands.campaign.run.jobs import prepare, run_seed
@@ -38,7 +39,7 @@ class NothingToReproduce(UserMistake):
     """The run has no failure to look for in another world."""
 
 
-class FailureToReproduce(msgspec.Struct, frozen=True, kw_only=True):
+class FailureToReproduce(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True):
     """A failure to reproduce in another world: its scenario there, the cause that must appear
     again, and the events of the first run.
     """
@@ -46,7 +47,8 @@ class FailureToReproduce(msgspec.Struct, frozen=True, kw_only=True):
     run: str
     scenario: Scenario
     cause: Cause
-    story: list[str]
+    events: list[str]
+    story = property(lambda self: self.events)  # its old name
 
 
 def failure_for_world(folder: RunFolder, known: Known, world: str) -> FailureToReproduce:
@@ -67,7 +69,7 @@ def failure_for_world(folder: RunFolder, known: Known, world: str) -> FailureToR
     subject.check(converted)
     history, trace = folder.read_history().operations, folder.read_trace()
     return FailureToReproduce(
-        run=str(folder.path), scenario=converted, cause=cause, story=main_events(history, trace)
+        run=str(folder.path), scenario=converted, cause=cause, events=main_events(history, trace)
     )
 
 
@@ -130,7 +132,7 @@ def _compared(failure: FailureToReproduce, summary: Summary) -> Summary:
         again=fails_for(failure.cause, summary, history),
         cause=msgspec.to_builtins(failure.cause),
         causes_there=msgspec.to_builtins(causes_of(summary)),
-        likeness=round(similarity_of(failure.story, main_events(history, folder.read_trace())), 3),
+        likeness=round(similarity_of(failure.events, main_events(history, folder.read_trace())), 3),
         carried_from=failure.run,
     )
 

@@ -75,7 +75,7 @@ class Schedules(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _Counter:
-    """Records the steps of each node; see `Watcher`."""
+    """Records the steps of each node; see `WorldObserver`."""
 
     def __init__(self, occurrences: int) -> None:
         self.steps: dict[str, list[Step]] = {}

@@ -89,7 +89,7 @@ class ImageCoverage(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class _Capturer:
-    """Takes the captures; see `Watcher`."""
+    """Takes the captures; see `WorldObserver`."""
 
     def __init__(self, passes: int) -> None:
         self.captures: list[DiskCapture] = []
@@ -179,7 +179,7 @@ def _boot_all(
         for image in images:
             seen = _boot(capture, image, parts)
             counts["boots"] += 1 + len(seen.again)
-            problems = checker.checker(capture.promised, seen)
+            problems = checker.judge(capture.promised, seen)
             found += len(problems)
             findings += problems[: FINDINGS_MAX - len(findings)]
         counts["complete"] += counted.complete

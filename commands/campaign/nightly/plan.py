@@ -157,7 +157,7 @@ def _step(entry: Entry, about: PlanContext) -> Step:
         keep_going=entry.keep_going,
         fresh=not what.endswith(".toml") and "seed" not in entry.scenario,
         scenarios=tuple(scenarios),
-        said=None if what.endswith(".toml") else frozenset(entry.scenario),
+        chosen=None if what.endswith(".toml") else frozenset(entry.scenario),
     )
 
 

@@ -86,7 +86,7 @@ def run_seeds(
     progress: Callable[[int, int], None],
     budget_s: float | None = None,
     stop_at_first: bool = True,
-    manner: SearchMode = PLAIN,
+    mode: SearchMode = PLAIN,
     memory: SearchState = NOTHING_YET,
     scheduler: str = "",
     say: Say = _silent,
@@ -115,18 +115,18 @@ def run_seeds(
             stop_at_first=stop_at_first,
             progress=progress,
             keep=keep,
-            manner=manner,
+            mode=mode,
             memory=memory,
             workers=workers,
             runner=runner,
         )
     if not scenario.simulated:
         return _summary(found, open_run(Path((found.first or found.briefs[-1]).run)))
-    run = found.first.run if found.first else keep(_most_replayed(scenario, found, manner))
+    run = found.first.run if found.first else keep(_most_replayed(scenario, found, mode))
     return _summed_summary(scenario, found, open_run(Path(run)))
 
 
-def _most_replayed(scenario: Scenario, found: Search, manner: SearchMode) -> Attempt:
+def _most_replayed(scenario: Scenario, found: Search, mode: SearchMode) -> Attempt:
     """Return the fresh attempt with the most replayed registrations, a valid one if there is any."""
     number, _ = max(
         ((number, brief) for number, brief in enumerate(found.briefs) if brief.how == "fresh"),
@@ -135,7 +135,7 @@ def _most_replayed(scenario: Scenario, found: Search, manner: SearchMode) -> Att
             numbered[1].facts.get("replayed_registrations", 0),
         ),
     )
-    return fresh_attempt(scenario, number, manner)
+    return fresh_attempt(scenario, number, mode)
 
 
 def _summary(found: Search, folder: RunFolder) -> Summary:

@@ -66,9 +66,9 @@ class Score(msgspec.Struct, frozen=True, kw_only=True):
     bugs: list[BugScore]
 
 
-def scenario_of(bug: Bug, way: BugScenario, seed: int) -> Scenario:
+def scenario_of(bug: Bug, trigger: BugScenario, seed: int) -> Scenario:
     """Return the scenario that triggers `bug`, with `seed`."""
-    plain = {name: getattr(way, name) for name in way.__struct_fields__ if name != "seeds"}
+    plain = {name: getattr(trigger, name) for name in trigger.__struct_fields__ if name != "seeds"}
     return msgspec.convert({**msgspec.to_builtins(plain), "bug": bug.id, "seed": seed}, Scenario)
 
 
@@ -77,10 +77,10 @@ def search_bug(bug_id: str, budget_s: float | None) -> BugScore:
     of CPU are used up.
     """
     bug = get(bug_id)
-    way = bug.scenario
-    if way is None:
+    trigger = bug.scenario
+    if trigger is None:
         raise ValueError(f"{bug_id} has no scenario")
-    return _search(bug, way.seeds, budget_s, lambda seed: scenario_of(bug, way, seed))
+    return _search(bug, trigger.seeds, budget_s, lambda seed: scenario_of(bug, trigger, seed))
 
 
 def search_blind(

@@ -19,6 +19,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.reference.old_fields import OldFields
 from cluster.worlds.tape import Tape
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.determinism_check import is_checked
@@ -62,10 +63,10 @@ UNKNOWN_SHARE_MAX = 0.01
 _NOT_SUMMED = ("latency_ns", "ok_fraction")
 
 
-class SearchMode(msgspec.Struct, frozen=True, kw_only=True):
+class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True):
     """How a search chooses and checks its runs.
 
-    `said` are the fields of the scenario that the user chose; a `wide` search draws the others.
+    `chosen` are the fields of the scenario that the user set; a `wide` search draws the others.
     With `profiles` each seed draws one of `commands.campaign.search.profiles`, unless the scenario
     names its faults. `self_check` is the fraction of runs that are carried out twice.
     """
@@ -73,8 +74,9 @@ class SearchMode(msgspec.Struct, frozen=True, kw_only=True):
     steered: bool = False
     wide: bool = False
     profiles: bool = False
-    said: AbstractSet[str] = frozenset()
+    chosen: AbstractSet[str] = frozenset()
     self_check: float = SELF_CHECK_SHARE
+    said = property(lambda self: self.chosen)  # its old name
 
 
 PLAIN = SearchMode()
@@ -130,9 +132,9 @@ class _Progress:
     """The runs made so far; decides on the next one."""
 
     def __init__(
-        self, scenario: Scenario, seeds: int | None, manner: SearchMode, memory: SearchState
+        self, scenario: Scenario, seeds: int | None, mode: SearchMode, memory: SearchState
     ) -> None:
-        self._scenario, self._manner = scenario, manner
+        self._scenario, self._mode = scenario, mode
         # Seeds that did not start have no brief.
         done = max(
             [len(memory.briefs), *(one.seed - scenario.seed + 1 for one in memory.briefs[-1:])]
@@ -152,8 +154,8 @@ class _Progress:
         number = next(self._numbers, None)
         if number is None:
             return None
-        fresh = fresh_attempt(self._scenario, number, self._manner)
-        return self.steering.attempt(fresh) if self._manner.steered else fresh
+        fresh = fresh_attempt(self._scenario, number, self._mode)
+        return self.steering.attempt(fresh) if self._mode.steered else fresh
 
     def record(self, reached: AttemptResult, keep: Callable[[Attempt], str]) -> RunBrief:
         """Record the result of an attempt and return its brief. The first run of each cause is
@@ -175,12 +177,12 @@ class _Progress:
         return brief
 
 
-def fresh_attempt(scenario: Scenario, number: int, manner: SearchMode) -> Attempt:
+def fresh_attempt(scenario: Scenario, number: int, mode: SearchMode) -> Attempt:
     """Return run `number` of a search of `scenario` that is not steered."""
     seed = scenario.seed + number
-    if manner.wide or manner.profiles:
+    if mode.wide or mode.profiles:
         subject = subject_of(scenario.system)
-        scenario = subject.draw_settings(scenario, manner.said, Tape(seed), wide=manner.wide)
+        scenario = subject.draw_settings(scenario, mode.chosen, Tape(seed), wide=mode.wide)
     return Attempt(number, msgspec.structs.replace(scenario, seed=seed))
 
 
@@ -193,7 +195,7 @@ def search(
     stop_at_first: bool,
     progress: Callable[[int, int], None],
     keep: Callable[[Attempt], str],
-    manner: SearchMode = PLAIN,
+    mode: SearchMode = PLAIN,
     memory: SearchState = NOTHING_YET,
     workers: Workers | None = None,
     runner: SeedRunner = SIMULATED,
@@ -209,7 +211,7 @@ def search(
     and UserMistake if not even one run ended in time.
     """
     began_s = time.monotonic() - memory.spent_s
-    runs = _Progress(scenario, seeds, manner, memory)
+    runs = _Progress(scenario, seeds, mode, memory)
     interrupted = False
 
     def over() -> bool:
@@ -226,13 +228,13 @@ def search(
         return end_s if attempt.number else max(end_s, time.time() + FIRST_RUN_S)
 
     try:
-        checked = is_checked(manner.self_check)
+        checked = is_checked(mode.self_check)
         results = run_attempts(
             runs.decide,
             jobs,
             checked,
             until=until,
-            steered=manner.steered,
+            steered=mode.steered,
             workers=workers,
             runner=runner,
         )

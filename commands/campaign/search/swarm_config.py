@@ -44,11 +44,11 @@ _STORMS: Final = (0.8, 1.5, 3.0)
 """Time between two faults of a storm, in election timeouts."""
 
 
-def draw_configuration(scenario: Scenario, said: AbstractSet[str], draw: Stream) -> Scenario:
+def draw_configuration(scenario: Scenario, chosen: AbstractSet[str], draw: Stream) -> Scenario:
     """Return `scenario` with all settings drawn that are neither in its options nor among the
-    fields `said`.
+    fields `chosen`.
 
-    The draws do not depend on `said`, so choosing one more setting leaves the others of a seed
+    The draws do not depend on `chosen`, so choosing one more setting leaves the others of a seed
     unchanged.
     """
     fields = {name: values[draw.below(len(values))] for name, values in _FIELDS.items()}
@@ -63,8 +63,8 @@ def draw_configuration(scenario: Scenario, said: AbstractSet[str], draw: Stream)
     if not scenario.nemesis and not scenario.faults:
         fields["nemesis"] = nemesis
         options |= {PROFILE: "wide", **storm}
-    unsaid = {name: value for name, value in fields.items() if name not in said}
-    return msgspec.structs.replace(scenario, **unsaid, options={**options, **scenario.options})
+    drawn = {name: value for name, value in fields.items() if name not in chosen}
+    return msgspec.structs.replace(scenario, **drawn, options={**options, **scenario.options})
 
 
 def _faults(draw: Stream, election_s: float) -> tuple[list[str], dict[str, Any]]:

@@ -28,16 +28,16 @@ COMMON_SHOWN, AFTER_SHOWN = 6, 12
 
 
 def find_closest_passing_run(
-    course: RecordedSchedule, failing: Finished, over: Callable[[], bool]
+    schedule: RecordedSchedule, failing: Finished, over: Callable[[], bool]
 ) -> tuple[ClosestPassingRun, Finished] | None:
-    """Return the closest passing run to `failing`, a run of `course`, with its details; None if
+    """Return the closest passing run to `failing`, a run of `schedule`, with its details; None if
     every candidate fails.
 
     `over()` ends the search early with the best result so far.
     """
     best: tuple[int, str, Finished] | None = None
     passed = 0
-    for left_out, other in islice(_siblings(course), SIBLINGS_MAX):
+    for left_out, other in islice(_siblings(schedule), SIBLINGS_MAX):
         if over() and passed:
             break
         try:
@@ -53,14 +53,14 @@ def find_closest_passing_run(
     return None if best is None else (_sibling(failing, *best, passed), best[2])
 
 
-def _siblings(course: RecordedSchedule) -> Iterator[tuple[str, RecordedSchedule]]:
-    if course.scenario.bug:
-        clean = msgspec.structs.replace(course.scenario, bug="")
+def _siblings(schedule: RecordedSchedule) -> Iterator[tuple[str, RecordedSchedule]]:
+    if schedule.scenario.bug:
+        clean = msgspec.structs.replace(schedule.scenario, bug="")
         yield (
-            f"the seeded bug {course.scenario.bug}",
-            msgspec.structs.replace(course, scenario=clean),
+            f"the seeded bug {schedule.scenario.bug}",
+            msgspec.structs.replace(schedule, scenario=clean),
         )
-    yield from singles_left_out(course)
+    yield from singles_left_out(schedule)
 
 
 def _sibling(

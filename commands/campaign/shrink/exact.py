@@ -70,10 +70,10 @@ def shrink(
     ScenarioError, HistoryDamaged.
     """
     began_s = time.monotonic()
-    cause, course = _written_down(run, known)
+    cause, schedule = _written_down(run, known)
     folder = ShrunkFolder(run)
-    answers = KnownResults(folder.answers, f"{cause} {scenario_of(course)} {code_version()}")
-    size, seeded = course.size, needs_bug(scenario_of(course))
+    answers = KnownResults(folder.answers, f"{cause} {scenario_of(schedule)} {code_version()}")
+    size, seeded = schedule.size, needs_bug(scenario_of(schedule))
 
     def over(share: float) -> bool:
         return time.monotonic() - began_s >= share * budget_s
@@ -86,22 +86,22 @@ def shrink(
         over=lambda: over(1 - PROOF_SHARE),
         progress=lambda tried: progress(tried, _words(best[-1].size)),
     )
-    best = [course]
+    best = [schedule]
     try:
-        ended = _reduce(course, trials, best.append)
+        ended = _reduce(schedule, trials, best.append)
     finally:
         trials.close()
         answers.close()
-    course = closed(best, cause, seeded=seeded)
-    finished = simulate(scenario_of(course))
+    schedule = closed(best, cause, seeded=seeded)
+    finished = simulate(scenario_of(schedule))
     interrupted = ended == "interrupted"
     replays, identical = _replays(finished, lambda: interrupted or over(1.0))
-    sibling = find_closest_passing_run(course, finished, lambda: interrupted or over(1.0))
+    sibling = find_closest_passing_run(schedule, finished, lambda: interrupted or over(1.0))
     shrunk = Shrunk(
         run=str(run.path),
         cause=cause,
         before=size,
-        after=course.size,
+        after=schedule.size,
         complete=ended == "complete",
         tried=len(answers.known),
         wall_s=round(time.monotonic() - began_s, 1),
@@ -127,14 +127,14 @@ def _written_down(run: RunFolder, known: Known) -> tuple[Cause, RecordedSchedule
 
 
 def _reduce(
-    course: RecordedSchedule, trials: Trials, found: Callable[[RecordedSchedule], None]
+    schedule: RecordedSchedule, trials: Trials, found: Callable[[RecordedSchedule], None]
 ) -> Ended:
-    """Reduce `course`; call `found` with every schedule that fails alike. Raises CannotShrink if
+    """Reduce `schedule`; call `found` with every schedule that fails alike. Raises CannotShrink if
     there is none.
     """
     failing: RecordedSchedule | None = None
     try:
-        failing = trials.first([course]) or trials.first(with_seeds(course, FIRST_SEEDS))
+        failing = trials.first([schedule]) or trials.first(with_seeds(schedule, FIRST_SEEDS))
         if failing is None:
             raise CannotShrink(
                 f"with its schedule written down, the run does not fail alike under any of {FIRST_SEEDS} seeds: "

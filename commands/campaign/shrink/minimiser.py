@@ -28,71 +28,71 @@ class TryCandidates(Protocol):
 
 
 def minimise(
-    course: RecordedSchedule, ask: TryCandidates, found: Callable[[RecordedSchedule], None]
+    schedule: RecordedSchedule, ask: TryCandidates, found: Callable[[RecordedSchedule], None]
 ) -> RecordedSchedule:
-    """Return the smallest schedule that the passes reach from `course`, which fails.
+    """Return the smallest schedule that the passes reach from `schedule`, which fails.
 
-    `found(course)` is called with every smaller one. Exceptions of `ask` end the reduction.
+    `found(schedule)` is called with every smaller one. Exceptions of `ask` end the reduction.
     """
     for seeds in SEEDS:
-        course = _repeat_passes(course, PASSES, _with_more_seeds(ask, seeds), found)
-    return _repeat_passes(course, LAST, ask, found)
+        schedule = _repeat_passes(schedule, PASSES, _with_more_seeds(ask, seeds), found)
+    return _repeat_passes(schedule, LAST, ask, found)
 
 
 def _repeat_passes(
-    course: RecordedSchedule,
+    schedule: RecordedSchedule,
     passes: Iterable[Pass | Sweep],
     ask: TryCandidates,
     found: Callable[[RecordedSchedule], None],
 ) -> RecordedSchedule:
     """Apply `passes` repeatedly until a whole round changes nothing."""
     while True:
-        before = course
+        before = schedule
         for reduction in passes:
             if isinstance(reduction, Sweep):
-                course = _apply_sweep(course, reduction, ask, found)
+                schedule = _apply_sweep(schedule, reduction, ask, found)
             else:
-                course = _apply_pass(course, reduction, ask, found)
-        if course == before:
-            return course
+                schedule = _apply_pass(schedule, reduction, ask, found)
+        if schedule == before:
+            return schedule
 
 
 def _apply_pass(
-    course: RecordedSchedule,
+    schedule: RecordedSchedule,
     reduction: Pass,
     ask: TryCandidates,
     found: Callable[[RecordedSchedule], None],
 ) -> RecordedSchedule:
-    while (smaller := ask([new for new in reduction(course) if new != course])) is not None:
-        course = smaller
-        found(course)
-    return course
+    while (smaller := ask([new for new in reduction(schedule) if new != schedule])) is not None:
+        schedule = smaller
+        found(schedule)
+    return schedule
 
 
 def _apply_sweep(
-    course: RecordedSchedule,
+    schedule: RecordedSchedule,
     sweep: Sweep,
     ask: TryCandidates,
     found: Callable[[RecordedSchedule], None],
 ) -> RecordedSchedule:
     """Leave out halves, quarters ... single parts, for each size once from the end to the beginning."""
-    size = (sweep.count(course) + 1) // 2
+    size = (sweep.count(schedule) + 1) // 2
     while size >= 1:
-        end = sweep.count(course)
+        end = sweep.count(schedule)
         while end > 0:
             starts = [max(0, start) for start in range(end - size, -size, -size)]
             candidates = [
-                (start, sweep.without(course, slice(start, min(start + size, end))))
+                (start, sweep.without(schedule, slice(start, min(start + size, end))))
                 for start in starts
             ]
             smaller = ask([candidate for _, candidate in candidates])
             if smaller is None:
                 break
             end = _start_of(candidates, smaller)
-            course = smaller
-            found(course)
+            schedule = smaller
+            found(schedule)
         size //= 2
-    return course
+    return schedule
 
 
 def _start_of(candidates: list[tuple[int, RecordedSchedule]], taken: RecordedSchedule) -> int:
@@ -110,5 +110,5 @@ def _with_more_seeds(ask: TryCandidates, seeds: int) -> TryCandidates:
         return ask
 
     return lambda candidates: ask(
-        variant for course in candidates for variant in with_seeds(course, seeds)
+        variant for schedule in candidates for variant in with_seeds(schedule, seeds)
     )

@@ -14,6 +14,7 @@ from itertools import pairwise
 from typing import Any, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule
 from harness.scenario import At, FaultEntry
@@ -55,17 +56,15 @@ LOWER: dict[str, tuple[Any, ...]] = {
 """Argument of a fault -> simpler values, the simplest first."""
 
 
-def _with_calm(course: RecordedSchedule, names: Sequence[str]) -> RecordedSchedule:
+def _with_calm(schedule: RecordedSchedule, names: Sequence[str]) -> RecordedSchedule:
     calm = {name: CALM[name] for name in names}
-    options = {**course.scenario.options, **calm}
-    return msgspec.structs.replace(
-        course, scenario=msgspec.structs.replace(course.scenario, options=options)
-    )
+    options = {**schedule.scenario.options, **calm}
+    return replace(schedule, scenario=replace(schedule.scenario, options=options))
 
 
-def calmer(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+def calmer(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
     """Give options their simplest values: all at once, then those of the links, then one by one."""
-    options = course.scenario.options
+    options = schedule.scenario.options
     changeable = [
         name for name, value in CALM.items() if name in options and options[name] != value
     ]
@@ -73,7 +72,7 @@ def calmer(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
     groups = [changeable, links, *[[name] for name in changeable if name != "delay_min_ms"]]
     for group in groups:
         if group:
-            yield _with_calm(course, group)
+            yield _with_calm(schedule, group)
 
 
 class Sweep(msgspec.Struct, frozen=True):
@@ -83,57 +82,57 @@ class Sweep(msgspec.Struct, frozen=True):
     without: Callable[[RecordedSchedule, slice], RecordedSchedule]
 
 
-def _without_window(course: RecordedSchedule, gone: slice) -> RecordedSchedule:
+def _without_window(schedule: RecordedSchedule, gone: slice) -> RecordedSchedule:
     """Leave out all operations and faults in a range of time."""
-    moments = sorted([*map(_order, course.steps), *map(_order, course.faults)])[gone]
+    moments = sorted([*map(_order, schedule.steps), *map(_order, schedule.faults)])[gone]
     low, high = moments[0], moments[-1]
-    steps = tuple([step for step in course.steps if not low <= _order(step) <= high])
-    faults = tuple([fault for fault in course.faults if not low <= _order(fault) <= high])
-    return msgspec.structs.replace(course, steps=steps, faults=faults)
+    steps = tuple([step for step in schedule.steps if not low <= _order(step) <= high])
+    faults = tuple([fault for fault in schedule.faults if not low <= _order(fault) <= high])
+    return replace(schedule, steps=steps, faults=faults)
 
 
-def _without_faults(course: RecordedSchedule, gone: slice) -> RecordedSchedule:
-    return msgspec.structs.replace(course, faults=_without(course.faults, gone))
+def _without_faults(schedule: RecordedSchedule, gone: slice) -> RecordedSchedule:
+    return replace(schedule, faults=_without(schedule.faults, gone))
 
 
-def _without_steps(course: RecordedSchedule, gone: slice) -> RecordedSchedule:
-    return msgspec.structs.replace(course, steps=_without(course.steps, gone))
+def _without_steps(schedule: RecordedSchedule, gone: slice) -> RecordedSchedule:
+    return replace(schedule, steps=_without(schedule.steps, gone))
 
 
-WINDOWS = Sweep(lambda course: len(course.steps) + len(course.faults), _without_window)
-FAULTS = Sweep(lambda course: len(course.faults), _without_faults)
-STEPS = Sweep(lambda course: len(course.steps), _without_steps)
+WINDOWS = Sweep(lambda schedule: len(schedule.steps) + len(schedule.faults), _without_window)
+FAULTS = Sweep(lambda schedule: len(schedule.faults), _without_faults)
+STEPS = Sweep(lambda schedule: len(schedule.steps), _without_steps)
 
 
-def fewer_nodes(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+def fewer_nodes(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
     """Use fewer nodes; faults that affected only removed nodes are removed as well."""
-    scenario = course.scenario
+    scenario = schedule.scenario
     if scenario.options.get("spares"):
-        yield _of_nodes(course, scenario.nodes, spares=0)
+        yield _of_nodes(schedule, scenario.nodes, spares=0)
         return
     for nodes in (1, 2, 3, 4):
         if nodes < scenario.nodes:
-            yield _of_nodes(course, nodes, spares=0)
+            yield _of_nodes(schedule, nodes, spares=0)
 
 
-def fewer_clients(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+def fewer_clients(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
     """Use fewer clients: one for all operations, then consecutive numbers, then each client
     replaced by the first.
     """
-    used = sorted({step.client for step in course.steps})
+    used = sorted({step.client for step in schedule.steps})
     consecutive = {client: place for place, client in enumerate(used)}
     if len(used) > 1:
-        yield _with_clients(course, dict.fromkeys(used, 0))
-    if course.scenario.concurrency > max(1, len(used)):
-        yield _with_clients(course, consecutive)
+        yield _with_clients(schedule, dict.fromkeys(used, 0))
+    if schedule.scenario.concurrency > max(1, len(used)):
+        yield _with_clients(schedule, consecutive)
     for client in used[1:]:
         merged = {number: 0 if number == client else number for number in used}
-        yield _with_clients(course, merged)
+        yield _with_clients(schedule, merged)
 
 
-def shorter_values(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+def shorter_values(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
     """Shorten transactions: a value that is a list of lists loses one of them, but never the last."""
-    for position, step in enumerate(course.steps):
+    for position, step in enumerate(schedule.steps):
         parts = step.value
         if (
             isinstance(parts, list)
@@ -141,17 +140,15 @@ def shorter_values(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
             and all(isinstance(part, list) for part in parts)
         ):
             for left_out in range(len(parts) - 1, -1, -1):
-                shorter = msgspec.structs.replace(
-                    step, value=parts[:left_out] + parts[left_out + 1 :]
-                )
-                yield msgspec.structs.replace(course, steps=_put(course.steps, position, shorter))
+                shorter = replace(step, value=parts[:left_out] + parts[left_out + 1 :])
+                yield replace(schedule, steps=_put(schedule.steps, position, shorter))
 
 
-def plainer_faults(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+def plainer_faults(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
     """Give arguments of faults simpler values: the first occurrence, no repetition, a short time,
     the simplest partition.
     """
-    for position, fault in enumerate(course.faults):
+    for position, fault in enumerate(schedule.faults):
         for name, values in LOWER.items():
             now = fault.value.get(name)
             for value in values:
@@ -159,46 +156,51 @@ def plainer_faults(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
                     break
                 if isinstance(value, int) and not isinstance(value, bool) and now < value:
                     break
-                plainer = msgspec.structs.replace(fault, value={**fault.value, name: value})
-                yield msgspec.structs.replace(course, faults=_put(course.faults, position, plainer))
+                plainer = replace(fault, value={**fault.value, name: value})
+                yield replace(schedule, faults=_put(schedule.faults, position, plainer))
 
 
-def less_time(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+def less_time(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
     """Shorten pauses: all of them, then one by one."""
     moments = sorted(
-        {0.0, *[step.at_s for step in course.steps if not step.last], *map(_at_s, course.faults)}
+        {
+            0.0,
+            *[step.at_s for step in schedule.steps if not step.last],
+            *map(_at_s, schedule.faults),
+        }
     )
     gaps = list(pairwise(moments))
     for gap_s in GAPS_S:
         if any(after - before > gap_s + 1e-6 for before, after in gaps):
-            yield _moved(course, _squeezed(moments, gap_s))
+            yield _moved(schedule, _squeezed(moments, gap_s))
     for number, (before, after) in enumerate(gaps):
         for gap_s in GAPS_S:
             if after - before > 1.5 * gap_s:
                 less_s = after - before - gap_s
                 later = moments[number + 1 :]
-                yield _moved(course, {moment: moment - less_s for moment in later})
+                yield _moved(schedule, {moment: moment - less_s for moment in later})
                 break
 
 
-def rounder(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+def rounder(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
     """Round times: all of them, then one by one."""
-    moments = sorted({*[step.at_s for step in course.steps], *map(_at_s, course.faults)})
+    moments = sorted({*[step.at_s for step in schedule.steps], *map(_at_s, schedule.faults)})
     for digits in DIGITS:
         yield _if_changed(
-            course, _moved(course, {moment: round(moment, digits) for moment in moments}, last=True)
+            schedule,
+            _moved(schedule, {moment: round(moment, digits) for moment in moments}, last=True),
         )
     for moment in moments:
         for digits in DIGITS:
             if round(moment, digits) == moment:
                 break
-            yield _moved(course, {moment: round(moment, digits)}, last=True)
+            yield _moved(schedule, {moment: round(moment, digits)}, last=True)
 
 
-def same_seed_zero(course: RecordedSchedule) -> Iterator[RecordedSchedule]:
+def same_seed_zero(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
     """Use the seed 0."""
-    if course.scenario.seed:
-        yield _with_seed(course, 0)
+    if schedule.scenario.seed:
+        yield _with_seed(schedule, 0)
 
 
 PASSES: tuple[Pass | Sweep, ...] = (
@@ -218,24 +220,24 @@ LAST: tuple[Pass, ...] = (less_time, rounder, same_seed_zero)
 """Passes that only make the result easier to read."""
 
 
-def singles_left_out(course: RecordedSchedule) -> Iterator[tuple[str, RecordedSchedule]]:
+def singles_left_out(schedule: RecordedSchedule) -> Iterator[tuple[str, RecordedSchedule]]:
     """Yield the schedule without each single fault and operation, with a description of what was
     left out.
     """
-    for position, fault in enumerate(course.faults):
-        without = _without_faults(course, slice(position, position + 1))
+    for position, fault in enumerate(schedule.faults):
+        without = _without_faults(schedule, slice(position, position + 1))
         yield f"the fault {fault.f} at {_at_s(fault):g} s", without
-    for position, step in enumerate(course.steps):
+    for position, step in enumerate(schedule.steps):
         when = "after the healing" if step.last else f"at {step.at_s:g} s"
-        without = _without_steps(course, slice(position, position + 1))
+        without = _without_steps(schedule, slice(position, position + 1))
         yield f"the operation {step.f} {when}", without
 
 
-def with_seeds(course: RecordedSchedule, seeds: int) -> Iterator[RecordedSchedule]:
+def with_seeds(schedule: RecordedSchedule, seeds: int) -> Iterator[RecordedSchedule]:
     """Yield the schedule with its own seed, then with others, `seeds` in all."""
-    yield course
+    yield schedule
     for seed in range(1, seeds):
-        yield _with_seed(course, seed)
+        yield _with_seed(schedule, seed)
 
 
 def _without(items: tuple[One, ...], left_out: slice) -> tuple[One, ...]:
@@ -247,7 +249,7 @@ def _put(items: tuple[One, ...], position: int, item: One) -> tuple[One, ...]:
 
 
 def _at_s(fault: FaultEntry) -> float:
-    assert isinstance(fault.when, At), "a course has moments only"
+    assert isinstance(fault.when, At), "a schedule has moments only"
     return fault.when.time_s
 
 
@@ -266,57 +268,51 @@ def _squeezed(moments: Sequence[float], gap_s: float) -> dict[float, float]:
 
 
 def _moved(
-    course: RecordedSchedule, moved: Mapping[float, float], *, last: bool = False
+    schedule: RecordedSchedule, moved: Mapping[float, float], *, last: bool = False
 ) -> RecordedSchedule:
     """Return the schedule with new times, sorted again. Times of last steps change only with `last`."""
     steps = [
-        msgspec.structs.replace(step, at_s=moved.get(step.at_s, step.at_s))
-        if last or not step.last
-        else step
-        for step in course.steps
+        replace(step, at_s=moved.get(step.at_s, step.at_s)) if last or not step.last else step
+        for step in schedule.steps
     ]
     faults = [
-        msgspec.structs.replace(fault, when=At(time_s=moved.get(_at_s(fault), _at_s(fault))))
-        for fault in course.faults
+        replace(fault, when=At(time_s=moved.get(_at_s(fault), _at_s(fault))))
+        for fault in schedule.faults
     ]
-    return msgspec.structs.replace(
-        course, steps=tuple(sorted(steps, key=_order)), faults=tuple(sorted(faults, key=_order))
+    return replace(
+        schedule, steps=tuple(sorted(steps, key=_order)), faults=tuple(sorted(faults, key=_order))
     )
 
 
-def _if_changed(course: RecordedSchedule, changed: RecordedSchedule) -> RecordedSchedule:
-    """Return `changed`, or `course` itself if they are equal; the minimiser does not try that."""
-    return course if changed == course else changed
+def _if_changed(schedule: RecordedSchedule, changed: RecordedSchedule) -> RecordedSchedule:
+    """Return `changed`, or `schedule` itself if they are equal; the minimiser does not try that."""
+    return schedule if changed == schedule else changed
 
 
-def _with_clients(course: RecordedSchedule, clients: Mapping[int, int]) -> RecordedSchedule:
-    steps = tuple(
-        [msgspec.structs.replace(step, client=clients[step.client]) for step in course.steps]
-    )
+def _with_clients(schedule: RecordedSchedule, clients: Mapping[int, int]) -> RecordedSchedule:
+    steps = tuple([replace(step, client=clients[step.client]) for step in schedule.steps])
     concurrency = max(clients.values(), default=0) + 1
-    scenario = msgspec.structs.replace(course.scenario, concurrency=concurrency)
-    return msgspec.structs.replace(course, scenario=scenario, steps=steps)
+    scenario = replace(schedule.scenario, concurrency=concurrency)
+    return replace(schedule, scenario=scenario, steps=steps)
 
 
-def _with_seed(course: RecordedSchedule, seed: int) -> RecordedSchedule:
-    return msgspec.structs.replace(
-        course, scenario=msgspec.structs.replace(course.scenario, seed=seed)
-    )
+def _with_seed(schedule: RecordedSchedule, seed: int) -> RecordedSchedule:
+    return replace(schedule, scenario=replace(schedule.scenario, seed=seed))
 
 
-def _of_nodes(course: RecordedSchedule, nodes: int, *, spares: int) -> RecordedSchedule:
+def _of_nodes(schedule: RecordedSchedule, nodes: int, *, spares: int) -> RecordedSchedule:
     remaining = {f"n{number}" for number in range(1, nodes + spares + 1)}
-    options = {name: value for name, value in course.scenario.options.items() if name != "spares"}
+    options = {name: value for name, value in schedule.scenario.options.items() if name != "spares"}
     faults = []
-    for fault in course.faults:
+    for fault in schedule.faults:
         targets = [target for target in fault.targets if not _is_removed(target, remaining)]
         value = dict(fault.value)
         if "order" in value:
             value["order"] = [node for node in value["order"] if node in remaining]
         if targets or not fault.targets:
-            faults.append(msgspec.structs.replace(fault, targets=targets, value=value))
-    scenario = msgspec.structs.replace(course.scenario, nodes=nodes, options=options)
-    return msgspec.structs.replace(course, scenario=scenario, faults=tuple(faults))
+            faults.append(replace(fault, targets=targets, value=value))
+    scenario = replace(schedule.scenario, nodes=nodes, options=options)
+    return replace(schedule, scenario=scenario, faults=tuple(faults))
 
 
 def _is_removed(target: str, remaining: set[str]) -> bool:

@@ -87,18 +87,18 @@ def schedule_of(plan: Plan, history: Sequence[Operation]) -> RecordedSchedule:
     )
 
 
-def scenario_of(course: RecordedSchedule) -> Scenario:
+def scenario_of(schedule: RecordedSchedule) -> Scenario:
     """Return the scenario that carries out a schedule."""
-    load_s = [step.at_s for step in course.steps if not step.last]
-    faults_s = [_moment_s(fault) for fault in course.faults]
+    load_s = [step.at_s for step in schedule.steps if not step.last]
+    faults_s = [_moment_s(fault) for fault in schedule.faults]
     return msgspec.structs.replace(
-        course.scenario,
+        schedule.scenario,
         time_limit_s=float(int(max([0.0, *load_s, *faults_s]) + _AFTER_LAST_S) + 1),
         options={
-            **course.scenario.options,
-            EXACT: [msgspec.to_builtins(step) for step in course.steps],
+            **schedule.scenario.options,
+            EXACT: [msgspec.to_builtins(step) for step in schedule.steps],
         },
-        faults=list(course.faults),
+        faults=list(schedule.faults),
     )
 
 

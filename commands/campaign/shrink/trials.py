@@ -116,15 +116,15 @@ class Trials:
             self._pool = None
 
     def _first_in_this_process(self, source: Iterator[RecordedSchedule]) -> RecordedSchedule | None:
-        for course in source:
-            scenario = scenario_of(course)
+        for schedule in source:
+            scenario = scenario_of(schedule)
             alike = self._answers.of(scenario)
             if alike is None:
                 began_s = time.monotonic()
                 alike = _alike(scenario, self._cause, bugs_own=self._bugs_own)
                 self._note(scenario, alike=alike, took_s=time.monotonic() - began_s)
             if alike:
-                return course
+                return schedule
             if self._pool_pays():
                 return self._first_in_pool(source)
         return None
@@ -137,25 +137,25 @@ class Trials:
         started: list[tuple[RecordedSchedule, Scenario, Future[tuple[bool, float]] | bool]] = []
         try:
             while True:
-                for course in islice(source, 2 * self._jobs - len(started)):
-                    scenario = scenario_of(course)
+                for schedule in islice(source, 2 * self._jobs - len(started)):
+                    scenario = scenario_of(schedule)
                     known = self._answers.of(scenario)
                     answer = (
                         pool.submit(_timed, scenario, self._cause, bugs_own=self._bugs_own)
                         if known is None
                         else known
                     )
-                    started.append((course, scenario, answer))
+                    started.append((schedule, scenario, answer))
                 if not started:
                     return None
-                course, scenario, result = started.pop(0)
+                schedule, scenario, result = started.pop(0)
                 if isinstance(result, bool):
                     alike = result
                 else:
                     alike, took_s = result.result()
                     self._note(scenario, alike=alike, took_s=took_s)
                 if alike:
-                    return course
+                    return schedule
         except BrokenProcessPool as error:
             raise RunFailed("a worker process died while it ran a candidate") from error
         finally:

@@ -103,15 +103,15 @@ def plan_system(
     """Return the plan of `scenario` for a system whose client has `methods`, and whose first start took
     `first_start_ns`. Raises UserMistake.
     """
-    adapter = variant_for(scenario.workload, methods)
-    options = _options(scenario, tape, adapter, system)
-    promise = options.pop(PROMISE, system.promises.get(scenario.workload, adapter.promise))
+    variant = variant_for(scenario.workload, methods)
+    options = _options(scenario, tape, variant, system)
+    promise = options.pop(PROMISE, system.promises.get(scenario.workload, variant.promise))
     limits = recovery_limits(system, first_start_ns)
     final_ns = final_timeout_ns(system, scenario.time_limit_s)
     timeouts = ClientTimeouts(round(system.timeout_s * SECOND_NS), final_ns)
     workload, aside = on_system(
         WORKLOADS[scenario.workload].make(options),
-        adapter,
+        variant,
         promise=promise,
         may_exit=system.may_exit,
         timeout_ns=timeouts,
@@ -149,20 +149,20 @@ def _overtime_ns(scenario: Scenario, system: System, rejoin_ns: int, final_ns: i
     return OVERTIME_NS + waits_ns + round((reads_s + system.settle_s) * SECOND_NS)
 
 
-def _options(scenario: Scenario, tape: Tape, adapter: OnSystem, system: System) -> dict[str, Any]:
+def _options(scenario: Scenario, tape: Tape, variant: OnSystem, system: System) -> dict[str, Any]:
     """Return the options of the workload, drawn where the scenario has none."""
     given = {name: value for name, value in scenario.options.items() if name not in system.options}
-    for name, value in adapter.fixed.items():
+    for name, value in variant.fixed.items():
         if given.get(name, value) != value:
-            needed = ", ".join(adapter.methods)
+            needed = ", ".join(variant.methods)
             raise UserMistake(f"option {name} must be {value} for a client that has only {needed}")
     if EXACT in given:
         raise UserMistake(f"option {EXACT} is for the reference cluster, not for systems")
     nodes = node_names(scenario.nodes)
     drawn = WORKLOADS[scenario.workload].swarm(tape.stream("plan"), {**given, "nodes": nodes})
     least = {
-        name: max(drawn[name], value) for name, value in adapter.least.items() if name not in given
+        name: max(drawn[name], value) for name, value in variant.least.items() if name not in given
     }
     others = {NAME_RULE, VERSIONS, FIRST_VERSIONS, *IMAGE_OPTIONS, *TIMES}
-    options = {**drawn, **least, **adapter.fixed}
+    options = {**drawn, **least, **variant.fixed}
     return {name: value for name, value in options.items() if name not in others}

@@ -126,7 +126,7 @@ def test_unknown_names_are_refused(
 def test_options_have_the_bounds_of_a_file(
     request_of: Callable[..., Request], arguments: list[str], words: str
 ) -> None:
-    """What no scenario file may say cannot be said by an option either."""
+    """What no scenario file may say cannot be chosen by an option either."""
     with pytest.raises(UserMistake) as mistake:
         scenarios_from(request_of("registry", *arguments), workload=None, worlds=("sim",))
 
@@ -197,10 +197,14 @@ def test_a_search_mixes_profiles_unless_the_user_says_what_to_run(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """`--mixed` is the default; `--wide` and a scenario file draw no profile."""
-    manners = []
+    modes = []
 
     def run_seeds(*_arguments: Any, mode: SearchMode, **_options: Any) -> None:
+<<<<<<< HEAD
         manners.append(mode)
+=======
+        modes.append(mode)
+>>>>>>> 1535e15 (Name the variables of commands by what they hold)
         raise UserMistake("enough")
 
     monkeypatch.setattr(jobs, "run_seeds", run_seeds)
@@ -215,4 +219,8 @@ def test_a_search_mixes_profiles_unless_the_user_says_what_to_run(
     ):
         main(["search", *arguments, *store])
 
+<<<<<<< HEAD
     assert [mode.profiles for mode in manners] == [True, True, False, False]
+=======
+    assert [mode.profiles for mode in modes] == [True, True, False, False]
+>>>>>>> 1535e15 (Name the variables of commands by what they hold)

@@ -41,7 +41,7 @@ def test_a_workload_gets_the_usual_size_and_the_changes() -> None:
     """What an entry does not say of its scenario is what `run` and `search` would take."""
     [step] = load_plan(entry('search = "set"\nscenario = { nodes = 3 }'), ABOUT).steps
 
-    assert step.said == {"nodes"}
+    assert step.chosen == {"nodes"}
     [scenario] = step.scenarios
 
     assert (scenario.workload, scenario.world, scenario.nodes) == ("set", "sim", 3)

@@ -29,12 +29,12 @@ from harness.scenario import Scenario
 from harness.store import Store, open_run
 
 SHORT = Scenario(workload="set", nodes=3, time_limit_s=0.6, seed=40)
-STEERED = SearchMode(steered=True, wide=True, said=frozenset({"nodes"}), self_check=0.0)
+STEERED = SearchMode(steered=True, wide=True, chosen=frozenset({"nodes"}), self_check=0.0)
 BROKEN = msgspec.structs.replace(SHORT, workload="queue", bug="K-13")
 """An element comes out twice: nearly every seed shows it."""
 
 
-def searched(scenario: Scenario, manner: SearchMode, **fields: Any) -> Search:
+def searched(scenario: Scenario, mode: SearchMode, **fields: Any) -> Search:
     """A search of 40 runs that keeps nothing."""
     given = {
         "seeds": 40,
@@ -43,9 +43,7 @@ def searched(scenario: Scenario, manner: SearchMode, **fields: Any) -> Search:
         "stop_at_first": False,
         "keep": lambda _attempt: "kept",
     }
-    return search(
-        scenario, manner=manner, progress=lambda _done, _failed: None, **{**given, **fields}
-    )
+    return search(scenario, mode=mode, progress=lambda _done, _failed: None, **{**given, **fields})
 
 
 def without_cost(briefs: list[RunBrief]) -> list[RunBrief]:
@@ -85,7 +83,7 @@ def test_one_run_of_each_cause_is_kept_and_can_be_replayed(tmp_path: Path) -> No
         jobs=1,
         progress=lambda _done, _failed: None,
         stop_at_first=False,
-        manner=STEERED,
+        mode=STEERED,
     )
 
     causes = summary["causes"]
@@ -136,8 +134,8 @@ def test_a_search_stops_at_a_failure_and_not_at_a_seed_that_proved_nothing() -> 
     assert [brief.valid for brief in stopped.briefs].index(False) == len(stopped.briefs) - 1
 
     idle = msgspec.structs.replace(SHORT, stimuli={"kills": 10_000})
-    for manner in (PLAIN, STEERED):
-        unknown = searched(idle, manner, seeds=4, stop_at_first=True)
+    for mode in (PLAIN, STEERED):
+        unknown = searched(idle, mode, seeds=4, stop_at_first=True)
         assert (len(unknown.briefs), unknown.valid) == (4, "unknown")
         assert all(group.cause.endswith("stimuli: unknown") for group in unknown.causes)
 

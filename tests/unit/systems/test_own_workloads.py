@@ -80,7 +80,7 @@ def test_a_workload_without_a_client_needs_a_system(capsys: pytest.CaptureFixtur
     assert main(["new", "workload", "ids"]) == 0
     for command in (["run"], ["run", "--world", "local"], ["search"], ["explore", "images"]):
         assert main([*command, "./ids.py"]) == 254
-        output = "./ids.py has no client for our own cluster: name a system with --system"
+        output = "./ids.py has no client for the reference cluster: name a system with --system"
         assert capsys.readouterr().err == f"reprise: {output}\n"
 
 
