@@ -95,7 +95,7 @@ def print_summary(summary: Mapping[str, Any]) -> None:
     lines.append(f"  report:    {summary.report}")
     if summary.valid is not True:
         lines.append(f"  reproduce: {as_called(summary.command)}")
-    if summary.valid is False and shlex.split(summary.command)[1] == "replay":
+    if summary.valid is False and shlex.split(summary.command)[1:2] == ["replay"]:
         lines.append(f"  shrink:    {CALLED} shrink {shlex.quote(summary.run)}")
     click.echo("\n".join(lines))
 

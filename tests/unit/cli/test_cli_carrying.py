@@ -62,7 +62,7 @@ def test_what_came_instead_is_reported(capsys: pytest.CaptureFixture[str]) -> No
     )
 
     assert capsys.readouterr().out.splitlines()[:3] == [
-        "docker: set: I22: not reproduced",
-        "  this run is invalid: raft: I6, after kill",
+        "docker: set: acknowledged-survives: not reproduced",
+        "  this run is invalid: raft: replicas-agree, after kill",
         "  similarity of the events: 50%",
     ]

@@ -31,6 +31,7 @@ from harness.records.night_progress import (
     grade,
     took_s,
 )
+from harness.run_result import Summary
 from harness.scenario import Scenario
 
 
@@ -205,7 +206,7 @@ def test_a_search_that_was_interrupted_continues_at_the_next_start(
     monkeypatch.setattr(nightly_entry, "write_report", lambda _: None)
     monkeypatch.setattr(nightly_entry, "_latencies_ns", lambda _: [])
     monkeypatch.setattr(
-        nightly_entry, "_run_scenario", lambda *_: {**summary, "interrupted": ends.pop(0)}
+        nightly_entry, "_run_scenario", lambda *_: Summary(**summary, interrupted=ends.pop(0))
     )
     entry = msgspec.structs.replace(step("valid"), scenarios=(Scenario(workload="set"),))
 
