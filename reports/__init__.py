@@ -7,7 +7,7 @@ runs.
   with its data from `night_summary`.
 * `findings`: evidence of the checkers. `story`: the events that explain it. `operation_context`: what
   nodes did for an operation. `expected_halts`: halts that a run planted.
-* `verdicts`: the verdict and its summary. `facts`: facts as values and tables. `totals`: the most
+* `verdicts`: the headline of a report. `facts`: facts as values and tables. `totals`: the most
   important ones. `wording`: events, values and times as text.
 * `columns`, `rates`, `fault_spans`, `replica_lanes`, `clocks`: the data of the charts. `svg`: pictures
   without a script.

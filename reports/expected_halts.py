@@ -38,11 +38,8 @@ class PlannedHalt(msgspec.Struct, frozen=True, kw_only=True):
 
     def caused(self, event: Halted) -> bool:
         """Return whether `event` is one of these halts."""
-        return (event.group, event.index, event.error_class) == (
-            self.group,
-            self.index,
-            self.error_class,
-        )
+        here = (self.group, self.index, self.error_class)
+        return (event.group, event.index, event.error_class) == here
 
 
 def planned_halts(results: Mapping[str, Any], trace: Sequence[Event]) -> list[PlannedHalt]:

@@ -30,10 +30,10 @@ class IndexRow(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     verdict: str
-    workload: str
-    world: str
-    seed: str
-    duration: str
+    workload: str = ""
+    world: str = ""
+    seed: str = ""
+    duration: str = ""
     name: str
     started: str
     remark: str
@@ -128,8 +128,6 @@ def _check(store: Store, path: Path) -> IndexRow:
         kind="check",
         verdict=_verdict(results),
         workload=str(results.model),
-        world="",
-        seed="",
         duration=time_phrase(int(seconds * 1e9)) if isinstance(seconds, (int, float)) else "",
         name=path.parent.parent.name,
         started=path.parent.name,
@@ -148,10 +146,6 @@ def _night(store: Store, path: Path) -> IndexRow:
     return IndexRow(
         kind="night",
         verdict=verdict if results.get("ended") else "unfinished",
-        workload="",
-        world="",
-        seed="",
-        duration="",
         name=path.parent.parent.name,
         started=path.parent.name,
         remark=", ".join(f"{count} {grade}" for grade, count in counts.items()),

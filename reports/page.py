@@ -81,7 +81,7 @@ def render(data: ReportData) -> str:
     return render_template(
         "report.html",
         verdict=verdict_word(results.valid),
-        title=str(results.workload or results.name or "run"),
+        title=results.workload or results.name or "run",
         headline=headline(results, found, len(evidence), needed),
         search=results.search,
         seed=results.seed,
