@@ -200,11 +200,7 @@ def test_a_search_mixes_profiles_unless_the_user_says_what_to_run(
     modes = []
 
     def run_seeds(*_arguments: Any, mode: SearchMode, **_options: Any) -> None:
-<<<<<<< HEAD
-        manners.append(mode)
-=======
         modes.append(mode)
->>>>>>> 1535e15 (Name the variables of commands by what they hold)
         raise UserMistake("enough")
 
     monkeypatch.setattr(jobs, "run_seeds", run_seeds)
@@ -219,8 +215,4 @@ def test_a_search_mixes_profiles_unless_the_user_says_what_to_run(
     ):
         main(["search", *arguments, *store])
 
-<<<<<<< HEAD
-    assert [mode.profiles for mode in manners] == [True, True, False, False]
-=======
     assert [mode.profiles for mode in modes] == [True, True, False, False]
->>>>>>> 1535e15 (Name the variables of commands by what they hold)
