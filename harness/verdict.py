@@ -17,14 +17,7 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.checker import (
-    Checker,
-    Run,
-    Valid,
-    Verdict,
-    check_safely,
-    merge_valid,
-)
+from harness.checkers.checker import Checker, Run, Valid, Verdict, check_safely, merge_valid
 from harness.checkers.finding_order import finding_kinds
 from harness.errors import HarnessError
 from harness.run_result import RunResult
@@ -155,9 +148,7 @@ def _in_order(checkers: Mapping[str, Any]) -> list[dict[str, Any]]:
 
 
 def _merged_findings(evidence: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Merge findings that agree in checker, invariant, node, group and index; ``times`` counts
-    them.
-    """
+    """Merge findings that agree in checker, invariant, node, group and index; ``times`` counts them."""
     found: dict[tuple[Any, ...], dict[str, Any]] = {}
     for finding in evidence:
         if "index" not in finding:

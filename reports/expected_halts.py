@@ -12,19 +12,12 @@ from typing import Any, Final
 import msgspec
 
 from cluster.trace import Event, Halted
-from harness.checkers.registry.reference_model import (
-    HALT_KINDS,
-    Expectation,
-    reference_registries,
-)
+from harness.checkers.registry.reference_model import HALT_KINDS, Expectation, reference_registries
 from harness.run_result import RunResult
 
 __all__ = ["PlannedHalt", "planned_halts"]
 
-_REASONS: Final = {
-    "kek": "it needs a key that no node has",
-    "malformed": "it is malformed",
-}
+_REASONS: Final = {"kek": "it needs a key that no node has", "malformed": "it is malformed"}
 
 
 class PlannedHalt(msgspec.Struct, frozen=True, kw_only=True):

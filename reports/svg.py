@@ -171,9 +171,7 @@ def _key(key: Any) -> str:
 
 
 def _border(x: float, y: float, toward_x: float, toward_y: float) -> tuple[float, float]:
-    """Return the point where a line from the centre of a box towards another point crosses its
-    border.
-    """
+    """Return the point where a line from the centre of a box towards another point crosses its border."""
     across, down = toward_x - x, toward_y - y
     scale = max(abs(across) / (_BOX[0] / 2), abs(down) / (_BOX[1] / 2), 1e-9)
     return x + across / scale, y + down / scale

@@ -68,10 +68,6 @@ class Linearizability(LinearizableObject):
     """
 
     def __init__(
-        self,
-        model: str = "register",
-        steps_max: int = 1_000_000,
-        *,
-        knows: Knowledge | None = None,
+        self, model: str = "register", steps_max: int = 1_000_000, *, knows: Knowledge | None = None
     ) -> None:
         super().__init__(model, steps_max=steps_max, keyed=True, knows=knows)

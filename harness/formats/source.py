@@ -66,9 +66,7 @@ class Source:
         self.unended = False
         """Whether the last line has no newline."""
         self.goes_on = False
-        """Whether processes that invoke again after ``info`` were renumbered (see
-        `reused_processes`).
-        """
+        """Whether processes that invoke again after ``info`` were renumbered (see `reused_processes`)."""
         self._file = file
 
     def damage(self, what: str) -> HistoryDamaged:

@@ -39,9 +39,7 @@ __all__ = [
 ]
 
 GOES_ON_FOR_S = 20 * 3600
-"""A killed nightly run continues if it is started again within this time; after that a new one
-begins.
-"""
+"""A killed nightly run continues if it is started again within this time; after that a new one begins."""
 
 _lines: msgspec.json.Decoder[Line] = msgspec.json.Decoder(Line)
 

@@ -14,14 +14,7 @@ from typing import Protocol
 from cluster.worlds.world import World
 from harness.history.operation import NEMESIS, Operation
 
-__all__ = [
-    "NO_CLIENT",
-    "Client",
-    "IdleNemesis",
-    "Nemesis",
-    "WrongAnswer",
-    "completion_problems",
-]
+__all__ = ["NO_CLIENT", "Client", "IdleNemesis", "Nemesis", "WrongAnswer", "completion_problems"]
 
 
 class WrongAnswer(Exception):

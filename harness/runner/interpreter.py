@@ -50,9 +50,7 @@ PENDING_IDLE_MAX_NS = 60 * SECOND_NS
 """How long a generator may be pending with no operation in progress, after the time limit."""
 
 INSTANT_ITEMS_MAX = 100_000
-"""How many items may be dispatched at one time. Simulated time does not pass while nothing takes
-time.
-"""
+"""How many items may be dispatched at one time. Simulated time does not pass while nothing takes time."""
 
 
 async def run(test: Test, world: World, journal: Journal, random: RandomSource) -> None:

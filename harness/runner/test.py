@@ -149,9 +149,7 @@ def triggers_of(entries: Sequence[FaultEntry]) -> tuple[OnEvent, ...]:
 
 
 def _at_moment(
-    when: At | After | OnEvent | InOrder,
-    triggers: Sequence[OnEvent],
-    entries: Sequence[FaultEntry],
+    when: At | After | OnEvent | InOrder, triggers: Sequence[OnEvent], entries: Sequence[FaultEntry]
 ) -> Generator:
     if isinstance(when, OnEvent):
         return on_trigger(

@@ -12,7 +12,7 @@ CONVENTIONS = {
     "counter": {
         "add": OperationSpec(argument=WHOLE, invoked=INTEGER, effect=replace(ADD, amount=True)),
         "read": OperationSpec(result=WHOLE, completed=INTEGER, effect=replace(READ, amount=True)),
-    },
+    }
 }
 
 MODELS = {

@@ -49,7 +49,7 @@ CONVENTIONS = {
         **dict.fromkeys(("send", "poll", "txn"), _MOVE),
         **dict.fromkeys(("assign", "subscribe"), OperationSpec(argument=WHOLE, invoked=LIST)),
         **dict.fromkeys(("crash", "debug-topic-partitions"), OperationSpec()),
-    },
+    }
 }
 
 MODELS = {"kafka": each_key("kafka", "logs that keep their order", LogOrder, vacuous=False)}

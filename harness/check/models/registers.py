@@ -26,9 +26,6 @@ MODELS = {
         nil=True,
     ),
     "multi-register": linearizable_model(
-        "multi-register",
-        "linearizable registers, several at once",
-        "multi-register",
-        initial=True,
+        "multi-register", "linearizable registers, several at once", "multi-register", initial=True
     ),
 }

@@ -12,7 +12,7 @@ CONVENTIONS = {
     "set": {
         "add": OperationSpec(argument=WHOLE, effect=ADD),
         "read": OperationSpec(result=WHOLE, completed=LIST, effect=READ_LIST),
-    },
+    }
 }
 
 MODELS = {

@@ -38,11 +38,7 @@ class CausalConsistency:
     name = "causal"
 
     def __init__(
-        self,
-        level: Level = "consistency",
-        *,
-        keyed: bool = False,
-        passed_max: int = PASSED_MAX,
+        self, level: Level = "consistency", *, keyed: bool = False, passed_max: int = PASSED_MAX
     ) -> None:
         """`keyed`: values are [key, value]; `passed_max`: budget of the level ``check_causal_memory``."""
         self._level = level

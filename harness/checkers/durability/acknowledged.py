@@ -27,16 +27,7 @@ from cluster.reference.encryption.identity import node16
 from cluster.reference.encryption.payloads import Registration
 from cluster.reference.encryption.registry_rows import decode_row, registry_key
 from cluster.reference.machine.entries import OPCODE_REGISTRATION
-from cluster.trace import (
-    Applied,
-    Event,
-    FalseClaim,
-    Fault,
-    HitPoint,
-    Installed,
-    Started,
-    Stopped,
-)
+from cluster.trace import Applied, Event, FalseClaim, Fault, HitPoint, Installed, Started, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.durability.disk_ledgers import LedgerChecker
 from harness.checkers.evidence import LastCrash, finding, prioritise_findings

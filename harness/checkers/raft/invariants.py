@@ -55,11 +55,7 @@ from harness.checkers.raft.replica_state import is_file_damage
 
 __all__ = ["RaftChecker", "RaftInvariants"]
 
-_CONFLICTS = {
-    "data": "log matching",
-    "history": "log matching",
-    "commit": "state machine safety",
-}
+_CONFLICTS = {"data": "log matching", "history": "log matching", "commit": "state machine safety"}
 
 
 class _Member(Peer):

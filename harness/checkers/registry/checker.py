@@ -21,16 +21,7 @@ from typing import Any
 
 from cluster.reference.encryption.identity import full_node_id, node16
 from cluster.reference.machine.entries import ENCRYPTION_OPCODES, OPCODE_REGISTRATION
-from cluster.trace import (
-    Applied,
-    Event,
-    Fault,
-    Halted,
-    HitPoint,
-    Installed,
-    Started,
-    Stopped,
-)
+from cluster.trace import Applied, Event, Fault, Halted, HitPoint, Installed, Started, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import LastCrash, finding, prioritise_findings
 from harness.checkers.raft.memberships import members_at

@@ -45,9 +45,7 @@ class NamedFaults:
         )
         evidence = [
             finding(
-                self.name,
-                "stimulus",
-                f"the nemesis {name!r} was asked for and never struck; {why}",
+                self.name, "stimulus", f"the nemesis {name!r} was asked for and never struck; {why}"
             )
             for name, count in counts.items()
             if not count

@@ -115,12 +115,7 @@ class _Search:
         return found
 
     def from_edge(
-        self,
-        anchor: int,
-        leaving: dict[int, list[int]],
-        wanted: dict[str, str],
-        *,
-        may_stop: bool,
+        self, anchor: int, leaving: dict[int, list[int]], wanted: dict[str, str], *, may_stop: bool
     ) -> dict[str, list[int]]:
         """Return class -> edges of the shortest cycle through `anchor`.
 

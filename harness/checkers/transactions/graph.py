@@ -19,13 +19,7 @@ from __future__ import annotations
 import msgspec
 import numpy as np
 
-from harness.checkers.transactions.history import (
-    INFINITY,
-    Bytes,
-    Flags,
-    Integers,
-    Transactions,
-)
+from harness.checkers.transactions.history import INFINITY, Bytes, Flags, Integers, Transactions
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION, spans
 
 __all__ = [
@@ -76,11 +70,7 @@ class Edges(msgspec.Struct, frozen=True):
         inside = (source >= 0) & (target >= 0)
         kept = self.where(inside)
         return Edges(
-            source[inside],
-            target[inside],
-            kept.kind,
-            kept.source_position,
-            kept.target_position,
+            source[inside], target[inside], kept.kind, kept.source_position, kept.target_position
         )
 
     def and_also(self, kind: int, source: Integers, target: Integers) -> Edges:
@@ -173,12 +163,7 @@ class EdgeBuilder:
             (forward, next_member, ~single & (next_member <= last)),
             (backward, member - 1, ~single & is_member & (member > first)),
         ):
-            self.add(
-                kind[exists],
-                source[exists],
-                chain[index[exists]],
-                source_position[exists],
-            )
+            self.add(kind[exists], source[exists], chain[index[exists]], source_position[exists])
 
     def _chains(
         self, node: Integers, position: Integers, start: Integers, end: Integers

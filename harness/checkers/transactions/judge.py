@@ -20,12 +20,7 @@ import msgspec
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding
-from harness.checkers.transactions import (
-    list_append,
-    rw_register,
-    weak_lists,
-    weak_registers,
-)
+from harness.checkers.transactions import list_append, rw_register, weak_lists, weak_registers
 from harness.checkers.transactions.anomalies import (
     Anomaly,
     Inferred,
@@ -94,10 +89,7 @@ class Outcome(msgspec.Struct, frozen=True):
 
 
 def find_anomalies(
-    transactions: Transactions,
-    writes: Writes,
-    endings: tuple[str, ...],
-    key_order: KeyOrder,
+    transactions: Transactions, writes: Writes, endings: tuple[str, ...], key_order: KeyOrder
 ) -> Outcome:
     """Return all anomalies; `endings` are the orders that count besides data dependencies."""
     lists = transactions.kind == "list-append"

@@ -9,13 +9,7 @@ from __future__ import annotations
 import msgspec
 import numpy as np
 
-from harness.checkers.transactions.history import (
-    OK,
-    READ,
-    Flags,
-    Integers,
-    Transactions,
-)
+from harness.checkers.transactions.history import OK, READ, Flags, Integers, Transactions
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION, Writes
 
 __all__ = ["Order", "Reads", "last_foreign_writers", "last_writers", "order_of", "reads_of"]

@@ -16,16 +16,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from harness.checkers.transactions.graph import (
-    BARRIER,
-    FAN,
-    PROCESS,
-    REALTIME,
-    RW,
-    VISIBLE,
-    WR,
-    WW,
-)
+from harness.checkers.transactions.graph import BARRIER, FAN, PROCESS, REALTIME, RW, VISIBLE, WR, WW
 from harness.checkers.transactions.lattice import ENDINGS
 
 __all__ = ["CLASSES", "CLASS_NAMES", "DATA", "PREFIX", "PREFIX_NAMES", "Automaton", "order_of"]

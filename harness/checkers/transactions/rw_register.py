@@ -260,10 +260,7 @@ def _by_process(
     process, key = transactions.process[row], transactions.key[first]
     order = np.lexsort((transactions.called[row], key, process))
     same = (process[order][1:] == process[order][:-1]) & (key[order][1:] == key[order][:-1])
-    return (
-        versions.version[last[order][:-1][same]],
-        versions.version[first[order][1:][same]],
-    )
+    return (versions.version[last[order][:-1][same]], versions.version[first[order][1:][same]])
 
 
 def _by_real_time(

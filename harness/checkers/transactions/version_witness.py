@@ -20,14 +20,7 @@ from harness.checkers.linearizable import calls as linearizable
 from harness.checkers.linearizable.calls import Calls, Kind
 from harness.checkers.linearizable.search import Budget
 from harness.checkers.linearizable.vectors import independent_keys
-from harness.checkers.transactions.history import (
-    FAIL,
-    INFO,
-    OK,
-    WRITE,
-    Integers,
-    Transactions,
-)
+from harness.checkers.transactions.history import FAIL, INFO, OK, WRITE, Integers, Transactions
 from harness.checkers.transactions.rw_register import Versions
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION
 

@@ -8,14 +8,7 @@ from __future__ import annotations
 import msgspec
 import numpy as np
 
-from harness.checkers.transactions.history import (
-    INFO,
-    READ,
-    WRITE,
-    Flags,
-    Integers,
-    Transactions,
-)
+from harness.checkers.transactions.history import INFO, READ, WRITE, Flags, Integers, Transactions
 
 __all__ = ["NO_MICRO_OPERATION", "Groups", "Writes", "group", "spans"]
 
