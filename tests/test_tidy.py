@@ -104,6 +104,7 @@ def tree(path: Path) -> ast.Module:
     return ast.parse(path.read_text(encoding="utf-8"), str(path))
 
 
+@cache
 def name(path: Path) -> str:
     """The path as it is spoken of."""
     return path.relative_to(ROOT).as_posix()
@@ -144,6 +145,7 @@ def test_functions_fit_on_a_screen() -> None:
     assert long == []
 
 
+@pytest.mark.slow
 def test_modules_open_with_a_docstring() -> None:
     """Every module that holds anything begins with a docstring."""
     silent = [
@@ -397,6 +399,7 @@ def tells_the_kinds_apart(module: ast.Module) -> bool:
     return False
 
 
+@pytest.mark.slow
 def test_four_files_know_which_kind_is_tested() -> None:
     """All others ask the `Subject` of the scenario."""
     knowing = [name(path) for path in sources(*PACKAGES) if tells_the_kinds_apart(tree(path))]

@@ -43,6 +43,7 @@ def crowded(writers):
     ]
 
 
+@pytest.mark.slow
 def test_a_search_without_memory_returns_unknown():
     """A sweep for which there is no memory says nothing, and says that it came nowhere."""
     swept = linearize_just_in_time(register(crowded(6)), "register", Budget(sweep_bytes_max=1))
@@ -93,6 +94,7 @@ def test_a_history_that_no_number_of_crashed_writes_explains_is_invalid():
     assert swept.dead_at == 8
 
 
+@pytest.mark.slow
 def test_a_sweep_that_does_not_count_explains_nothing():
     """Where a crashed write would have to take effect twice, a sweep that does not count returns unknown, and one that does finds the violation."""
     calls = register(

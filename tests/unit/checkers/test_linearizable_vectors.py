@@ -110,6 +110,7 @@ def test_a_read_of_an_unwritten_value_is_a_counterexample_alone():
     assert judge(history, MODEL).window == (len(history) - 1,)
 
 
+@pytest.mark.slow
 def test_a_search_without_memory_says_how_far_it_came():
     """A history for which the memory does not suffice is unknown, and says how many operations were in order."""
     history = calls(*rows_of(400, values=2))

@@ -58,6 +58,7 @@ def test_numbers_that_could_meet_are_refused() -> None:
         lived((0, "invoke"), (0, "info"), (0, "invoke"), (PROCESS_OFFSET, "invoke"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("goes_on", [False, True])
 def test_large_files_are_renumbered_like_small_ones(goes_on: bool, monkeypatch) -> None:
     """A file that is scanned comes to the same processes."""
