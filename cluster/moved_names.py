@@ -122,6 +122,7 @@ MODULES: Final = {
     "harness.campaign.plan": "commands.campaign.run.plan",
     "harness.campaign.replay": "commands.campaign.run.replay",
     "harness.campaign.run.code_version": "harness.code_version",
+    "harness.campaign.run.ssh_hosts": "commands.campaign.run.places",
     "harness.campaign.run.world_factory": "commands.campaign.run.places",
     "harness.campaign.runs": "commands.campaign.run.jobs",
     "harness.campaign.score": "commands.campaign.search.bug_score",

@@ -15,18 +15,25 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 import msgspec
+import numpy as np
 
 from commands.cli.parameter_types import unknown_name
+from harness.check.models import CONVENTIONS, JUDGES, Judge
+from harness.check.operations import ANY_INITIAL
+from harness.check.request import Question
 from harness.checkers.checker import verdict_word
+from harness.checkers.transactions.lattice import MODELS, anomalies_by_name, forbidden_by
+from harness.checkers.transactions.models import ALIASES, INSTEAD
 from harness.errors import RunFailed, UserMistake
+from harness.formats.catalogue import FORMATS, detect, find_history
+from harness.formats.source import TOO_DEEP
+from harness.history.columns import NEVER, Columns, without_collector
 from harness.history.shown import printable, short_lines, shortened
+from harness.history.text import in_words
 from harness.history.values import Keyword, plain
 from harness.run_result import CheckResult
 
 if TYPE_CHECKING:
-    from harness.check.models import Judge
-    from harness.check.request import Question
-    from harness.history.columns import Columns
     from reports.check_page import FindingOperations
     from reports.svg import Bar
 
@@ -46,15 +53,6 @@ NAMES_SHOWN: Final = 4
 NEAR_MAX: Final = 16
 """Further operations that the picture of a finding shows."""
 
-_SETTINGS: Final = {
-    "group_size": "--group-size",
-    "total": "--total-amount",
-    "negative_balances": "--allow-negative-balances",
-    "linearizable": "--linearizable",
-    "holds_max": "--max-holds",
-}
-
-
 SETTINGS = {
     "allow_negative_balances": "negative_balances",
     "group_size": "group_size",
@@ -63,6 +61,7 @@ SETTINGS = {
     "total_amount": "total",
 }
 """Option of the command -> its name in `CheckOptions.settings`."""
+_SETTINGS: Final = {setting: f"--{name.replace('_', '-')}" for name, setting in SETTINGS.items()}
 
 
 class CheckOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -96,8 +95,6 @@ def check(path: Path, options: CheckOptions) -> CheckedFile:
     Raise UserMistake if it cannot be checked with these options, HistoryDamaged if it cannot be
     read.
     """
-    from harness.history.columns import without_collector
-
     with without_collector():
         checked = _check(path, options)
         gc.freeze()  # these objects live until the end; rescanning them took a third of the time
@@ -105,8 +102,6 @@ def check(path: Path, options: CheckOptions) -> CheckedFile:
 
 
 def _check(path: Path, options: CheckOptions) -> CheckedFile:
-    from harness.formats.source import TOO_DEEP
-
     began_s = time.perf_counter()
     try:
         model = model_for(options)
@@ -144,10 +139,6 @@ def _shortened(found: Mapping[str, Any]) -> dict[str, Any]:
 
 def model_for(options: CheckOptions) -> Judge:
     """Return the model that `options` names. Raise UserMistake if the options do not fit it."""
-    from harness.check.models import JUDGES
-    from harness.checkers.transactions.lattice import anomalies_by_name, forbidden_by
-    from harness.formats.catalogue import FORMATS
-
     if options.model not in JUDGES:
         raise _unknown_model(options.model, JUDGES)
     model = JUDGES[options.model]
@@ -185,9 +176,6 @@ def _is_any(initial: Any) -> bool:
 
 def _unknown_model(name: str, known: Iterable[str]) -> UserMistake:
     """Return the error for a model that does not exist, which may be a consistency model."""
-    from harness.checkers.transactions.lattice import MODELS
-    from harness.checkers.transactions.models import ALIASES, INSTEAD
-
     if name in INSTEAD:
         return UserMistake(f"no model {name!r}; {INSTEAD[name]}")
     if name in MODELS or name in ALIASES:
@@ -200,11 +188,6 @@ def _unknown_model(name: str, known: Iterable[str]) -> UserMistake:
 
 def _check_request(path: Path, options: CheckOptions, model: Judge) -> Question:
     """Return the request for one file. Raise UserMistake if its format is unknown, and OSError."""
-    from harness.check.models import CONVENTIONS
-    from harness.check.operations import ANY_INITIAL
-    from harness.check.request import Question
-    from harness.formats.catalogue import detect, find_history
-
     path = find_history(path)
     name = options.format_name
     if name in {"auto", "json"}:
@@ -302,9 +285,6 @@ def write_check_report(checked: CheckedFile, folder: Path, command: str) -> Path
 
 def _operations_of(finding: Mapping[str, Any], columns: Columns) -> FindingOperations:
     """Return the operations that a finding names, and those that overlap them."""
-    import numpy as np
-
-    from harness.history.columns import NEVER
     from reports.check_page import FindingOperations
 
     labels: dict[int, str] = {}
@@ -341,8 +321,6 @@ def _value_text(operation: Mapping[str, Any]) -> str:
 
 
 def _bar(columns: Columns, row: int, label: str | None) -> Bar:
-    from harness.history.columns import NEVER
-    from harness.history.text import in_words
     from reports.svg import Bar
 
     returned = int(columns.returned[row])

@@ -18,6 +18,7 @@ from commands.cli.options import (
     Request,
     bug_option,
     check_store,
+    key_value_option,
     known,
     output_options,
     request_from,
@@ -25,7 +26,7 @@ from commands.cli.options import (
     store_option,
 )
 from commands.cli.output import print_result
-from commands.cli.parameter_types import DURATION, KEY_VALUE
+from commands.cli.parameter_types import DURATION
 from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
 from commands.cli.workload_list import WorkloadCommand
@@ -88,14 +89,7 @@ _SHOWN: Final = 3
     metavar="TIME",
     help="With --system: begin no further crash after this time, such as 10m. In a cluster 5m by default.",
 )
-@click.option(
-    "-o",
-    "option",
-    type=KEY_VALUE,
-    multiple=True,
-    metavar="KEY=VALUE",
-    help="With --system: set an option of the system; repeatable.",
-)
+@key_value_option(help="With --system: set an option of the system; repeatable.")
 @store_option
 @output_options
 @click.pass_context

@@ -9,12 +9,21 @@ import math
 import shutil
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, get_args
+from typing import Any, get_args
 
 import msgspec
 
 from cluster.command_name import CALLED
+from cluster.systems.system import System
+from cluster.worlds.host.power_disk.power_disk import NameRule
+from cluster.worlds.world import DiskCrash
+from commands.campaign.explore.cluster_crashes import explore_cluster
+from commands.campaign.explore.operation_crashes import KINDS, OperationCrashes, explore_system
 from commands.campaign.run.world_errors import world_errors
+from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.systems.catalogue import load_system, name_of, with_options
+from commands.campaign.systems.execution import client_class
+from commands.campaign.systems.plan import NAME_RULE
 from commands.cli.exit_codes import exit_for
 from commands.cli.isolation import ensure_isolation
 from commands.cli.options import check_store
@@ -22,14 +31,11 @@ from commands.cli.output import print_result
 from commands.cli.progress import Progress, progress
 from commands.cli.timestamps import start_time_now
 from harness.checkers.checker import verdict_word
+from harness.checkers.run.unused_disks import SYNCFS
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 from harness.store import RunFolder, Store, folder_name, open_run
-
-if TYPE_CHECKING:
-    from cluster.systems.system import System
-    from cluster.worlds.world import DiskCrash
-    from commands.campaign.explore.operation_crashes import OperationCrashes
+from reports.loading import write_report
 
 __all__ = ["explore_one_system", "explore_running_cluster"]
 
@@ -52,11 +58,6 @@ def explore_one_system(
     quiet: bool,
 ) -> int:
     """Explore one node of the system `name` and print what was found; return the exit code."""
-    from cluster.worlds.host.power_disk.power_disk import NameRule
-    from commands.campaign.explore.operation_crashes import explore_system
-    from commands.campaign.systems.catalogue import load_system, name_of, with_options
-    from commands.campaign.systems.plan import NAME_RULE
-
     kind = load_system(name, _OTHER_EXPLORERS)
     own = dict(options)
     rule: Any = "ext4" if NAME_RULE in kind.options else own.pop(NAME_RULE, "ext4")
@@ -115,11 +116,6 @@ def explore_running_cluster(
     quiet: bool,
 ) -> int:
     """Explore a running cluster of the system `name`, see `commands.campaign.explore.cluster_crashes`."""
-    from commands.campaign.explore.cluster_crashes import explore_cluster
-    from commands.campaign.subjects.catalogue import subject_of
-    from commands.campaign.systems.catalogue import load_system, name_of
-    from reports.loading import write_report
-
     if at is not None:
         raise UserMistake(
             "--at is for a single node; a run of a cluster is repeated by reprise replay RUN"
@@ -164,8 +160,6 @@ def explore_running_cluster(
 
 def _workload_for(kind: type[System]) -> str:
     """Return the workload that finds lost data with the clients of `kind`."""
-    from commands.campaign.systems.execution import client_class
-
     methods = dir(client_class(kind))
     return "queue" if "enqueue" in methods and "add" not in methods else "set"
 
@@ -181,9 +175,6 @@ def _print(
 
 def _crash(at: str, *, power: bool) -> DiskCrash:
     """Return the crash before the operation `at`, such as ``fsync:3``. Raises UserMistake."""
-    from cluster.worlds.world import DiskCrash
-    from commands.campaign.explore.operation_crashes import KINDS
-
     kind, _, number = at.partition(":")
     if kind not in KINDS or not number.isdecimal() or int(number) == 0:
         raise UserMistake(f"--at {at}: write one of {', '.join(KINDS)} and its number: fsync:3")
@@ -219,7 +210,5 @@ def _describe(found: OperationCrashes, name: str, phase: str, *, power: bool) ->
     if len(found.findings) > _SHOWN:
         lines.append(f"  ! and {len(found.findings) - _SHOWN} more")
     if power and found.findings:
-        from harness.checkers.run.unused_disks import SYNCFS
-
         lines.append(f"  limit: {SYNCFS}")
     return lines

@@ -6,6 +6,8 @@ from pathlib import Path
 
 import click
 
+from commands.cli.find_run import find_run_path
+
 __all__ = ["command"]
 
 
@@ -31,7 +33,6 @@ def command(run: Path, kind: str, out: Path | None) -> int:
     operations has one row per client operation, faults one per injected fault, events one per trace
     event.
     """
-    from commands.cli.find_run import find_run_path
     from reports.results.export import export
     from reports.results.run_data import load, needs_analysis
 

@@ -2,15 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
-import click
-
+from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.run.world_errors import world_errors
+from commands.cli.output import print_notice
 from harness.scenario import Scenario
-
-if TYPE_CHECKING:
-    from cluster.worlds.ssh.addresses import SshAccess
 
 __all__ = ["ensure_isolation", "prepare_worlds"]
 
@@ -23,7 +18,7 @@ def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None
     if any(subject_of(one.system).needs_namespaces(one.world) for one in scenarios):
         ensure_isolation()
     for scenario in scenarios:
-        prepare(scenario, lambda line: click.echo(f"reprise: {line}", err=True), reach)
+        prepare(scenario, print_notice, reach)
 
 
 def ensure_isolation() -> None:

@@ -12,9 +12,8 @@ import click
 from commands.campaign.run.world_errors import world_errors
 from commands.cli.exit_codes import exit_for
 from commands.cli.isolation import ensure_isolation
-from commands.cli.options import output_options
+from commands.cli.options import key_value_option, output_options
 from commands.cli.output import print_result
-from commands.cli.parameter_types import KEY_VALUE
 from commands.cli.progress import progress
 from harness.checkers.checker import verdict_word
 
@@ -31,14 +30,7 @@ __all__ = ["command"]
     metavar="NAME|FILE",
     help="The system with the client, such as redis or ./mydb.py.",
 )
-@click.option(
-    "-o",
-    "option",
-    type=KEY_VALUE,
-    multiple=True,
-    metavar="KEY=VALUE",
-    help="Set an option of the system; repeatable.",
-)
+@key_value_option(help="Set an option of the system; repeatable.")
 @output_options
 def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet: bool) -> int:
     """Check the client of a system: does it treat an unknown outcome as unknown?

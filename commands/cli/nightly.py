@@ -12,8 +12,9 @@ import os
 import signal
 import time
 from datetime import UTC, datetime
+from importlib.util import find_spec
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import click
 import msgspec
@@ -30,11 +31,19 @@ from commands.cli.options import (
 from commands.cli.output import print_result
 from commands.cli.progress import Progress, progress
 from harness.errors import UserMistake
-
-if TYPE_CHECKING:
-    from harness.records.night_folder import NightFolder
-    from harness.records.night_plan import NightPlan, Step
-    from harness.records.night_progress import Outcome
+from harness.records.night_folder import NightFolder, open_night, read_runs
+from harness.records.night_plan import NightPlan, Step
+from harness.records.night_progress import (
+    Begun,
+    Done,
+    Ended,
+    Outcome,
+    Stopped,
+    given_up,
+    grade,
+    took_s,
+    worst,
+)
 
 __all__ = ["command"]
 
@@ -63,8 +72,6 @@ def command(plan: Path, scheduler: str, store: Path, json: bool, quiet: bool) ->
     Write an index page, JUnit XML and a text summary to STORE/nights. The exit code is that of the
     worst entry.
     """
-    from harness.records.night_folder import open_night
-
     check_store(store)
     loaded = _load(plan, read_text(plan))
     now = datetime.now(UTC)
@@ -95,7 +102,6 @@ def _run_entries(
     plan: NightPlan, night: NightFolder, journal: Any, bar: Progress, *, store: Path, scheduler: str
 ) -> None:
     """Run the entries that are not finished. The pages are written after Ctrl-C too."""
-    from harness.records.night_progress import Begun, Done, Ended, Stopped, given_up, grade
     from reports.night_page import write_pages
 
     progress = night.progress()
@@ -158,8 +164,6 @@ def _shrink_failures(
 
 def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progress) -> None:
     """Draw the trends, delete old runs that passed, and send the summary, as the plan says."""
-    from importlib.util import find_spec
-
     from commands.campaign.nightly.pruning import prune
     from commands.campaign.nightly.webhook import post_summary
     from reports.night_page import write_pages
@@ -185,8 +189,6 @@ def _run_entry(step: Step, seed: int, store: Path, folder: Path, scheduler: str)
     """
     from commands.campaign.extensions import registered_files
     from commands.cli.nightly_entry import ERROR_FILE, run_entry
-    from harness.records.night_folder import read_runs
-    from harness.records.night_progress import Outcome, took_s
 
     began_s = time.monotonic()
     limit_s = step.budget_s + (SEARCH_GRACE_S if step.kind == "search" else 0.0)
@@ -233,8 +235,6 @@ def _stop(process: Any) -> None:
 
 def _print_result(plan: NightPlan, night: NightFolder, *, json: bool, quiet: bool) -> int:
     """Print the summary and return the exit code."""
-    from harness.records.night_progress import grade, worst
-
     outcomes = night.progress().outcomes
     grades = [grade(step, outcomes[number]) for number, step in enumerate(plan.steps)]
     text = f"{night.summary.read_text(encoding='utf-8')}  store: {night.path.parents[2]}"

@@ -22,6 +22,7 @@ import msgspec
 from commands.campaign.extensions import reload
 from commands.campaign.nightly.search_progress import search_progress
 from commands.campaign.run.jobs import prepare, run_seed, run_seeds
+from commands.campaign.run.places import ignore
 from commands.campaign.search.many_seeds import PLAIN, SearchMode, SearchState
 from commands.campaign.search.worker_process import end_with_parent
 from commands.campaign.subjects.catalogue import subject_of_run
@@ -92,16 +93,12 @@ def shrink_run(run: Path, budget_s: float, log: Path) -> None:
     folder = open_run(run)
     # The entry has prepared the world.
     job = Job(
-        run=folder, known=known_in(folder), progress=partial(progress, quiet=True), prepare=_ignore
+        run=folder, known=known_in(folder), progress=partial(progress, quiet=True), prepare=ignore
     )
     conclusion = subject_of_run(folder).shrink(job, budget_s, os.cpu_count() or 1)
     if conclusion.end == "interrupted":
         sys.exit("interrupted")  # without the page, which says that the run is shrunk
     conclusion.write_pages()
-
-
-def _ignore(*_given: object) -> None:
-    """Do nothing."""
 
 
 def _latencies_ns(run: RunFolder) -> list[int]:
@@ -141,7 +138,7 @@ def _run_scenario(
             budget_s=step.budget_s,
             jobs=os.cpu_count() or 1,
             stop_at_first=not step.keep_going,
-            progress=_ignore,
+            progress=ignore,
             mode=PLAIN if step.chosen is None else SearchMode(profiles=True, chosen=step.chosen),
             memory=SearchState(briefs, spent_s, remember),
             scheduler=scheduler,

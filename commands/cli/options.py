@@ -12,6 +12,7 @@ import os
 import tempfile
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
@@ -45,6 +46,7 @@ __all__ = [
     "check_store",
     "host_options",
     "jobs_option",
+    "key_value_option",
     "known",
     "known_in",
     "output_options",
@@ -293,6 +295,10 @@ bug_option: Final = click.option(
     "--bug", metavar="ID", help="Run the cluster with this seeded bug (see reprise bugs list)."
 )
 
+key_value_option: Final = partial(
+    click.option, "-o", "option", type=KEY_VALUE, multiple=True, metavar="KEY=VALUE"
+)
+
 jobs_option: Final = click.option(
     "--jobs",
     type=click.IntRange(1, 256),
@@ -354,14 +360,7 @@ _SCENARIO_OPTIONS: Final = (
     click.option(
         "--keep-disks", is_flag=True, help="Keep the disks of real nodes also if the run passes."
     ),
-    click.option(
-        "-o",
-        "option",
-        type=KEY_VALUE,
-        multiple=True,
-        metavar="KEY=VALUE",
-        help="Set an option of the workload or the cluster; repeatable.",
-    ),
+    key_value_option(help="Set an option of the workload or the cluster; repeatable."),
 )
 
 _FILE: Final = StoredPath(exists=True, dir_okay=False, path_type=Path)

@@ -31,6 +31,7 @@ __all__ = [
     "cause_lines",
     "finish",
     "print_json",
+    "print_notice",
     "print_reproduction",
     "print_result",
     "print_summary",
@@ -87,7 +88,9 @@ def print_summary(summary: Mapping[str, Any]) -> None:
         lines.append(f"  ! and {len(kinds) - FINDINGS_SHOWN} more in the report")
     if summary.valid is False and (files := summary.facts.get(NOT_FSYNCED)):
         lines += _not_fsynced(files)
-    lines += _disk_limit(summary)
+    lost_power = summary.facts.get("power_losses") or summary.facts.get(NOT_FSYNCED)
+    if summary.valid is False and summary.disk_rule and lost_power:
+        lines.append(f"  limit:     {SYNCFS}")
     lines += cause_lines(summary.causes)
     if summary.coverage:
         cells = ", ".join(f"{count:,} {kind}" for kind, count in summary.cells.items())
@@ -117,14 +120,6 @@ def _not_fsynced(files: Mapping[str, int]) -> list[str]:
     shown = ", ".join(f"{path} ({losses})" for path, losses in often[:FINDINGS_SHOWN])
     more = f" and {len(often) - FINDINGS_SHOWN} more" if len(often) > FINDINGS_SHOWN else ""
     return [f"  changes that were not fsynced at a power loss: {shown}{more}"]
-
-
-def _disk_limit(summary: Summary) -> list[str]:
-    """Return the limit of the mounted disk, if it could be why a system has failed."""
-    facts = summary.facts
-    lost_power = facts.get("power_losses") or facts.get(NOT_FSYNCED)
-    applies = summary.valid is False and summary.disk_rule and lost_power
-    return [f"  limit:     {SYNCFS}"] if applies else []
 
 
 def _promise(summary: Summary) -> list[str]:
@@ -171,6 +166,11 @@ def cause_lines(groups: Sequence[Mapping[str, Any]]) -> list[str]:
     if more := len(groups) - shown.total():
         lines.append(f"  {'':>8}  and {more} more causes")
     return lines
+
+
+def print_notice(line: str) -> None:
+    """Print a line that is no result on standard error."""
+    click.echo(f"reprise: {line}", err=True)
 
 
 def print_result(text: str, results: Mapping[str, Any], *, json: bool, quiet: bool) -> None:

@@ -4,7 +4,6 @@ another world. The failing run of a system is repeated several times.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -15,11 +14,10 @@ from commands.cli.options import (
     WORLDS,
     check_store,
     host_options,
-    known_in,
     output_options,
-    reach_from,
     store_option,
 )
+from commands.cli.output import print_notice
 from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
 from harness.errors import UserMistake
@@ -60,31 +58,19 @@ def command(
     The failing run of a system (run --system) is repeated several times, with its faults at
     their recorded times. Exit with 0 if it failed again at least once, else with 2.
     """
-    from commands.campaign.subjects.catalogue import subject_of_run
-    from commands.cli.stored_run import conclude, job_for
-
-    if world is not None and times is not None:
-        raise UserMistake("give --times or --world, not both")
-    if world is not None:
-        return _in_world(run, world, json=json, quiet=quiet, values=values)
-    job = job_for(open_run(run), values, quiet=quiet)
-    return conclude(subject_of_run(job.run).replay(job, times), json=json, quiet=quiet)
-
-
-def _in_world(run: Path, world: str, *, json: bool, quiet: bool, values: Mapping[str, Any]) -> int:
     from commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
-    from commands.cli.stored_run import conclude_reproduction
+    from commands.campaign.subjects.catalogue import subject_of_run
+    from commands.cli.stored_run import conclude, conclude_reproduction, job_for
 
+    job = job_for(open_run(run), values, quiet=quiet)
+    if world is None:
+        return conclude(subject_of_run(job.run).replay(job, times), json=json, quiet=quiet)
+    if times is not None:
+        raise UserMistake("give --times or --world, not both")
     check_store(values["store"])
-    failure = failure_for_world(open_run(run), known_in(open_run(run)), world)
-    start_time = start_time_now()
+    failure = failure_for_world(job.run, job.known, world)
+    store = Store(values["store"])
     with progress(f"reproducing in {world}", 1, quiet=quiet) as bar:
-        summary = reproduce_failure(
-            failure,
-            Store(values["store"]),
-            start_time,
-            lambda line: click.echo(f"reprise: {line}", err=True),
-            reach_from(values),
-        )
+        summary = reproduce_failure(failure, store, start_time_now(), print_notice, job.reach)
         bar.at(1, "checked")
     return conclude_reproduction(summary, json=json, quiet=quiet)

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 
+from commands.cli.find_run import find_run_path
 from harness.store import Store, open_run
 
 __all__ = ["command"]
@@ -20,7 +21,6 @@ def command(path: Path) -> int:
     Draw latency-raw.png, latency-quantiles.png and rate.png beside it. If PATH is a store, write an
     index of its runs.
     """
-    from commands.cli.find_run import find_run_path
     from reports.index_page import write_index
     from reports.loading import write_report
 

@@ -24,12 +24,7 @@ _EVERY_GUARANTEE: Final[dict[str, Any]] = {
     },
 }
 
-MAIN_JOB: Final[dict[str, dict[str, Any]]] = {
-    "sim": {},
-    "local": _EVERY_GUARANTEE,
-    "docker": _EVERY_GUARANTEE,
-    "ssh": _EVERY_GUARANTEE,
-}
+MAIN_JOB: Final = {"sim": {}, **dict.fromkeys(("local", "docker", "ssh"), _EVERY_GUARANTEE)}
 """World -> further defaults of ``reprise run`` without a workload.
 
 On real processes one run must itself show every guarantee: replays without effect, a rollback that

@@ -25,7 +25,6 @@ from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
 from commands.cli.workload_list import WorkloadCommand
 from harness.errors import UserMistake
-from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import Store, open_run
 
@@ -114,7 +113,7 @@ def command(
         steered=steered,
         wide=wide,
         profiles=not wide and request.file is None,
-        chosen=_chosen_fields(request),
+        chosen=frozenset([*request.changes, *(["concurrency"] if request.concurrency else [])]),
         self_check=self_check_percent / 100,
     )
     scenario = _scenario(request, wide=wide, mixed=mixed)
@@ -143,7 +142,10 @@ def command(
             scheduler=scheduler,
             say=bar.say,
         )
-    return _finish(summary, request)
+    finish(summary, quiet=request.json and request.quiet)
+    if request.json:
+        print_json(summary)
+    return exit_for(summary.valid, interrupted=summary.interrupted)
 
 
 def _scenario(request: Request, *, wide: bool, mixed: bool) -> Scenario:
@@ -158,14 +160,6 @@ def _scenario(request: Request, *, wide: bool, mixed: bool) -> Scenario:
     if not all(map(request.subject.can_search, request.worlds)):
         raise UserMistake("search works in simulation only; for other worlds use reprise run")
     return scenarios_from(request, workload=None, worlds=(request.subject.default_world,))[0]
-
-
-def _finish(summary: Summary, request: Request) -> int:
-    """Write the pages of a search and print its result; return the exit code."""
-    finish(summary, quiet=request.json and request.quiet)
-    if request.json:
-        print_json(summary)
-    return exit_for(summary.valid, interrupted=summary.interrupted)
 
 
 def _search_like(
@@ -189,22 +183,14 @@ def _search_like(
             "option"
         )
     failure = failure_for_world(open_run(run), known_in(open_run(run)), "sim")
-    start_time = start_time_now()
-    if seeds is None and budget_s is None:
-        seeds = USUAL_SEEDS
+    seeds = seeds or (USUAL_SEEDS if budget_s is None else None)
     with progress("searching for the failure", seeds or 0, quiet=request.quiet) as bar:
         summary = search_reproduction(
             failure,
             Store(request.store),
-            start_time,
+            start_time_now(),
             seeds=seeds,
             budget_s=budget_s,
             progress=lambda tried: bar.at(tried, ""),
         )
     return conclude_reproduction(summary, json=request.json, quiet=request.quiet)
-
-
-def _chosen_fields(request: Request) -> frozenset[str]:
-    """Return the fields of a scenario that the user set."""
-    counted = {"concurrency"} if request.concurrency is not None else set()
-    return frozenset(request.changes.keys() | counted)

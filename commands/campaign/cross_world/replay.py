@@ -57,8 +57,7 @@ def failure_for_world(folder: RunFolder, known: Known, world: str) -> FailureToR
 
     Raises NothingToReproduce, NotARunFolder, ScenarioError, HistoryDamaged, UnsupportedByWorld.
     """
-    results = folder.read_results()
-    cause = main_cause(results)
+    cause = main_cause(folder.read_results())
     if cause is None:
         raise NothingToReproduce(
             f"{folder.path}: the run is not invalid; there is no failure to reproduce"

@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 
 from cluster.worlds.ssh.addresses import SshAccess
-from commands.campaign.run.places import Say, prepare_place
+from commands.campaign.run.places import Say, ignore, prepare_place
 from commands.campaign.run.storing import command_of, store_finished
 from commands.campaign.search.attempt import Attempt, finish
 from commands.campaign.search.dask_pool import dask_pool
@@ -50,11 +50,7 @@ _OF_ALL_SEEDS = (
 """Parts of a search's summary that the results of its most interesting run keep as ``search``."""
 
 
-def _silent(_line: str) -> None:
-    """Print nothing."""
-
-
-def prepare(scenario: Scenario, say: Say = _silent, reach: SshAccess | None = None) -> None:
+def prepare(scenario: Scenario, say: Say = ignore, reach: SshAccess | None = None) -> None:
     """Make the world of `scenario` ready, see `prepare_place`. A simulation needs nothing."""
     if not scenario.simulated:
         prepare_place(scenario.world, subject_of(scenario.system).needs(scenario, say), say, reach)
@@ -89,7 +85,7 @@ def run_seeds(
     mode: SearchMode = PLAIN,
     memory: SearchState = NOTHING_YET,
     scheduler: str = "",
-    say: Say = _silent,
+    say: Say = ignore,
 ) -> Summary:
     """Search many seeds, after `prepare`, store the interesting runs, and return the totals, also of an
     interrupted search.
@@ -128,14 +124,11 @@ def run_seeds(
 
 def _most_replayed(scenario: Scenario, found: Search, mode: SearchMode) -> Attempt:
     """Return the fresh attempt with the most replayed registrations, a valid one if there is any."""
-    number, _ = max(
-        ((number, brief) for number, brief in enumerate(found.briefs) if brief.how == "fresh"),
-        key=lambda numbered: (
-            numbered[1].valid is True,
-            numbered[1].facts.get("replayed_registrations", 0),
-        ),
+    fresh = [brief for brief in found.briefs if brief.how == "fresh"]
+    best = max(
+        fresh, key=lambda one: (one.valid is True, one.facts.get("replayed_registrations", 0))
     )
-    return fresh_attempt(scenario, number, mode)
+    return fresh_attempt(scenario, found.briefs.index(best), mode)
 
 
 def _summary(found: Search, folder: RunFolder) -> Summary:

@@ -33,7 +33,6 @@ from cluster.worlds.system.hosts import SystemHosts
 from commands.campaign.run.cleanup import clean_up_killed_runs
 from commands.campaign.run.plan import Plan
 from commands.campaign.run.shared_plan import node_names
-from commands.campaign.run.ssh_hosts import PORT_MAX, reach_from_environment
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.images import files_of, image_source
 from harness.errors import UserMistake
@@ -44,6 +43,7 @@ __all__ = [
     "PORT_MAX",
     "Needs",
     "Say",
+    "ignore",
     "make_hosts",
     "make_world",
     "prepare_place",
@@ -51,8 +51,14 @@ __all__ = [
     "reach_from_environment",
 ]
 
+PORT_MAX = 65535
+
 Say = Callable[[str], None]
 """Called with a line of text when a step takes long."""
+
+
+def ignore(*_given: object) -> None:
+    """Do nothing: the callback of those who want no report."""
 
 
 class Needs(msgspec.Struct, frozen=True, kw_only=True):
@@ -138,8 +144,20 @@ def prepared_image(say: Say, source: ImageSource | None = None) -> str:
         return _images[source]
 
 
-def _say_nothing(_line: str) -> None:
-    """`prepare_place` has built the image, and reported that, before."""
+def reach_from_environment(environment: Mapping[str, str]) -> SshAccess:
+    """Return how to reach the hosts according to environment variables. Raises UserMistake.
+
+    The variables are REPRISE_HOSTS, REPRISE_SSH_KEY, REPRISE_KNOWN_HOSTS and REPRISE_NODE_PORT.
+    """
+    port = environment.get("REPRISE_NODE_PORT", "0")
+    if not port.isdecimal() or int(port) > PORT_MAX:
+        raise UserMistake(f"REPRISE_NODE_PORT: {port!r} is not a port")
+    return SshAccess(
+        hosts=tuple(filter(None, environment.get("REPRISE_HOSTS", "").split(","))),
+        key=environment.get("REPRISE_SSH_KEY", ""),
+        known_hosts=environment.get("REPRISE_KNOWN_HOSTS", ""),
+        node_port=int(port),
+    )
 
 
 def _local(plan: Plan, directory: Path, _reach: SshAccess, given: dict[str, Any]) -> ProcessWorld:
@@ -148,7 +166,7 @@ def _local(plan: Plan, directory: Path, _reach: SshAccess, given: dict[str, Any]
 
 
 def _docker(plan: Plan, directory: Path, _reach: SshAccess, given: dict[str, Any]) -> ProcessWorld:
-    options = DockerOptions(image=prepared_image(_say_nothing), seed=plan.scenario.seed, **given)
+    options = DockerOptions(image=prepared_image(ignore), seed=plan.scenario.seed, **given)
     return DockerWorld(plan.test.nodes, directory=directory, config=plan.node, options=options)
 
 
@@ -171,7 +189,7 @@ def _containers(
     scenario: Scenario, system: System, directory: Path, _reach: SshAccess, given: Mapping[str, Any]
 ) -> SystemHosts:
     source = image_source(scenario, system)
-    image = _images.get(source) or prepared_image(_say_nothing, source)
+    image = _images.get(source) or prepared_image(ignore, source)
     nodes = [*node_names(scenario.nodes)]
     return ContainerHosts(nodes, directory, image=image, files=files_of(scenario, system), **given)
 

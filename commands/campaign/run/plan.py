@@ -143,19 +143,12 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
         parts=node_parts(scenario.bug, scenario.compat if entry.encryption else ""),
         surroundings=_links(draw, options, KEK if entry.encryption else b""),
         needs=faults.needs.union(*[one.needs for one in random_packages(named, about)]),
-        drawn=_drawn(names, intervals_s, options),
+        drawn={
+            "nemesis": list(names),
+            **({"nemesis_interval_s": intervals_s} if intervals_s else {}),
+            **{key: value for key, value in options.items() if key not in ("nodes", "groups")},
+        },
     )
-
-
-def _drawn(
-    nemeses: list[str], intervals_s: Mapping[str, float], options: Mapping[str, Any]
-) -> dict[str, Any]:
-    """Return `Planned.drawn`."""
-    return {
-        "nemesis": list(nemeses),
-        **({"nemesis_interval_s": intervals_s} if intervals_s else {}),
-        **{key: value for key, value in options.items() if key not in ("nodes", "groups")},
-    }
 
 
 def _refuse_impossible(scenario: Scenario) -> None:

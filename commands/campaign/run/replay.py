@@ -8,17 +8,35 @@ from typing import Any
 import msgspec
 
 from cluster.command_name import CALLED
+from cluster.worlds.tape import Tape
+from commands.campaign.run.plan import Plan, make_plan
 from commands.campaign.run.simulation import simulate
+from harness.checkers.checker import verdict_word
 from harness.code_version import environment
 from harness.errors import UserMistake
-from harness.scenario import Known, load_scenario
+from harness.records.failure_cause import Cause, main_cause
+from harness.scenario import Known, Scenario, load_scenario
 from harness.store import NotARunFolder, RunFolder
 
-__all__ = ["CannotReplay", "replay"]
+__all__ = ["CannotReplay", "failure_of", "recorded_plan", "replay"]
 
 
 class CannotReplay(UserMistake):
     """The run was not simulated, so it cannot be replayed byte for byte."""
+
+
+def failure_of(run: RunFolder, purpose: str, error: type[UserMistake]) -> Cause:
+    """Return why `run` is invalid. Raises `error` if it has no failure for the `purpose`, a verb."""
+    results = run.read_results()
+    if cause := main_cause(results):
+        return cause
+    verdict = verdict_word(results.valid).replace("invalid", "invalid without a finding")
+    raise error(f"{run.path}: the run is {verdict}; there is no failure to {purpose}")
+
+
+def recorded_plan(run: RunFolder, scenario: Scenario) -> Plan:
+    """Return the plan that a stored run of the reference cluster drew from `scenario`."""
+    return make_plan(scenario, Tape(scenario.seed, run.read_tape() if scenario.simulated else None))
 
 
 def replay(folder: RunFolder, known: Known) -> dict[str, Any]:

@@ -34,5 +34,5 @@ class Attempt(msgspec.Struct, frozen=True):
 
 def finish(attempt: Attempt, interrupt: Callable[[], None] | None = None) -> Finished:
     """Simulate an attempt. The result is the same each time, unless `interrupt` raises."""
-    scenario = attempt.scenario
-    return subject_of(scenario.system).simulate(scenario, attempt.recorded, interrupt)
+    simulate = subject_of(attempt.scenario.system).simulate
+    return simulate(attempt.scenario, recorded=attempt.recorded, interrupt=interrupt)

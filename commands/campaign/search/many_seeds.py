@@ -21,6 +21,7 @@ import msgspec
 
 from cluster.reference.old_fields import OldFields
 from cluster.worlds.tape import Tape
+from commands.campaign.run.places import ignore
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.determinism_check import is_checked
 from commands.campaign.search.parallel_runs import (
@@ -99,11 +100,7 @@ class SearchState(msgspec.Struct, frozen=True):
     remember: Callable[[RunBrief, float], None]
 
 
-def _forget(_brief: RunBrief, _spent_s: float) -> None:
-    """Most searches need no memory: they run in one process."""
-
-
-NOTHING_YET = SearchState((), 0.0, _forget)
+NOTHING_YET = SearchState((), 0.0, ignore)
 """The memory of a new search."""
 
 

@@ -12,9 +12,8 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any, Literal
 
-from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.plan import make_plan
+from commands.campaign.run.replay import failure_of, recorded_plan
 from commands.campaign.run.simulation import simulate
 from commands.campaign.shrink.closest_passing_run import find_closest_passing_run
 from commands.campaign.shrink.closing import closed
@@ -24,9 +23,8 @@ from commands.campaign.shrink.passes import with_seeds
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of, schedule_of
 from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
 from commands.campaign.shrink.trials import OutOfTime, Trials, needs_bug
-from harness.checkers.checker import verdict_word
 from harness.errors import UserMistake
-from harness.records.failure_cause import Cause, main_cause
+from harness.records.failure_cause import Cause
 from harness.records.shrunk import Shrunk
 from harness.scenario import Known, load_scenario
 from harness.store import RunFolder
@@ -70,7 +68,9 @@ def shrink(
     ScenarioError, HistoryDamaged.
     """
     began_s = time.monotonic()
-    cause, schedule = _written_down(run, known)
+    cause = failure_of(run, "shrink", CannotShrink)
+    plan = recorded_plan(run, load_scenario(run.read_scenario(), known))
+    schedule = schedule_of(plan, run.read_history().operations)
     folder = ShrunkFolder(run)
     answers = KnownResults(folder.answers, f"{cause} {scenario_of(schedule)} {code_version()}")
     size, seeded = schedule.size, needs_bug(scenario_of(schedule))
@@ -111,19 +111,6 @@ def shrink(
     )
     folder.write(finished, shrunk, sibling[1] if sibling else None)
     return {**summary_of(shrunk, folder), "interrupted": interrupted}
-
-
-def _written_down(run: RunFolder, known: Known) -> tuple[Cause, RecordedSchedule]:
-    """Return the cause of `run`'s failure and its schedule. Raises CannotShrink."""
-    results = run.read_results()
-    cause = main_cause(results)
-    if cause is None:
-        verdict = verdict_word(results.valid).replace("invalid", "invalid without a finding")
-        raise CannotShrink(f"{run.path}: the run is {verdict}; there is no failure to shrink")
-    scenario = load_scenario(run.read_scenario(), known)
-    recorded = run.read_tape() if scenario.simulated else None
-    plan = make_plan(scenario, Tape(scenario.seed, recorded))
-    return cause, schedule_of(plan, run.read_history().operations)
 
 
 def _reduce(

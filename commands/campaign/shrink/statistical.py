@@ -12,6 +12,7 @@ import math
 import shlex
 import time
 from collections.abc import Callable, Mapping
+from contextlib import closing
 from functools import partial
 from typing import Any
 
@@ -19,7 +20,7 @@ import msgspec
 
 from cluster.command_name import CALLED
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
-from commands.campaign.systems.repeats import Failure, Trial, repeater
+from commands.campaign.systems.repeats import Failure, Repeater, Trial
 from harness.errors import UserMistake
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
@@ -203,7 +204,7 @@ def shrink_system(
     found = [failure.scenario]
     if folder.results.exists():
         found.append(load_scenario(folder.read_scenario(), known))
-    with repeater(failure) as repeats:
+    with closing(Repeater(failure)) as repeats:
         shrinking = _Shrinking(repeats.run, found, budget_s, progress, clock)
         result = shrinking.shrink(folder)
     if result is None:

@@ -112,6 +112,7 @@ class Subject(Protocol):
     def simulate(
         self,
         scenario: Scenario,
+        *,
         recorded: Mapping[str, Sequence[int]] | None = None,
         interrupt: Callable[[], None] | None = None,
     ) -> Finished:

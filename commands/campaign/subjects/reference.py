@@ -4,7 +4,7 @@ simulation.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from pathlib import Path
 from typing import Any, Final
@@ -17,7 +17,7 @@ from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import PLACES, Needs, Say, prepared_image
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.real_nodes import execute
-from commands.campaign.run.replay import replay
+from commands.campaign.run.replay import recorded_plan, replay
 from commands.campaign.run.requirements import check_requirements
 from commands.campaign.run.simulation import simulate
 from commands.campaign.search.profiles import draw_profile
@@ -59,6 +59,7 @@ class ReferenceCluster(Subject):
     """See `Subject`. `sizes` are the default sizes by world."""
 
     default_world = "sim"
+    simulate = staticmethod(simulate)
 
     def __init__(self, sizes: Mapping[str, Mapping[str, Any]]) -> None:
         self._sizes = sizes
@@ -107,14 +108,6 @@ class ReferenceCluster(Subject):
             return draw_configuration(scenario, chosen, tape.stream("widths"))
         return draw_profile(scenario, chosen, tape.stream("profile"))
 
-    def simulate(
-        self,
-        scenario: Scenario,
-        recorded: Mapping[str, Sequence[int]] | None = None,
-        interrupt: Callable[[], None] | None = None,
-    ) -> Finished:
-        return simulate(scenario, recorded=recorded, interrupt=interrupt)
-
     def needed_facts(self, scenario: Scenario, seeds: int) -> Mapping[str, int]:
         """Few seeds, and a scenario that chooses its own faults, need only what a single run needs."""
         needed = needed_replays(scenario)
@@ -139,9 +132,7 @@ class ReferenceCluster(Subject):
         )
 
     def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
-        plan = make_plan(
-            scenario, Tape(scenario.seed, run.read_tape() if scenario.simulated else None)
-        )
+        plan = recorded_plan(run, scenario)
         return scenario_by_events(plan, run.read_history().operations, run.read_trace(), world)
 
     def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import shlex
 import shutil
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -19,12 +19,12 @@ import msgspec
 from cluster.command_name import CALLED
 from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.run.outcome import Finished
+from commands.campaign.run.replay import failure_of
 from commands.campaign.run.storing import store_finished
 from commands.campaign.systems.execution import execute_system, found_system
 from commands.campaign.systems.recorded_faults import written_down
-from harness.checkers.checker import verdict_word
 from harness.errors import RunFailed, UserMistake
-from harness.records.failure_cause import Cause, fails_for, main_cause
+from harness.records.failure_cause import Cause, fails_for
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
 
@@ -36,7 +36,6 @@ __all__ = [
     "describe_repeats",
     "recorded_failure",
     "repeat_failure",
-    "repeater",
 ]
 
 TIMES = 10
@@ -92,7 +91,7 @@ class Repeater:
     def run(self, scenario: Scenario) -> Trial:
         """Run `scenario` once. Raises RunFailed if the system did not start `LOST_MAX` times."""
         while True:
-            self.clean()
+            self.close()
             self._folder.mkdir()
             try:
                 finished = execute_system(scenario, RunFolder(self._folder), self._reach)
@@ -104,28 +103,15 @@ class Repeater:
             alike = fails_for(self._cause, finished.results, finished.history)
             return Trial(alike=alike, finished=finished, folder=self._folder, reach=self._reach)
 
-    def clean(self) -> None:
+    def close(self) -> None:
         """Remove what the last run left, unless it was kept."""
         shutil.rmtree(self._folder, ignore_errors=True)
-
-
-@contextmanager
-def repeater(failure: Failure) -> Iterator[Repeater]:
-    """Return a repeater that works in the folder of the failed run, and leaves nothing there."""
-    repeats = Repeater(failure)
-    try:
-        yield repeats
-    finally:
-        repeats.clean()
 
 
 def recorded_failure(run: RunFolder, known: Known, reach: SshAccess | None = None) -> Failure:
     """Return the failure of `run`. Raises UserMistake if there is none."""
     results = run.read_results()
-    cause = main_cause(results)
-    if cause is None:
-        verdict = verdict_word(results.valid).replace("invalid", "invalid without a finding")
-        raise UserMistake(f"{run.path}: the run is {verdict}; there is no failure to repeat")
+    cause = failure_of(run, "repeat", UserMistake)
     scenario = load_scenario(run.read_scenario(), known)
     system = found_system(scenario.system, run.path)
     scenario = msgspec.structs.replace(scenario, system=system)
@@ -153,7 +139,7 @@ def repeat_failure(
     runs = failed = 0
     kept: Trial | None = None
     folder, passed = failure.run.path / "replayed", failure.run.path / "passed"
-    with repeater(failure) as repeats:
+    with closing(Repeater(failure)) as repeats:
         while runs < (times or TIMES) and not (times is None and failed == runs == ENOUGH):
             trial = repeats.run(failure.scenario)
             runs += 1
