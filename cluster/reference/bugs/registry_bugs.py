@@ -247,7 +247,7 @@ BUGS = (
         source=_SOURCE,
         caught_by=("durability",),
         scenario=_REGISTERING,
-        shows="the false claim D1 in the ledger; a replay repairs the data",
+        shows="a registry row that the ledger shows unsynced; a replay repairs the data",
         parts={"registry": _unsynced_row},
     ),
     Bug(
