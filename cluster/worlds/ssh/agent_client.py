@@ -79,10 +79,14 @@ class AgentClient:
         self._lock = threading.Lock()
         self._sending = threading.Lock()
         self._broken = ""
+        self._clock = HostClock(same=True)
         self._closing = threading.Event()
         self._channel = self._connection.open(launch_script(python, bundles, as_root=as_root))
         threading.Thread(target=self._read, name=f"reads {self.place.shown}", daemon=True).start()
         self.call("read_clock")
+        # From now on: the agent's lease runs while the other hosts still get their programs.
+        name = f"heartbeats {self.place.shown}"
+        threading.Thread(target=self._send_heartbeats, name=name, daemon=True).start()
 
     def call(self, act: str, timeout_s: float = _CALL_TIMEOUT_S, **arguments: Any) -> Any:
         """Run the command `act` of the agent; return its result. Blocks."""
@@ -101,12 +105,7 @@ class AgentClient:
         """Read the host's clock for `clock`, several times now and then once a second."""
         for _ in range(_FIRST_READINGS):
             self._read_clock(clock)
-        threading.Thread(
-            target=self._send_heartbeats,
-            args=(clock,),
-            name=f"heartbeats {self.place.shown}",
-            daemon=True,
-        ).start()
+        self._clock = clock
 
     def send_file(self, file: Path, name: str) -> None:
         """Send the content of `file` as pieces of `name`. Blocks."""
@@ -188,10 +187,10 @@ class AgentClient:
         if not self._closing.is_set():
             self._lost(str(error))
 
-    def _send_heartbeats(self, clock: HostClock) -> None:
+    def _send_heartbeats(self) -> None:
         while not self._closing.wait(_HEARTBEAT_S):
             try:
-                self._read_clock(clock)
+                self._read_clock(self._clock)
             except WorldFailed as failure:
                 if not self._closing.is_set():
                     self._lost(str(failure))

@@ -22,7 +22,6 @@ from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.ssh.agent_client import AgentClient
 from cluster.worlds.ssh.agent_messages import FileChunk, NodeExit, ProgramEnd, SystemOrder
 from cluster.worlds.ssh.agent_pool import Listener, on_each, open_agents
-from cluster.worlds.ssh.clock_alignment import HostClock
 from cluster.worlds.ssh.node_commands import DISK
 from cluster.worlds.system.programs import portable
 from cluster.worlds.world import DiskCrash, DiskFault, Limits, LinkFault
@@ -147,8 +146,7 @@ class RemoteHost:
         return self._agent
 
     def connect(self, agent: AgentClient) -> None:
-        """Use `agent`, and tell it regularly that we are here."""
-        agent.follow_clock(HostClock(same=True))
+        """Use `agent`."""
         self._agent, self.address = agent, agent.address
 
     def close(self) -> None:
