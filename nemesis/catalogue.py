@@ -7,11 +7,10 @@ To add a nemesis, write one file like `nemesis.clients`, with a class that lists
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Any, ClassVar, Protocol
+from typing import Any
 
 import msgspec
 
-from harness.runner.client import Nemesis
 from harness.scenario import FaultEntry
 from nemesis.catch_up import CatchUpNemesis
 from nemesis.clients import ClientsNemesis, clients
@@ -20,11 +19,11 @@ from nemesis.crash_replay import CrashReplayNemesis, crash_replay
 from nemesis.disk import DiskNemesis, disk, short_reads
 from nemesis.disk_crash import DiskCrashNemesis, disk_crash
 from nemesis.exact import ExactNemesis
-from nemesis.fault_arguments import FaultKind, check_arguments
+from nemesis.fault_arguments import check_arguments
 from nemesis.files import FilesNemesis
 from nemesis.limits import LimitsNemesis
 from nemesis.membership import MembershipNemesis, membership
-from nemesis.package import Package
+from nemesis.package import ListedNemesis, Package
 from nemesis.packet import PacketNemesis, packet
 from nemesis.partition import PartitionNemesis, partition
 from nemesis.process import ProcessNemesis, kill, pause, power, reconfigure, restart_loop
@@ -46,10 +45,6 @@ __all__ = [
 ]
 
 
-class _Listed(Nemesis, Protocol):
-    faults: ClassVar[dict[str, FaultKind]]
-
-
 class Row(msgspec.Struct, frozen=True):
     """A nemesis class, and its random `schedule` under the `name` that ``--nemesis`` takes.
 
@@ -57,7 +52,7 @@ class Row(msgspec.Struct, frozen=True):
     `nodes` and `interval_s`, the mean time between faults; some take more.
     """
 
-    nemesis: type[_Listed]
+    nemesis: type[ListedNemesis]
     name: str = ""
     schedule: Callable[[Mapping[str, Any]], Package] | None = None
     strikes: Collection[str] = ()

@@ -18,6 +18,7 @@ from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, FaultKind
 from nemesis.members import configuration_of
+from nemesis.package import ListedNemesis
 
 __all__ = ["LIMIT_NS", "CatchUpNemesis"]
 
@@ -32,14 +33,10 @@ Ends = dict[int, tuple[int, int]]
 """Group -> term and last log index of its leader at the last look."""
 
 
-class CatchUpNemesis:
+class CatchUpNemesis(ListedNemesis):
     """Wait until the running members have caught up."""
 
     faults: ClassVar = {CATCH_UP: FaultKind({"inspect"}, untargeted=Arguments)}
-    fs = frozenset(faults)
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Wait; the completion lists the nodes that are still ``behind``."""
@@ -50,9 +47,6 @@ class CatchUpNemesis:
             await world.sleep(_POLL_NS)
             behind = await _behind(world, seen)
         return operation.completed("info", {"behind": behind})
-
-    async def undo(self, world: World) -> None:
-        """Nothing to undo."""
 
 
 async def _behind(world: World, seen: Ends) -> list[str]:

@@ -14,22 +14,18 @@ from cluster.worlds.world import ClientFaults, World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
 from nemesis.fault_arguments import DrawnDuration, Duration, FaultKind
-from nemesis.package import Package, random_faults
+from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
 __all__ = ["ClientsNemesis", "clients"]
 
 
-class ClientsNemesis:
+class ClientsNemesis(ListedNemesis):
     """Cut clients off, and let them reach the nodes again."""
 
     faults: ClassVar = {
         "cut-clients": FaultKind({"cut-clients"}, untargeted=DrawnDuration, targeted=Duration)
     }
-    fs = frozenset(faults)
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Cut clients off from the targets; with a `duration_ns`, wait that long and undo it."""

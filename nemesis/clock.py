@@ -14,7 +14,7 @@ from cluster.worlds.world import ClockFaults, World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Drawn, DriftPpm, Duration, FaultKind, Nanoseconds
-from nemesis.package import Package, random_faults
+from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
 __all__ = ["ClockNemesis", "clock"]
@@ -29,14 +29,10 @@ class _DrawnSkew(Drawn, kw_only=True):
     duration_ns: Nanoseconds
 
 
-class ClockNemesis:
+class ClockNemesis(ListedNemesis):
     """Change the rate of clocks."""
 
     faults: ClassVar = {"skew": FaultKind({"clock-rate"}, untargeted=_DrawnSkew, targeted=_Skew)}
-    fs = frozenset(faults)
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Change the rate of the targets' clocks, with a `duration_ns` only for that time."""

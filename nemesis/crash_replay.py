@@ -32,7 +32,7 @@ from harness.history.operation import Operation
 from nemesis.exact import check_crash_order
 from nemesis.fault_arguments import Drawn, FaultKind, Nanoseconds
 from nemesis.members import configuration_of, members_in
-from nemesis.package import Package
+from nemesis.package import ListedNemesis, Package
 from nemesis.targets import leader_of, shuffled, targets_of
 
 __all__ = ["STRIKE_WAIT_NS", "CrashReplayNemesis", "crash_replay"]
@@ -76,7 +76,7 @@ class _DrawnCrashPoint(Drawn, kw_only=True):
     wait_ns: Nanoseconds = STRIKE_WAIT_NS
 
 
-class CrashReplayNemesis:
+class CrashReplayNemesis(ListedNemesis):
     """Crash nodes at crash points, and start them again."""
 
     faults: ClassVar = {
@@ -86,10 +86,6 @@ class CrashReplayNemesis:
             check=check_crash_order,
         )
     }
-    fs = frozenset(faults)
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Crash the targets and start them again.

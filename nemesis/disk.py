@@ -20,7 +20,7 @@ from cluster.worlds.world import DiskError, DiskErrors, DiskFault, DiskFaults, W
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Drawn, FaultKind, Nanoseconds, PathAndCount
-from nemesis.package import Package, random_faults
+from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
 __all__ = ["DiskNemesis", "disk", "short_reads"]
@@ -44,7 +44,7 @@ class _DrawnShortReads(Drawn, kw_only=True):
     count: int
 
 
-class DiskNemesis:
+class DiskNemesis(ListedNemesis):
     """Let disks fail, and repair them."""
 
     faults: ClassVar = {
@@ -54,10 +54,6 @@ class DiskNemesis:
             {"disk-errors", "kill"}, untargeted=_DrawnShortReads, targeted=PathAndCount
         ),
     }
-    fs = frozenset(faults)
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Let one disk fail, wait, repair it, and start its node."""

@@ -19,7 +19,7 @@ from cluster.worlds.world import DiskCrash, DiskCrashes, DiskOperation, World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, FaultKind, Nanoseconds, Times, drawn
-from nemesis.package import Package, random_faults
+from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.process import start_all
 from nemesis.ready import ReadyChecks, until, until_ready
 from nemesis.targets import shuffled, targets_of
@@ -46,7 +46,7 @@ class _DiskCrash(Arguments, kw_only=True):
     rejoin: bool = False
 
 
-class DiskCrashNemesis:
+class DiskCrashNemesis(ListedNemesis):
     """Crash nodes at operations on their disks, and start them again."""
 
     faults: ClassVar = {
@@ -54,14 +54,10 @@ class DiskCrashNemesis:
             {"disk-crashes", "kill"}, untargeted=drawn(_DiskCrash), targeted=_DiskCrash
         )
     }
-    fs = frozenset(faults)
 
     def __init__(self) -> None:
         self._stays_down = False
         """Whether a node that had to rejoin did not: another crash would take the majority."""
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Crash the targets; the completion has their exit codes, None where nothing happened, and

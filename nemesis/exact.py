@@ -24,6 +24,7 @@ from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from harness.scenario import SECONDS_MAX
 from nemesis.fault_arguments import Arguments, FaultKind
+from nemesis.package import ListedNemesis
 from nemesis.targets import targets_of
 
 __all__ = ["AWAIT_EXIT_S", "ExactNemesis", "check_crash_order", "crash_order"]
@@ -62,7 +63,7 @@ def check_crash_order(value: Mapping[str, Any], _nodes: Sequence[str]) -> None:
     crash_order({name: value[name] for name in value if name in CrashOrder.__struct_fields__})
 
 
-class ExactNemesis:
+class ExactNemesis(ListedNemesis):
     """Do one step of a scenario file."""
 
     faults: ClassVar = {
@@ -73,14 +74,10 @@ class ExactNemesis:
         "heal": FaultKind({"cut"}, untargeted=Arguments),
         "partition": FaultKind({"cut"}, targeted=Arguments),
     }
-    fs = frozenset(faults)
 
     def __init__(self) -> None:
         self._armed: tuple[str, ...] = ()
         """Targets of the last ``arm``."""
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Do one step; the completion says which nodes were hit, and what was found."""

@@ -21,6 +21,7 @@ from nemesis.fault_arguments import (
     PathAndCount,
     check_word,
 )
+from nemesis.package import ListedNemesis
 from nemesis.targets import targets_of
 
 __all__ = ["FilesNemesis"]
@@ -48,7 +49,7 @@ def _check_other(value: Mapping[str, Any], nodes: Sequence[str]) -> None:
     check_word("swap-disks: other", value["other"], nodes)
 
 
-class FilesNemesis:
+class FilesNemesis(ListedNemesis):
     """Damage files."""
 
     faults: ClassVar = {
@@ -59,10 +60,6 @@ class FilesNemesis:
         "truncate": FaultKind({"file-faults"}, targeted=PathAndCount),
         "wipe": FaultKind({"file-faults"}, targeted=Path),
     }
-    fs = frozenset(faults)
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Damage the targets' files; the completion says what was damaged on each node."""

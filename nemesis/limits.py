@@ -13,6 +13,7 @@ from typing import Any, ClassVar, cast
 from cluster.worlds.world import DiskLimits, FileLimits, Limits, ResourceFaults, World
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, Count, FaultKind
+from nemesis.package import ListedNemesis
 from nemesis.targets import targets_of
 
 __all__ = ["LimitsNemesis"]
@@ -31,7 +32,7 @@ class _Limits(_OpenFiles, kw_only=True):
     memory_bytes: Count = 0
 
 
-class LimitsNemesis:
+class LimitsNemesis(ListedNemesis):
     """Set and remove limits."""
 
     faults: ClassVar = {
@@ -39,14 +40,10 @@ class LimitsNemesis:
         "limit-disk": FaultKind({"limit-disk"}, targeted=_DiskSize),
         "limit-files": FaultKind({"limit-files"}, targeted=_OpenFiles),
     }
-    fs = frozenset(faults)
 
     def __init__(self) -> None:
         self._limited: dict[tuple[str, str], None] = {}
         """(operation, node) of every limit that was set: only those are removed."""
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Limit the targets."""

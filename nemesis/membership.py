@@ -31,7 +31,7 @@ from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, Drawn, FaultKind, drawn
 from nemesis.members import configuration_of, first_members
-from nemesis.package import Package, random_faults
+from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import leader_of, shuffled, targets_of
 
 __all__ = ["SPARES", "MembershipNemesis", "membership"]
@@ -66,7 +66,7 @@ class _Remove(Arguments, kw_only=True):
     kill: bool = False
 
 
-class MembershipNemesis:
+class MembershipNemesis(ListedNemesis):
     """Change the membership."""
 
     faults: ClassVar = {
@@ -78,14 +78,10 @@ class MembershipNemesis:
         "transfer": FaultKind(_NEEDS, untargeted=Drawn, targeted=Arguments),
         "settle-membership": FaultKind(_NEEDS, untargeted=Arguments),
     }
-    fs = frozenset(faults)
 
     def __init__(self) -> None:
         self._used: list[str] = []
         """Spare nodes that were started."""
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Make one change; the completion has the node and the outcome."""

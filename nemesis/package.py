@@ -7,7 +7,7 @@ generator}).
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any
+from typing import Any, ClassVar
 
 import msgspec
 
@@ -16,12 +16,33 @@ from harness.generator import SECOND_NS, Generatorish, any_of, once, stagger
 from harness.generator import nemesis as on_nemesis
 from harness.history.operation import Operation
 from harness.runner.client import Nemesis
+from nemesis.fault_arguments import FaultKind
 
-__all__ = ["Composed", "Package", "compose", "random_faults"]
+__all__ = ["Composed", "ListedNemesis", "Package", "compose", "random_faults"]
 
 
 OPENING_GAP_NS = SECOND_NS // 10
 """Mean time between the first faults of nemeses that must all strike."""
+
+
+class ListedNemesis:
+    """The base of the nemeses in the catalogue. A subclass lists its operations in `faults`."""
+
+    faults: ClassVar[dict[str, FaultKind]]
+    fs: frozenset[str]
+
+    def __init_subclass__(cls) -> None:
+        cls.fs = frozenset(cls.faults)
+
+    async def setup(self, world: World) -> None:
+        """See `Nemesis`; by default there is nothing to prepare."""
+
+    async def invoke(self, world: World, operation: Operation) -> Operation:
+        """See `Nemesis`."""
+        raise NotImplementedError
+
+    async def undo(self, world: World) -> None:
+        """See `Nemesis`; by default there is nothing to undo."""
 
 
 class Package(msgspec.Struct, frozen=True, kw_only=True):

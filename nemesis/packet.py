@@ -15,7 +15,7 @@ from cluster.worlds.world import LinkFault, LinkFaults, World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Count, Drawn, Duration, FaultKind, Nanoseconds, Percent
-from nemesis.package import Package, random_faults
+from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
 __all__ = ["PacketNemesis", "packet"]
@@ -40,16 +40,12 @@ class _DrawnDegrade(Drawn, kw_only=True):
     duration_ns: Nanoseconds
 
 
-class PacketNemesis:
+class PacketNemesis(ListedNemesis):
     """Make links bad, and heal them."""
 
     faults: ClassVar = {
         "degrade": FaultKind({"link-faults"}, untargeted=_DrawnDegrade, targeted=_Degrade)
     }
-    fs = frozenset(faults)
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Make the targets' links bad; with a `duration_ns`, wait that long and heal them."""

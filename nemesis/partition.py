@@ -17,7 +17,7 @@ from harness.generator import Context, Generatorish, cycle, flip_flop
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, FaultKind, check_word
 from nemesis.members import configuration_of, members_in
-from nemesis.package import Package, random_faults
+from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import leader_of, shuffled
 
 __all__ = ["GRUDGES", "PartitionNemesis", "partition"]
@@ -116,17 +116,13 @@ def _check_grudge(value: Mapping[str, Any], _nodes: Sequence[str]) -> None:
     check_word("start-partition: grudge", value["grudge"], GRUDGES)
 
 
-class PartitionNemesis:
+class PartitionNemesis(ListedNemesis):
     """Cut links, and heal them."""
 
     faults: ClassVar = {
         "start-partition": FaultKind({"cut"}, untargeted=_Grudge, check=_check_grudge),
         "stop-partition": FaultKind({"cut"}, untargeted=Arguments),
     }
-    fs = frozenset(faults)
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Cut the links of the drawn grudge, or heal all.

@@ -26,7 +26,7 @@ from nemesis.fault_arguments import (
     Times,
     drawn,
 )
-from nemesis.package import Package, random_faults
+from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
 __all__ = [
@@ -68,7 +68,7 @@ class _Reconfigure(_Settings, kw_only=True):
     encryption: bool = True
 
 
-class ProcessNemesis:
+class ProcessNemesis(ListedNemesis):
     """Kill, start, pause and resume nodes."""
 
     faults: ClassVar = {
@@ -80,10 +80,6 @@ class ProcessNemesis:
         "restart-loop": FaultKind({"kill"}, untargeted=drawn(_RestartLoop), targeted=_RestartLoop),
         "reconfigure": FaultKind({"kill"}, untargeted=drawn(_Settings), targeted=_Reconfigure),
     }
-    fs = frozenset(faults)
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Stop, pause, start or resume the targets; the completion names them."""

@@ -28,7 +28,7 @@ from nemesis.fault_arguments import (
     Period,
     drawn,
 )
-from nemesis.package import Package, random_faults
+from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
 __all__ = ["RealtimeNemesis", "realtime"]
@@ -54,7 +54,7 @@ class _Strobe(Arguments, kw_only=True):
     duration_ns: Nanoseconds
 
 
-class RealtimeNemesis:
+class RealtimeNemesis(ListedNemesis):
     """Change wall clocks, and correct them."""
 
     faults: ClassVar = {
@@ -62,14 +62,10 @@ class RealtimeNemesis:
         "reset-clock": FaultKind({"realtime"}, untargeted=Arguments, targeted=Arguments),
         "strobe-clock": FaultKind({"realtime"}, untargeted=drawn(_Strobe), targeted=_Strobe),
     }
-    fs = frozenset(faults)
 
     def __init__(self) -> None:
         self._wrong: dict[str, None] = {}
         """Nodes whose clocks may be wrong: only those are corrected."""
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Change or correct the targets' wall clocks."""

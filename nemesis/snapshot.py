@@ -10,7 +10,7 @@ from cluster.worlds.world import World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Drawn, FaultKind
-from nemesis.package import Package, random_faults
+from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
 __all__ = ["SnapshotNemesis", "snapshot"]
@@ -18,14 +18,10 @@ __all__ = ["SnapshotNemesis", "snapshot"]
 TIMEOUT_NS = SECOND_NS // 2
 
 
-class SnapshotNemesis:
+class SnapshotNemesis(ListedNemesis):
     """Ask nodes for local snapshots."""
 
     faults: ClassVar = {"snapshot": FaultKind({"inspect"}, untargeted=Drawn)}
-    fs = frozenset(faults)
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Ask every running target for a snapshot."""
@@ -35,9 +31,6 @@ class SnapshotNemesis:
             if world.running(node):
                 await world.connect(node).call(request, TIMEOUT_NS)
         return operation.completed("info", {**operation.value, "nodes": targets})
-
-    async def undo(self, world: World) -> None:
-        """Nothing to undo."""
 
 
 def snapshot(options: Mapping[str, Any]) -> Package:

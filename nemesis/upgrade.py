@@ -16,7 +16,7 @@ from harness.generator import SECOND_NS, Context, Generatorish, cycle, limit, on
 from harness.generator import nemesis as on_nemesis
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, FaultKind, Nanoseconds, drawn
-from nemesis.package import Package
+from nemesis.package import ListedNemesis, Package
 from nemesis.ready import until_ready
 from nemesis.targets import shuffled, targets_of
 
@@ -30,17 +30,13 @@ class _Upgrade(Arguments, kw_only=True):
     pause_ns: Nanoseconds = 0
 
 
-class UpgradeNemesis:
+class UpgradeNemesis(ListedNemesis):
     """Restart nodes with another version."""
 
     faults: ClassVar = {
         "upgrade": FaultKind({"kill", "versions"}, untargeted=drawn(_Upgrade), targeted=_Upgrade),
         "downgrade": FaultKind({"kill", "versions"}, untargeted=drawn(_Upgrade), targeted=_Upgrade),
     }
-    fs = frozenset(faults)
-
-    async def setup(self, world: World) -> None:
-        """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Restart the targets; the completion has those with another version than before as `nodes`,

@@ -418,3 +418,44 @@ def test_four_files_know_which_kind_is_tested() -> None:
 def test_a_question_for_the_kind_is_seen(code: str) -> None:
     """The rule above sees the ways in which it is usually broken."""
     assert tells_the_kinds_apart(ast.parse(code))
+
+
+UNCLEAR = re.compile(r"(?:spec|specification|design),? §|our own (?:cluster|node)", re.IGNORECASE)
+
+
+@pytest.mark.slow
+def test_the_source_cites_no_missing_text_and_names_the_reference_cluster() -> None:
+    """A rule is stated in place, not as a section of a specification that the repository lacks."""
+    unclear = [
+        f"{name(path)}: {found[0]}"
+        for path in sources(*PACKAGES, "examples")
+        if (found := UNCLEAR.search(" ".join(path.read_text().split())))
+    ]
+
+    assert unclear == []
+
+
+def is_truth_value(node: ast.expr) -> bool:
+    """Whether an expression is a comparison, a negation or a call of `bool`."""
+    return (
+        isinstance(node, ast.Compare)
+        or (isinstance(node, ast.UnaryOp) and isinstance(node.op, ast.Not))
+        or (isinstance(node, ast.Call) and getattr(node.func, "id", "") == "bool")
+    )
+
+
+@pytest.mark.slow
+def test_no_string_or_list_is_multiplied_by_a_truth_value() -> None:
+    """A conditional expression says the same without a trick."""
+    sequences = (ast.List, ast.Tuple, ast.JoinedStr)
+    tricks = [
+        f"{name(path)}:{node.lineno}"
+        for path in sources(*PACKAGES)
+        for node in ast.walk(tree(path))
+        if isinstance(node, ast.BinOp)
+        and isinstance(node.op, ast.Mult)
+        and is_truth_value(node.right)
+        and (isinstance(node.left, sequences) or isinstance(getattr(node.left, "value", 0), str))
+    ]
+
+    assert tricks == []

@@ -130,9 +130,8 @@ class NodeCaller:
         self, connection: SystemConnection, method: str, arguments: Sequence[Any], *, reads: bool
     ) -> Any:
         began_ns = self._now_ns()
-        reply = await connection.invoke(
-            method, arguments, self._timeouts.of_call(self.node, began_ns)
-        )
+        timeout_ns = self._timeouts.of_call(self.node, began_ns)
+        reply = await connection.invoke(method, arguments, timeout_ns)
         took_ns = self._now_ns() - began_ns
         self._timeouts.record(self.node, took_ns, succeeded=reply.status == "ok")
         if reply.status == "ok":
@@ -410,9 +409,7 @@ def variant_for(workload: str, methods: Collection[str]) -> OnSystem:
 
 
 def _runs(workload: str, methods: Collection[str]) -> bool:
-    return any(
-        all(method in methods for method in variant.methods) for variant in ON_SYSTEMS[workload]
-    )
+    return any({*variant.methods} <= {*methods} for variant in ON_SYSTEMS[workload])
 
 
 def on_system(

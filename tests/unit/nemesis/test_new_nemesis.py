@@ -15,15 +15,11 @@ PACKAGE = Path(nemesis.__file__).parent
 
 HICCUP = """
 from nemesis.fault_arguments import Drawn, Duration, FaultKind
-from nemesis.package import random_faults
+from nemesis.package import ListedNemesis, random_faults
 from nemesis.targets import shuffled, targets_of
 
-class HiccupNemesis:
+class HiccupNemesis(ListedNemesis):
     faults = {"hiccup": FaultKind({"pause"}, untargeted=Drawn, targeted=Duration)}
-    fs = frozenset(faults)
-
-    async def setup(self, world): ...
-    async def undo(self, world): ...
 
     async def invoke(self, world, operation):
         targets = await targets_of(world, operation.value)
