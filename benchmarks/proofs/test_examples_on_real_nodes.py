@@ -5,7 +5,7 @@ from collections import Counter
 import docker_lab
 import pytest
 from appendix_a import MODES, VARIANTS, events, fault_model
-from ledger_walk import CONFIG, cut_power_at_every_durable_write
+from ledger_walk import CONFIG, cut_power_at
 from real_examples import TIME_LIMIT_S, run_example, run_replay_variant, run_scenario
 
 from cluster.trace import Halted, HitPoint
@@ -91,4 +91,4 @@ def test_a_stale_disk_is_refused_in_containers(tmp_path):
 def test_the_disk_of_a_container_holds_what_its_ledger_says(tmp_path, require):
     """The power goes at each durable write; nothing acknowledged is lost."""
     require("fuse", "mounts disks that lose power")
-    cut_power_at_every_durable_write(docker_lab.world(tmp_path / "run", CONFIG, power_disk=True))
+    cut_power_at(docker_lab.world(tmp_path / "run", CONFIG, power_disk=True))

@@ -1,6 +1,6 @@
 """Every system that ships serves clients, and serves them again after a node has crashed.
 
-A second crash during the recovery is in benchmarks/proofs.
+benchmarks/proofs has each with its usual number of nodes, and a second crash during the recovery.
 """
 
 from __future__ import annotations
@@ -19,6 +19,8 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 SYSTEMS = [entry.name for entry in SHIPPED if load_system(entry.name).version]
 """Those that bring a program; `maelstrom` runs the user's."""
+ALONE = ("mysql-group-replication", "rabbitmq")
+"""Those that run with one node here, because three take a minute to start."""
 
 
 @pytest.mark.parametrize("system", SYSTEMS)
@@ -34,9 +36,16 @@ def test_nothing_acknowledged_is_lost(
     power = "power" in load_system(system).faults
     when = {"kind": "at", "time_s": 2.0}
     crash = {"f": "power-loss" if power else "kill", "when": when, "targets": ["n1"]}
+    nodes = 1 if system in ALONE else load_system(system).nodes
 
     result = reprise.run(
-        workload, system=system, store=tmp_path, faults=[crash], time_limit_s=2.5, rate=50
+        workload,
+        system=system,
+        store=tmp_path,
+        nodes=nodes,
+        faults=[crash],
+        time_limit_s=2.5,
+        rate=50,
     )
 
     assert result.valid is True, result.findings

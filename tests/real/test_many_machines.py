@@ -13,6 +13,7 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, redirect_stdout, suppress
+from copy import copy
 from io import StringIO
 from pathlib import Path
 from typing import Any
@@ -66,24 +67,26 @@ class Machines:
         return process
 
 
-@pytest.fixture
-def machines(tmp_path: Path) -> Iterator[Machines]:
-    """A scheduler without workers."""
-    with ExitStack() as stack:
-        yield Machines(tmp_path, stack)
-
-
-@pytest.fixture
-def other_code(tmp_path: Path) -> Path:
-    """A copy of the packages in which one comment differs."""
-    copy = tmp_path / "other"
+@pytest.fixture(scope="module")
+def _scheduler(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
+    folder = tmp_path_factory.mktemp("machines")
     for package in PACKAGES:
-        shutil.copytree(
-            ROOT / package, copy / package, ignore=shutil.ignore_patterns("__pycache__")
-        )
-    with (copy / "harness" / "version.py").open("a") as file:
+        shutil.copytree(ROOT / package, folder / "other" / package)
+    with (folder / "other" / "harness" / "version.py").open("a") as file:
         file.write("# changed\n")
-    return copy
+    with ExitStack() as stack:
+        made = Machines(folder, stack)
+        made.worker(folder / "other")
+        yield made
+
+
+@pytest.fixture
+def machines(_scheduler: Machines) -> Iterator[Machines]:
+    """A scheduler with one worker, in whose code a comment differs. Further workers end with the test."""
+    with ExitStack() as stack:
+        own = copy(_scheduler)
+        own._stack = stack
+        yield own
 
 
 def reprise(folder: Path, *arguments: str) -> subprocess.Popen[str]:
@@ -114,13 +117,28 @@ def without_times(found: dict[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in found.items() if name not in other}
 
 
+def test_a_night_uses_the_workers_and_is_refused_by_other_code(
+    tmp_path: Path, machines: Machines
+) -> None:
+    """With other code alone no seed runs, and the entry's error is one line that says why."""
+    plan = tmp_path / "plan.toml"
+    plan.write_text('name = "far"\n[[entries]]\nname = "one"\nsearch = "set"\nbudget = "1s"\n')
+    with reprise(
+        tmp_path, "nightly", str(plan), "--json", "--scheduler", machines.address
+    ) as night:
+        printed, _ = night.communicate(timeout=TIMEOUT_S)
+
+    [entry] = json.loads(printed.splitlines()[-1])["entries"]
+    assert (entry["grade"], entry["runs"]) == ("error", [])
+    assert entry["words"].startswith(f"no worker of {machines.address} can be used: its code is ")
+
+
 def test_a_killed_worker_loses_no_seed_and_other_code_gets_none(
-    tmp_path: Path, machines: Machines, other_code: Path
+    tmp_path: Path, machines: Machines
 ) -> None:
     """The totals over all seeds are those of one process; the worker with other code is named once."""
     killed = machines.worker()
     machines.worker()
-    machines.worker(other_code)
     search = ("search", "set", "--nodes", "3", "--time-limit", "1", "--seeds", "24", "--keep-going")
     search = (*search, "--json", "--store", str(tmp_path))
     with reprise(tmp_path, *search, "--scheduler", machines.address) as far:
@@ -135,23 +153,6 @@ def test_a_killed_worker_loses_no_seed_and_other_code_gets_none(
     lines = [line for line in "".join([*printed, rest]).splitlines() if "searching" not in line]
     assert len(lines) == 1, lines
     assert "is not used: its code is" in lines[0]
-
-
-def test_a_night_uses_the_workers_and_is_refused_by_other_code(
-    tmp_path: Path, machines: Machines, other_code: Path
-) -> None:
-    """With other code alone no seed runs, and the entry's error is one line that says why."""
-    plan = tmp_path / "plan.toml"
-    plan.write_text('name = "far"\n[[entries]]\nname = "one"\nsearch = "set"\nbudget = "1s"\n')
-    machines.worker(other_code)
-    with reprise(
-        tmp_path, "nightly", str(plan), "--json", "--scheduler", machines.address
-    ) as night:
-        printed, _ = night.communicate(timeout=TIMEOUT_S)
-
-    [entry] = json.loads(printed.splitlines()[-1])["entries"]
-    assert (entry["grade"], entry["runs"]) == ("error", [])
-    assert entry["words"].startswith(f"no worker of {machines.address} can be used: its code is ")
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])

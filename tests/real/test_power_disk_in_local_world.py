@@ -5,7 +5,7 @@ from __future__ import annotations
 import signal
 
 import pytest
-from ledger_walk import CONFIG, cut_power_at_every_durable_write
+from ledger_walk import CONFIG, POINTS, cut_power_at
 from local_lab import MS, NODES, SECOND, Lab, in_lab
 
 from cluster.requests import CrashOrder
@@ -156,8 +156,8 @@ def test_a_node_whose_disk_is_too_small_ends_and_comes_back_with_more_space(tmp_
     in_lab(MountedLab(tmp_path / "run"), scenario)
 
 
-def test_the_disk_holds_what_its_ledger_says_at_every_durable_write(tmp_path):
-    """The power goes at each crash point; names and contents are those that were synced."""
+def test_the_disk_holds_what_its_ledger_says(tmp_path):
+    """The power goes at a sample of the crash points; benchmarks/proofs has all of them."""
     options = MountedLab.options
     world = LocalWorld(CONFIG.peers, directory=tmp_path / "run", config=CONFIG, options=options)
-    cut_power_at_every_durable_write(world)
+    cut_power_at(world, POINTS[1::5])

@@ -69,7 +69,7 @@ class Client:
         assert self.acknowledged <= shown <= self.sequence
 
 
-def cut_power_at_every_durable_write(world) -> None:
+def cut_power_at(world, points=POINTS) -> None:
     """Assert that names and contents are those that were synced, and that nothing acknowledged is lost."""
     client = Client(world)
 
@@ -87,7 +87,7 @@ def cut_power_at_every_durable_write(world) -> None:
     async def main() -> None:
         try:
             await world.up()
-            for point in POINTS:
+            for point in points:
                 await strike(point)
         finally:
             await world.down()
@@ -98,5 +98,5 @@ def cut_power_at_every_durable_write(world) -> None:
 
     assert checker.differences == []
     assert checker.broken == []
-    assert (checker.images, checker.not_compared) == (len(POINTS), 0)
-    assert checker.promises > len(POINTS)
+    assert (checker.images, checker.not_compared) == (len(points), 0)
+    assert checker.promises > len(points)
