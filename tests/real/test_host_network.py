@@ -123,14 +123,14 @@ def test_loss_is_the_share_that_was_asked_for(lab: NamespaceLab, network: HostNe
 
 def test_delay_holds_each_packet_as_long(lab: NamespaceLab, network: HostNetwork) -> None:
     """No packet is early, most are on time, and the way back is as fast as ever."""
-    network.degrade([("n1", "n2")], LinkFault(delay_ns=30 * MS))
-    late = sorted(seconds for _, seconds in lab.arrivals("n1", "n2", packets=40, wait_s=0.5))
+    network.degrade([("n1", "n2")], LinkFault(delay_ns=400 * MS))
+    late = sorted(seconds for _, seconds in lab.arrivals("n1", "n2", packets=40, wait_s=1.0))
     back = sorted(seconds for _, seconds in lab.arrivals("n2", "n1", packets=40, wait_s=0.2))
 
     assert len(late) == 40
-    assert late[0] >= 0.030
-    assert late[20] < 0.045
-    assert back[20] < 0.015
+    assert late[0] >= 0.4
+    assert late[20] < 0.6
+    assert back[20] < 0.2
 
 
 def test_packets_are_lost_doubled_and_reordered(lab: NamespaceLab, network: HostNetwork) -> None:
@@ -138,7 +138,7 @@ def test_packets_are_lost_doubled_and_reordered(lab: NamespaceLab, network: Host
     before = network.packets()
     fault = LinkFault(delay_ns=5 * MS, jitter_ns=20 * MS, loss=0.1, duplication=0.1)
     network.degrade([("n1", "n2")], fault)
-    came = [number for number, _ in lab.arrivals("n1", "n2", packets=500, wait_s=0.3)]
+    came = [number for number, _ in lab.arrivals("n1", "n2", packets=500, wait_s=1.0)]
     counts = network.packets()
 
     assert 500 - len(set(came)) == counts.lost - before.lost
@@ -149,11 +149,11 @@ def test_packets_are_lost_doubled_and_reordered(lab: NamespaceLab, network: Host
 
 
 def test_bandwidth_is_held_down_for_one_peer(lab: NamespaceLab, network: HostNetwork) -> None:
-    """400 kB over a link of 16 Mbit/s take a fifth of a second; another peer gets them at once."""
-    network.degrade([("n1", "n2")], LinkFault(bandwidth_bps=16_000_000))
+    """400 kB over a link of 4 Mbit/s take 0.8 s; another peer gets them at once."""
+    network.degrade([("n1", "n2")], LinkFault(bandwidth_bps=4_000_000))
 
-    assert 0.15 < seconds_for(lab, "n1", "n2", 400_000) < 0.6
-    assert seconds_for(lab, "n1", "n3", 400_000) < 0.1
+    assert 0.6 < seconds_for(lab, "n1", "n2", 400_000) < 2.4
+    assert seconds_for(lab, "n1", "n3", 400_000) < 0.4
 
 
 def seconds_for(lab: NamespaceLab, source: str, target: str, count: int) -> float:

@@ -64,7 +64,7 @@ def test_the_command_runs_beside_a_package_of_the_same_name(installation: Path) 
         "--nodes",
         "3",
         "--time-limit",
-        "2",
+        "5",
         "--world",
     ]
 

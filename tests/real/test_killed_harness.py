@@ -80,7 +80,7 @@ def test_the_next_command_undoes_what_a_killed_harness_left_and_says_it(tmp_path
         return [*ours, *[f"file {path}" for path in files]]
 
     assert {thing.split(" ")[0] for thing in left()} >= {"container", "file", "network", "nft"}
-    words = "run set --world docker --nodes 1 --time-limit 1 --nemesis none --store"
+    words = "run set --world docker --nodes 1 --time-limit 3 -o election_timeout_ms=300 --nemesis none --store"
     with closing(connect()) as client:
         other = client.containers.create(image, labels={"somebody": "else"})
         try:

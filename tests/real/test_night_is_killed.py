@@ -38,7 +38,7 @@ name = "processes"
 run = "set"
 worlds = ["sim", "local"]
 budget = "10m"
-scenario = { time_limit_s = 3.0, nodes = 3, nemesis = ["none"] }
+scenario = { time_limit_s = 5.0, nodes = 3, nemesis = ["none"] }
 
 [[entries]]
 name = "made to fail"

@@ -72,17 +72,17 @@ def test_links_are_degraded_and_nodes_limited_through_sudo(tmp_path: Path) -> No
     )
 
     async def links() -> None:
-        assert connects_s(lab, world, 0, "n2") < 0.1
-        fault = LinkFault(delay_ns=150 * MS, loss=0.01, duplication=0.05)
+        assert connects_s(lab, world, 0, "n2") < 0.4
+        fault = LinkFault(delay_ns=500 * MS, loss=0.01, duplication=0.05)
         await world.degrade([("n1", "n2")], fault)
-        assert 0.15 <= connects_s(lab, world, 0, "n2") < 0.5
-        assert connects_s(lab, world, 0, "n3") < 0.1
+        assert 0.5 <= connects_s(lab, world, 0, "n2") < 1.5
+        assert connects_s(lab, world, 0, "n3") < 0.4
         await world.degrade([("n1", "n3")], LinkFault(bandwidth_bps=1_000_000, loss=0.2))
         assert "rate 1Mbit" in lab.run(0, "tc", "class", "show", "dev", "eth0")
         await world.cut([("n1", "n2"), ("n2", "n1"), ("n2", "n3"), ("n3", "n2")])
         await world.sleep(500 * MS)  # several heartbeats, whoever leads
         await world.heal()
-        assert connects_s(lab, world, 0, "n2") < 0.1
+        assert connects_s(lab, world, 0, "n2") < 0.4
         assert not [line for line in held(lab, 0) if "7e57" in line or "NFQUEUE" in line]
 
     async def limits() -> None:

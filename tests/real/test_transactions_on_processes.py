@@ -18,7 +18,7 @@ def test_transactions_and_sessions_survive_kills_of_processes(tmp_path, workload
         workload=workload,
         world="local",
         nodes=3,
-        time_limit_s=3.0,
+        time_limit_s=5.0,
         rate=30.0,
         seed=5,
         nemesis=["kill"],

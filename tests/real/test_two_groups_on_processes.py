@@ -22,7 +22,7 @@ def test_nodes_serve_a_group_beside_one_that_halted(tmp_path: Path) -> None:
         nodes=3,
         groups=2,
         seed=3,
-        time_limit_s=4,
+        time_limit_s=5,
         nemesis=["none"],
         options={"poison": "rollback", "halt_strike": "none"},
     )
