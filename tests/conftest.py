@@ -123,6 +123,7 @@ def _no_files_in_the_catalogues() -> Iterator[None]:
         for table in (extensions.NEMESES, extensions.WORKLOADS, extensions.ON_SYSTEMS):
             for name in filter(extensions.is_file, list(table)):
                 del table[name]
+        extensions._FILES.clear()
 
 
 @pytest.hookimpl(optionalhook=True)

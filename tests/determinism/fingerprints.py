@@ -1,9 +1,10 @@
 """Write what identifies the runs of the first N seeds: one line for each workload and seed, run twice in this process.
 
-    PYTHONHASHSEED=1 python tests/determinism/fingerprints.py N
+    PYTHONHASHSEED=1 python tests/determinism/fingerprints.py N [WORKLOAD ...]
 
 A line holds workload, seed, fingerprint, and a hash of history, trace and tape as they would be kept. Equal programs
-print equal lines, whatever the hash seed: `test_fingerprints` compares them.
+print equal lines, whatever the hash seed: `test_fingerprints` compares them. With workloads, each of them runs
+every seed, once: compare the output before and after a change that must not alter any run.
 """
 
 import io
@@ -23,8 +24,7 @@ WORKLOADS = ("registry", "append", "register", "bank", "registry", "lock", "set"
 """By seed: the registry is a quarter of all runs."""
 
 
-def line_of(seed):
-    workload = WORKLOADS[seed % len(WORKLOADS)]
+def line_of(workload, seed):
     finished = simulate(Scenario(workload=workload, seed=seed))
     history = io.BytesIO()
     journal = Journal(history)
@@ -39,11 +39,16 @@ def line_of(seed):
 
 def main(seeds):
     for seed in range(seeds):
-        first, second = line_of(seed), line_of(seed)
+        workload = WORKLOADS[seed % len(WORKLOADS)]
+        first, second = line_of(workload, seed), line_of(workload, seed)
         sys.stdout.write(f"{first}\n")
         if second != first:
             sys.exit(f"the second run in one process differs:\n{first}\n{second}")
 
 
 if __name__ == "__main__":
-    main(int(sys.argv[1]))
+    count, named = int(sys.argv[1]), sys.argv[2:]
+    if named:
+        sys.stdout.writelines(f"{line_of(one, seed)}\n" for one in named for seed in range(count))
+    else:
+        main(count)
