@@ -304,7 +304,7 @@ jobs_option: Final = click.option(
     type=click.IntRange(1, 256),
     default=os.cpu_count() or 1,
     metavar="N",
-    help="Worker processes (default: one per core).",
+    help="Processes for simulated runs (default: one per core).",
 )
 
 _SCENARIO_OPTIONS: Final = (

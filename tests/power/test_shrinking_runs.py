@@ -147,7 +147,7 @@ def test_the_written_test_is_red_with_the_bug_and_green_without(
     run_test(text.replace('bug = "K-4"', 'bug = ""'), tmp_path)
     with pytest.raises(AssertionError, match="isolation"):
         run_test(text, tmp_path)
-    with pytest.raises(AssertionError, match="'checker': 'durability'"):
+    with pytest.raises(AssertionError, match="durability: "):
         run_test(text.replace('bug = "K-4"', 'bug = "R-A4"'), tmp_path)
 
 

@@ -31,7 +31,7 @@ def test_the_failure_is_gone(tmp_path):
     """The scenario (operations: {operations}, faults: {faults}, nodes: {nodes}) is valid."""
     result = reprise.run(scenario=SCENARIO, store=tmp_path)
 
-    assert result.valid is True, result.findings
+    assert result.valid is True, "\\n".join(f"{{one['checker']}}: {{one['what']}}" for one in result.findings)
 '''
 
 

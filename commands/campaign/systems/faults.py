@@ -90,6 +90,8 @@ def check_faults(
             reason = (
                 f"it needs {', '.join(lacking)}" if lacking else "it is for the reference cluster"
             )
+            if scenario.nodes == 1 and {"cut", "link-faults"} & set(lacking):
+                reason = "it needs two nodes or more"
             if VERSIONS in lacking:
                 reason += " (-o versions=old=PROGRAM,new=PROGRAM)"
             raise UnsupportedByWorld(

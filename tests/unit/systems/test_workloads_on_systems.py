@@ -237,7 +237,7 @@ def test_an_impossible_fault_is_refused_with_those_that_are_possible() -> None:
     """Other programs have no crash points, and one node has no partitions."""
     scenario = Scenario(workload="set", system="redis", nodes=1, nemesis=["partition"])
 
-    with pytest.raises(UserMistake, match=r"it needs cut; redis with 1 node can have: .*kill"):
+    with pytest.raises(UserMistake, match=r"two nodes or more; redis with 1 node can have: .*kill"):
         check_faults(scenario)
 
 
