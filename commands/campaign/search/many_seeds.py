@@ -225,20 +225,20 @@ def search(
         return end_s if attempt.number else max(end_s, time.time() + FIRST_RUN_S)
 
     try:
-        checked = is_checked(mode.self_check)
         results = run_attempts(
             runs.decide,
             jobs,
-            checked,
+            is_checked(mode.self_check),
             until=until,
             steered=mode.steered,
             workers=workers,
             runner=runner,
         )
         for reached in () if over() else results:
-            if runner.accept(reached, runs.briefs):
+            if not reached.failure:
                 memory.remember(runs.record(reached, keep), time.monotonic() - began_s)
                 progress(len(runs.briefs), runs.failed)
+            runner.settle(reached, runs.briefs)
             if over():
                 break
     except OutOfTime:

@@ -69,7 +69,7 @@ class AttemptResult(msgspec.Struct, frozen=True):
     cells: list[Cell]
     plan: dict[str, list[int]]
     failure: str = ""
-    """Why the run has no verdict, if its nodes did not start."""
+    """Why the run has no verdict, if its nodes did not start; then it does not count."""
 
 
 class OutOfTime(Exception):
@@ -89,8 +89,8 @@ class SeedRunner(Protocol):
         repeat exactly, check that this one does.
         """
 
-    def accept(self, result: AttemptResult, earlier: Sequence[RunBrief]) -> bool:
-        """Return whether `result` counts. The search's own process calls this, in the order of seeds."""
+    def settle(self, result: AttemptResult, recorded: Sequence[RunBrief]) -> None:
+        """Act on `result`, the last of `recorded` if it counts. The search's own process calls this."""
 
 
 class _SimulatedRuns:
@@ -123,8 +123,8 @@ class _SimulatedRuns:
         )
         return AttemptResult(attempt, brief, cells, plan)
 
-    def accept(self, result: AttemptResult, earlier: Sequence[RunBrief]) -> bool:
-        return True
+    def settle(self, result: AttemptResult, recorded: Sequence[RunBrief]) -> None:
+        """Do nothing."""
 
 
 SIMULATED: SeedRunner = _SimulatedRuns()

@@ -44,19 +44,17 @@ class RealTimeRuns:
         if found.valid == "unknown" and now_s + (now_s - began_s) <= until:
             with suppress(RunFailed):
                 first, found = found, self._run(scenario)
-                shutil.rmtree(first.run)
+                shutil.rmtree(first.run, ignore_errors=True)
         brief = RunBrief(
             scenario.seed, found.valid, "", {}, 0.0, cause=cause_of(found), run=found.run
         )
         return AttemptResult(attempt, brief, [], {})
 
-    def accept(self, result: AttemptResult, earlier: Sequence[RunBrief]) -> bool:
+    def settle(self, result: AttemptResult, recorded: Sequence[RunBrief]) -> None:
         """See `SeedRunner`. Raises RunFailed if the first run did not start, or `LOST_MAX` did not."""
         if result.failure:
             self._lost += 1
-            if not earlier or self._lost == LOST_MAX:
+            if not recorded or self._lost == LOST_MAX:
                 raise RunFailed(result.failure)
-            return False
-        if earlier and earlier[-1].valid is True:
-            shutil.rmtree(earlier[-1].run, ignore_errors=True)
-        return True
+        elif len(recorded) > 1 and recorded[-2].valid is True:
+            shutil.rmtree(recorded[-2].run, ignore_errors=True)

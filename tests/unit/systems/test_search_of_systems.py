@@ -177,3 +177,22 @@ def test_seeds_that_did_not_start_are_not_run_after_an_interruption(found: Any) 
     found(True, "Ctrl-C", memory=memory, seeds=None)
 
     assert [brief.seed for brief in seeds] == [5, 7, 8]
+
+
+def test_a_search_that_is_interrupted_while_it_deletes_a_run_shows_the_next(
+    found: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A run that passed is deleted only after the next one is recorded, also for a night."""
+    seeds: list[RunBrief] = []
+
+    def interrupted(path: str, **_: Any) -> None:
+        Path(path, "scenario.toml").unlink()
+        raise KeyboardInterrupt
+
+    with monkeypatch.context() as patch:
+        patch.setattr("shutil.rmtree", interrupted)
+        summary, _ = found(
+            True, True, memory=SearchState((), 0.0, lambda one, _: seeds.append(one))
+        )
+
+    assert (summary["interrupted"], summary["seed"], seeds[-1].run) == (True, 6, summary["run"])
