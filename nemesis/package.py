@@ -32,7 +32,8 @@ class ListedNemesis:
     fs: frozenset[str]
 
     def __init_subclass__(cls) -> None:
-        cls.fs = frozenset(cls.faults)
+        if "faults" in vars(cls):  # else it inherits `fs`, or sets it as any nemesis may
+            cls.fs = frozenset(cls.faults)
 
     async def setup(self, world: World) -> None:
         """See `Nemesis`; by default there is nothing to prepare."""

@@ -14,4 +14,5 @@ class OldFields(msgspec.StructMeta):
 
     def __call__(self, *values: Any, **keywords: Any) -> Any:
         """Make an instance."""
-        return super().__call__(*values, **with_new_names(self.__module__, keywords))
+        first = [base for base in self.__mro__ if isinstance(base, OldFields)][-1]
+        return super().__call__(*values, **with_new_names(first.__module__, keywords))

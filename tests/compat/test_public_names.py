@@ -12,6 +12,7 @@ import sys
 import warnings
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from signatures import PACKAGES, parameters
@@ -158,3 +159,34 @@ def test_a_search_takes_the_old_names_of_its_arguments() -> None:
 
         assert mode.said == mode.chosen == {"nodes"}
         assert old.fresh_attempt(scenario, 0, manner=mode).scenario.nodes == 4
+
+
+def test_attributes_of_instances_keep_their_old_names(tmp_path: Path) -> None:
+    """The list of names has only what a class shows."""
+    record = importlib.import_module("cluster.worlds.process.node").NodeRecord("n1", tmp_path)
+    record.connection, record.process = object(), object()
+    state = importlib.import_module("cluster.reference.node.group_state").GroupState
+    opened = Mock()
+    group = state(config=None, group=0, disk=None, parts=None, probe=None, opened=opened)
+
+    assert (record.line, record.life) == (record.connection, record.process)
+    assert group.shelf is opened.stored_snapshots
+
+
+def test_a_subclass_of_a_nemesis_keeps_the_operations_that_it_names() -> None:
+    """It names them in `fs`, as every nemesis of a user does."""
+    base = importlib.import_module("nemesis.process").ProcessNemesis
+    wider = type("Wider", (base,), {"fs": base.fs | {"freeze"}})
+
+    assert type("Child", (wider,), {})().fs == wider().fs == base.fs | {"freeze"}
+
+
+def test_a_subclass_of_a_struct_with_renamed_fields_can_be_made() -> None:
+    """It may be in a module of which the table of arguments knows nothing."""
+
+    class Mine(importlib.import_module("cluster.reference.bugs.bug").Bug, frozen=True):
+        pass
+
+    bug = Mine(id="mine", title="", source="", shows="", caught_by=(), way=None, parts={})
+
+    assert (bug.id, bug.scenario) == ("mine", None)

@@ -70,6 +70,7 @@ class NodeRecord:
 
     begin_life, last_words = begin_incarnation, last_output
     life = property(lambda self: self.process)
+    line = property(lambda self: self.connection)
 
 
 def log_tail(log: Path, start: int = 0) -> str:
