@@ -8,7 +8,6 @@ from typing import Any, Final
 
 import click
 
-from commands.cli.output import print_json
 from harness.errors import UserMistake
 
 __all__ = ["command"]
@@ -30,6 +29,7 @@ def command(data_dir: Path, as_json: bool) -> int:
     """
     from cluster.reference.node.data_folder import FolderRefused, read_data_folder
     from cluster.reference.node.inspection import inspect_disk
+    from commands.cli.output import print_json
 
     try:
         disk = read_data_folder(data_dir)

@@ -11,9 +11,7 @@ import click
 
 from commands.campaign.run.world_errors import world_errors
 from commands.cli.exit_codes import exit_for
-from commands.cli.isolation import ensure_isolation
 from commands.cli.options import key_value_option, output_options
-from commands.cli.output import print_result
 from commands.cli.progress import progress
 from harness.checkers.checker import verdict_word
 
@@ -39,6 +37,8 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
     request again, makes a healthy database look broken, or hides that it is.
     """
     from commands.campaign.systems.catalogue import load_system, name_of, with_options
+    from commands.cli.isolation import ensure_isolation
+    from commands.cli.output import print_result
 
     kind = load_system(
         system, "the client of the reference cluster has tests of its own; name another system"

@@ -22,22 +22,11 @@ import msgspec
 from commands.cli.find_run import StoredPath
 from commands.cli.parameter_types import DURATION, KEY_VALUE, LIST, unknown_name
 from harness.errors import UserMistake
-from harness.scenario import (
-    ALL_NEMESES,
-    NO_NEMESIS,
-    PROFILE,
-    SURVIVABLE,
-    Known,
-    Scenario,
-    ScenarioError,
-    check_names,
-    load_scenario,
-    parse_concurrency,
-)
-from harness.store import RunFolder
 
 if TYPE_CHECKING:
     from commands.campaign.subjects.interface import Subject
+    from harness.scenario import Known, Scenario
+    from harness.store import RunFolder
 
 __all__ = [
     "WORLDS",
@@ -105,6 +94,8 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
         """Return the scenario of one run. Options override the file, the file overrides the
         defaults.
         """
+        from harness.scenario import Scenario
+
         base = self.file or Scenario(workload=workload)
         return msgspec.structs.replace(
             base, **self.changes, workload=workload, world=world, seed=seed
@@ -114,6 +105,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
 def known() -> Known:
     """Return every name that a scenario may contain."""
     from cluster.reference.bugs.catalogue import CATALOGUE
+    from harness.scenario import ALL_NEMESES, NO_NEMESIS, SURVIVABLE, Known
     from nemesis.catalogue import NEMESES, OPERATIONS
     from workloads.catalogue import WORKLOADS
 
@@ -150,6 +142,7 @@ def _named(values: Mapping[str, Any], what: str) -> tuple[str, ...]:
 def _scenario_in(path: Path, names: Known) -> Scenario:
     """Read the scenario file `path`. Raise UserMistake with its name."""
     from commands.campaign.subjects.catalogue import scenario_from_file
+    from harness.scenario import ScenarioError, load_scenario
 
     try:
         return scenario_from_file(load_scenario(read_text(path), names), path)
@@ -160,6 +153,7 @@ def _scenario_in(path: Path, names: Known) -> Scenario:
 def request_from(values: Mapping[str, Any]) -> Request:
     """Return the parsed options as a checked request. Raise UserMistake for an unknown name."""
     from commands.campaign.extensions import register
+    from harness.scenario import Scenario, check_names, parse_concurrency
 
     folder = values["scenario"].parent if values["scenario"] else None
     register(_named(values, "workload"), _named(values, "nemesis"), folder)
@@ -226,6 +220,8 @@ def _changes(values: Mapping[str, Any], base: Scenario) -> dict[str, Any]:
         changes["system"] = full_name(values["system"])
 
     if values["nemesis"] is not None:
+        from harness.scenario import PROFILE
+
         changes["nemesis"] = list(values["nemesis"])
         if PROFILE in base.options:  # the faults are no longer those that a search drew
             options = {name: value for name, value in base.options.items() if name != PROFILE}

@@ -10,18 +10,10 @@ from typing import Any
 import click
 
 from commands.cli.find_run import StoredPath
-from commands.cli.options import (
-    WORLDS,
-    check_store,
-    host_options,
-    output_options,
-    store_option,
-)
-from commands.cli.output import print_notice
+from commands.cli.options import WORLDS, check_store, host_options, output_options, store_option
 from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
 from harness.errors import UserMistake
-from harness.store import Store, open_run
 
 __all__ = ["command"]
 
@@ -60,7 +52,9 @@ def command(
     """
     from commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
     from commands.campaign.subjects.catalogue import subject_of_run
+    from commands.cli.output import print_notice
     from commands.cli.stored_run import conclude, conclude_reproduction, job_for
+    from harness.store import Store, open_run
 
     job = job_for(open_run(run), values, quiet=quiet)
     if world is None:

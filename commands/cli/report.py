@@ -8,7 +8,6 @@ from pathlib import Path
 import click
 
 from commands.cli.find_run import find_run_path
-from harness.store import Store, open_run
 
 __all__ = ["command"]
 
@@ -21,6 +20,7 @@ def command(path: Path) -> int:
     Draw latency-raw.png, latency-quantiles.png and rate.png beside it. If PATH is a store, write an
     index of its runs.
     """
+    from harness.store import Store, open_run
     from reports.index_page import write_index
     from reports.loading import write_report
 

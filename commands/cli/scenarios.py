@@ -17,11 +17,7 @@ __all__ = ["USUAL", "scenarios_from"]
 
 _EVERY_GUARANTEE: Final[dict[str, Any]] = {
     "options": EARNING,
-    "stimuli": {
-        "replayed_registrations": 1,
-        **dict.fromkeys(GUARANTEES, 1),
-        "crash_points_hit": 1,
-    },
+    "stimuli": {"replayed_registrations": 1, **dict.fromkeys(GUARANTEES, 1), "crash_points_hit": 1},
 }
 
 MAIN_JOB: Final = {"sim": {}, **dict.fromkeys(("local", "docker", "ssh"), _EVERY_GUARANTEE)}

@@ -12,7 +12,6 @@ import click
 from commands.cli.find_run import StoredPath
 from commands.cli.options import host_options, jobs_option, output_options, store_option
 from commands.cli.parameter_types import DURATION
-from harness.store import open_run
 
 __all__ = ["command"]
 
@@ -42,6 +41,7 @@ def command(
     """
     from commands.campaign.subjects.catalogue import subject_of_run
     from commands.cli.stored_run import conclude, job_for
+    from harness.store import open_run
 
     job = job_for(open_run(run), values, quiet=quiet)
     return conclude(subject_of_run(job.run).shrink(job, budget_s, jobs), json=json, quiet=quiet)

@@ -37,3 +37,16 @@ def test_a_simulated_run_loads_no_frames_and_no_plots(tmp_path: Path) -> None:
     run = subprocess.run(command, capture_output=True, text=True, check=True)
 
     assert run.stdout.splitlines()[-1] == "LOADED 0 []"
+
+
+@pytest.mark.slow
+def test_the_help_of_small_commands_loads_neither_scenarios_nor_the_store() -> None:
+    """These two would nearly double its time."""
+    script = (
+        "import sys\nfrom commands.cli import main\n"
+        "for name in 'inspect lint replay report serve shrink'.split(): main([name, '--help'])\n"
+        "print('LOADED', {'harness.scenario', 'harness.store'} & set(sys.modules))"
+    )
+    run = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
+
+    assert run.stdout.splitlines()[-1] == "LOADED set()"
