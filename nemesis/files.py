@@ -13,14 +13,7 @@ from typing import Any, ClassVar, cast
 
 from cluster.worlds.world import FileDamage, FileFaults, World
 from harness.history.operation import Operation
-from nemesis.fault_arguments import (
-    Arguments,
-    Count,
-    FaultKind,
-    Path,
-    PathAndCount,
-    check_word,
-)
+from nemesis.fault_arguments import Arguments, Count, FaultKind, Path, PathAndCount, check_word
 from nemesis.package import ListedNemesis
 from nemesis.targets import targets_of
 

@@ -111,11 +111,7 @@ def small_scope(scenario: Scenario) -> Scenario:
 
 
 def explore_crashes(
-    scenario: Scenario,
-    *,
-    steps: int,
-    occurrences: int,
-    progress: Callable[[int, int, int], None],
+    scenario: Scenario, *, steps: int, occurrences: int, progress: Callable[[int, int, int], None]
 ) -> Schedules:
     """Try every schedule of two crashes of `small_scope(scenario)` until one is not valid.
 
@@ -174,10 +170,7 @@ def _schedules(
     within: dict[str, list[Step]],
 ) -> Iterator[tuple[tuple[Step, str], tuple[Step, str]]]:
     for first, second in combinations(within, 2):
-        yield from product(
-            product(within[first], ACTIONS),
-            product(within[second], ACTIONS),
-        )
+        yield from product(product(within[first], ACTIONS), product(within[second], ACTIONS))
 
 
 def _faults(crashes: tuple[tuple[Step, str], ...]) -> list[FaultEntry]:

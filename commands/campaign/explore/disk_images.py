@@ -126,11 +126,7 @@ class _Capturer:
 
 
 def explore_images(
-    scenario: Scenario,
-    *,
-    bound: int,
-    passes: int,
-    progress: Callable[[int, int, int], None],
+    scenario: Scenario, *, bound: int, passes: int, progress: Callable[[int, int, int], None]
 ) -> ImageCoverage:
     """Run `scenario` with its seed and boot the images that a power loss could leave.
 
@@ -188,11 +184,7 @@ def _boot_all(
         counts["images"] += counted.images
         progress(done, len(captures), found)
     return ImageCoverage(
-        points=points,
-        photographs=len(captures),
-        findings=findings,
-        findings_found=found,
-        **counts,
+        points=points, photographs=len(captures), findings=findings, findings_found=found, **counts
     )
 
 
@@ -228,8 +220,5 @@ def _start(
 ) -> StartResult:
     awake = check_recovery(disk, config, parts, (lambda: KEK) if config.encryption else None)
     return StartResult(
-        how=how,
-        refusal=awake.refusal,
-        halted_at=awake.halted_at,
-        state=awake.states.get(group, {}),
+        how=how, refusal=awake.refusal, halted_at=awake.halted_at, state=awake.states.get(group, {})
     )

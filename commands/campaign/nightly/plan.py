@@ -179,12 +179,7 @@ def _with_files(what: str, changes: Mapping[str, Any], about: PlanContext) -> Pl
     return about
 
 
-def _scenario(
-    what: str,
-    world: str,
-    changes: Mapping[str, Any],
-    about: PlanContext,
-) -> Scenario:
+def _scenario(what: str, world: str, changes: Mapping[str, Any], about: PlanContext) -> Scenario:
     """Return the scenario of a file or workload in `world`, with `changes`; an empty `world` means
     the default one.
     """

@@ -33,14 +33,7 @@ from commands.campaign.run.world_abilities import named_nemeses
 from harness.checkers.run.availability import CATCH_UP, LAST_WRITE
 from harness.checkers.run.wall_clocks import WallClocks
 from harness.errors import UserMistake
-from harness.generator import (
-    NOTHING,
-    SECOND_NS,
-    Generatorish,
-    limit,
-    phases,
-    time_limit,
-)
+from harness.generator import NOTHING, SECOND_NS, Generatorish, limit, phases, time_limit
 from harness.run_keys import KEK
 from harness.runner.client import NO_CLIENT
 from harness.runner.test import Workload, triggers_of

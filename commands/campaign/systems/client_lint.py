@@ -112,7 +112,7 @@ class _Caller:
         raise ClientFails(f"the client's {method} fails without any fault: {reply.message}")
 
 
-_OLD, _NEW, _OTHER = 1, 2, 3
+_OLD, _NEW = 1, 2
 
 
 async def _write_old(caller: _Caller, number: int) -> None:

@@ -25,19 +25,9 @@ from commands.campaign.run.outcome import Finished, judge_run
 from commands.campaign.run.places import PLACES, make_hosts
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.world_errors import world_errors
-from commands.campaign.systems.catalogue import (
-    changed_options,
-    is_file,
-    load_system,
-    name_of,
-)
+from commands.campaign.systems.catalogue import changed_options, is_file, load_system, name_of
 from commands.campaign.systems.faults import check_faults
-from commands.campaign.systems.plan import (
-    NAME_RULE,
-    SystemPlan,
-    plan_system,
-    system_with_options,
-)
+from commands.campaign.systems.plan import NAME_RULE, SystemPlan, plan_system, system_with_options
 from commands.campaign.systems.versions import first_versions, running_versions
 from harness.checkers.run.unused_disks import FILES
 from harness.errors import UserMistake
