@@ -119,8 +119,10 @@ def open_below(root: Path) -> list[str]:
     ],
     ids=["a fresh directory", "a used one", "a store that is rebuilt"],
 )
-def test_nothing_stays_open_whatever_operation_fails(tmp_path, prepare, changes):
+def test_nothing_stays_open_whatever_operation_fails(tmp_path, monkeypatch, prepare, changes):
     """Two groups, every operation of opening them in turn: no file, no lock; and then the node opens after all."""
+    for sync in ("fsync", "fdatasync"):  # waiting for the device shows nothing here
+        monkeypatch.setattr(f"os.{sync}", lambda _: None)
     prepare(tmp_path / "prepared")
     failures = 0
     while True:

@@ -42,6 +42,7 @@ def test_a_system_that_does_not_stay_is_refused(
     file = tmp_path / "my störe.TOML"
     file.write_text(dumps({"system": system}))
     words = ["run", "set", "--system", str(file), "--store", str(tmp_path / "store")]
+    words += ["-o", "recovery_timeout_s=1", "-o", "final_timeout_s=1"]  # it may never serve again
     done = subprocess.run(
         [sys.executable, "-m", "commands.cli", *words, "--nemesis", "none", "--time-limit", "0.5"],
         cwd=Path(__file__).parents[2],
