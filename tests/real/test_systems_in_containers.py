@@ -64,12 +64,12 @@ def test_a_system_loses_its_power_in_a_container(tmp_path: Path, require: Any) -
         store=tmp_path,
         time_limit_s=2.0,
         faults=[{**loss, "value": {"duration_ns": 50_000_000}}],
-        options={"appendfsync": "everysec"},
+        options={"appendfsync": "no"},
     )
 
     assert result.valid is False, result.findings
     assert result.data["facts"]["elements_lost"] > 0
-    assert result.data["system_options"] == {"appendfsync": "everysec"}
+    assert result.data["system_options"] == {"appendfsync": "no"}
     node = result.folder / "nodes" / "n1"
     assert "Ready to accept connections" in (node / "node.log").read_text()
     assert "v=7" in (node / "version.txt").read_text()
