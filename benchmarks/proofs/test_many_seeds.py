@@ -34,8 +34,8 @@ from tests.property.raft.test_membership_random import (
     test_random_changes_of_members_keep_every_invariant,
 )
 from tests.unit.nemesis.test_membership_nemesis import test_random_changes_break_no_promise
+from tests.unit.storage.conftest import deadly
 from tests.unit.storage.test_sqlite_crashes import (
-    deadly,
     test_crashes_inside_callbacks_lose_nothing,
 )
 

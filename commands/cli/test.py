@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib.util
+import os
 import sys
 from pathlib import Path
 
@@ -29,6 +30,7 @@ def command(quick: bool, pytest_arguments: tuple[str, ...]) -> int:
     if importlib.util.find_spec("pytest") is None:
         raise UserMistake("pytest is missing; ./reprise test installs it")
     selection = ["-m", "not slow and not real"] if quick else []
-    workers = [] if {"-n", "--pdb", "-s"} & set(pytest_arguments) else ["-n", "auto"]
+    count = (os.cpu_count() or 1) + (0 if quick else 2)  # tests of real processes mostly wait
+    workers = [] if {"-n", "--pdb", "-s"} & set(pytest_arguments) else ["-n", str(count)]
     pytest = [sys.executable, "-m", "pytest", *workers, *selection, *pytest_arguments]
     return run_to_end(pytest, _ROOT)

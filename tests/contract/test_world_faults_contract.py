@@ -196,7 +196,7 @@ def test_open_files_are_limited_also_after_a_restart(tmp_path: Path) -> None:
     """A local node has as many files as it was given, after a restart too, until the limit is lifted."""
 
     def soft(world: Any) -> str:
-        limits = Path(f"/proc/{world._nodes['n1'].life.pid}/limits").read_text()
+        limits = Path(f"/proc/{world._nodes['n1'].process.pid}/limits").read_text()
         line = next(line for line in limits.splitlines() if line.startswith("Max open files"))
         return line.split()[3]
 

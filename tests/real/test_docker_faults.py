@@ -73,7 +73,7 @@ def shown_files(pid: int) -> str:
 async def limits(world: Any) -> None:
     await world.limit("n2", Limits(cpu_percent=40, memory_bytes=500_000_000, open_files=300))
     for _ in range(2):
-        pid = world._nodes["n2"].life.pid
+        pid = world._nodes["n2"].process.pid
         assert shown_files(pid) == "300"
         group = world._groups["n2"]
         name = "cpu/cpu.cfs_quota_us" if group._version == 1 else "cpu.max"

@@ -207,7 +207,7 @@ def test_down_ends_paused_nodes_and_is_safe_twice(tmp_path):
     pids = []
 
     async def scenario(lab: Lab) -> None:
-        pids.extend(node.life.pid for node in lab._nodes.values())
+        pids.extend(node.process.pid for node in lab._nodes.values())
         await lab.pause("n2")
         await lab.down()
 

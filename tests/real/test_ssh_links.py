@@ -89,7 +89,7 @@ def test_links_are_degraded_and_nodes_limited_through_sudo(tmp_path: Path) -> No
         await world.limit("n1", Limits(cpu_percent=50, memory_bytes=400_000_000, open_files=300))
         await world.kill("n1")
         await world.start("n1")
-        process = world._nodes["n1"].life.pid
+        process = world._nodes["n1"].process.pid
         assert "/reprise_" in lab.run(0, "cat", f"/proc/{process}/cgroup")
         assert "Max open files            300 " in lab.run(0, "cat", f"/proc/{process}/limits")
         await world.limit("n1", Limits())

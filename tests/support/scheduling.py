@@ -14,7 +14,14 @@ GROUPS = {
 Each start of a container or loop disk removes those of killed runs, which other tests of the group
 count. The hosts of the world `ssh` are started once in each worker that needs them.
 """
-FIRST = ("containers", "hosts", "tests/real/test_every_shipped_system.py")
+FIRST = (
+    "containers",
+    "hosts",
+    "tests/real/test_every_shipped_system.py",
+    "tests/power/test_planted_catalogue.py",
+    "tests/test_quality.py",
+    "tests/power/test_disk_images.py",
+)
 """The groups and files that take longest: the suite would wait for one that starts late."""
 
 
