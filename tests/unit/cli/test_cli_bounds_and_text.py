@@ -14,7 +14,8 @@ import pytest
 
 from commands.cli import check, main
 from commands.cli.exit_codes import Exit
-from harness.formats import decoded, edn, jepsen_edn, source
+from harness import text_files
+from harness.formats import edn, jepsen_edn, source
 from harness.formats.catalogue import detect, load_operations
 from reports.night_page import render_junit, render_summary
 from reports.night_summary import NightRow, NightView
@@ -49,7 +50,7 @@ def message(tmp_path, capsys):
 )
 def test_unpacking_stops_at_the_limit(packed, message, monkeypatch, tmp_path):
     """The refusal names the limit, and the format is known from the beginning alone."""
-    monkeypatch.setattr(decoded, "UNPACKED_FREE_BYTES", 2 << 20)
+    monkeypatch.setattr(text_files, "UNPACKED_FREE_BYTES", 2 << 20)
 
     code, output = message(packed(ASK.encode() + b"\n" * (8 << 20)))
 
