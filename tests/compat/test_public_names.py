@@ -17,7 +17,7 @@ from unittest.mock import Mock
 import pytest
 from signatures import PACKAGES, parameters
 
-from cluster.moved_names import ARGUMENTS
+from cluster.moved_names import ARGUMENTS, NAMES
 
 ROOT = Path(__file__).parents[2]
 RECORDED = [Path(__file__).with_name(f"public_names_{one}.txt") for one in ("1", "0c2c3e5")]
@@ -190,3 +190,12 @@ def test_a_subclass_of_a_struct_with_renamed_fields_can_be_made() -> None:
     bug = Mine(id="mine", title="", source="", shows="", caught_by=(), way=None, parts={})
 
     assert (bug.id, bug.scenario) == ("mine", None)
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_every_row_of_the_moved_names_leads_to_a_name() -> None:
+    """Also those of names that no release promised."""
+    places = [place.split(":") for place in NAMES]
+
+    assert [one for one in places if not hasattr(importlib.import_module(one[0]), one[1])] == []
