@@ -207,10 +207,10 @@ def _size_of(finished: Finished) -> dict[str, int]:
 
 def split(run: Callable[[int], Finished], seeds: int) -> dict[str, float]:
     """Run `seeds` seeds again and return each package's share of the samples, in percent."""
-    rooms: Counter[str] = Counter()
+    samples: Counter[str] = Counter()
 
     def sample(_number: int, frame: FrameType | None) -> None:
-        rooms[_room_of(frame)] += 1
+        samples[_package_of(frame)] += 1
 
     before = signal.signal(signal.SIGPROF, sample)
     signal.setitimer(signal.ITIMER_PROF, SAMPLE_S, SAMPLE_S)
@@ -220,17 +220,17 @@ def split(run: Callable[[int], Finished], seeds: int) -> dict[str, float]:
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0.0)
         signal.signal(signal.SIGPROF, before)
-    total = sum(rooms.values())
-    return {space: round(100 * count / total, 1) for space, count in rooms.most_common()}
+    total = sum(samples.values())
+    return {package: round(100 * count / total, 1) for package, count in samples.most_common()}
 
 
-def _room_of(frame: FrameType | None) -> str:
-    """The package of the innermost frame that is ours, two folders deep; a module stands for itself."""
+def _package_of(frame: FrameType | None) -> str:
+    """The package of the innermost frame that is ours, two folders deep, three in the reference cluster; a module stands for itself."""
     while frame is not None:
         path = Path(frame.f_code.co_filename)
         if path.is_relative_to(ROOT) and ".venv" not in path.parts:
             parts = path.relative_to(ROOT).with_suffix("").parts
-            return ".".join(parts[:2])
+            return ".".join(parts[: 3 if parts[1:2] == ("reference",) else 2])
         frame = frame.f_back
     return "elsewhere"
 
@@ -252,8 +252,8 @@ def main() -> None:
     print(f"batches: {', '.join(map(str, result['batches']))}")
     print(", ".join(f"{count:g} {name}" for name, count in result["per_seed"].items()) + " a seed")
     result["split_percent"] = split(run, options.seeds)
-    for space, percent in result["split_percent"].items():
-        print(f"  {percent:5.1f} %  {space}")
+    for package, percent in result["split_percent"].items():
+        print(f"  {percent:5.1f} %  {package}")
     if options.json:
         print(json.dumps(result))
 
