@@ -60,8 +60,14 @@ _TIMEOUT: Rule = (lambda value: _is_seconds(value) and value > 0, "a number of s
 _ATTRIBUTES: Mapping[str, Rule] = {
     **dict.fromkeys(("name", "user", "source", "install", "image", "dockerfile"), _TEXT),
     "nodes": _whole(1, NODES_MAX),
+    "sizes": (_list_of(_whole(1, NODES_MAX)[0]), f"a list of numbers from 1 to {NODES_MAX}"),
     "port": _whole(0, PORT_MAX),
     "options": (_table_of(lambda value: value != ()), "a table of defaults or allowed values"),
+    "draws": (
+        _table_of(lambda values: isinstance(values, list | tuple) and len(values) > 0),
+        "a table of options, each with a list of values",
+    ),
+    "maintenance": (_list_of(lambda one: isinstance(one, str)), "a list of methods of the client"),
     "promises": _TEXTS,
     "version": _COMMAND,
     "versions": (_table_of(lambda one: _is_text(one) or is_command(one)), "a table of programs"),
@@ -90,7 +96,7 @@ _KEYS: Mapping[str, Rule] = {
 """The keys of a system in TOML, where methods are values too."""
 
 _NUMBERS = ("nodes", "port", "settle_s", "timeout_s", "ready_timeout_s")
-_TABLES = ("options", "promises", "versions", "faults")
+_TABLES = ("options", "promises", "versions", "faults", "sizes", "draws", "maintenance")
 
 
 def check_values(values: Mapping[str, Any]) -> None:

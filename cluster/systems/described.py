@@ -60,6 +60,7 @@ class Description(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     client: list[str] = []
     name: str = ""
     nodes: int = 1
+    sizes: list[int] = []
     port: int = 0
     user: str = ""
     install: str = ""
@@ -71,6 +72,8 @@ class Description(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     setup: list[list[str]] = []
     environment: dict[str, str] = {}
     options: dict[str, _Value | Annotated[list[_Value], msgspec.Meta(min_length=1)]] = {}
+    draws: dict[str, list[_Value]] = {}
+    maintenance: list[str] = []
     promises: dict[str, str] = {}
     source: str = ""
     log_errors: list[str] | None = None
@@ -184,7 +187,7 @@ def described(text: str, path: Path) -> type[System]:
         ),
     }
     same = ("nodes", "user", "install", "image", "dockerfile", "promises", "source")
-    more = ("may_exit", "in_order", "timeout_s", "ready_timeout_s")
+    more = ("may_exit", "in_order", "timeout_s", "ready_timeout_s", "sizes", "draws", "maintenance")
     fields |= {field: getattr(found, field) for field in (*same, *more)}
     fields["version"] = [word.replace("{here}", str(fields["here"])) for word in found.version]
     fields["versions"] = {

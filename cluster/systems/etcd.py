@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from base64 import b64decode, b64encode
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from cluster.systems.shipped import Shipped
@@ -18,13 +18,27 @@ __all__ = ["Client", "Etcd"]
 _DEFINITE = ("too many requests", "not leader", "duplicate key")
 """Errors of requests that were refused before they reached the log."""
 
+_VARIABLES = {
+    "ETCD_SNAPSHOT_COUNT": "snapshot_count",
+    "ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES": "snapshot_count",
+    "ETCD_EXPERIMENTAL_COMPACTION_BATCH_LIMIT": "compaction_batch",
+}
+"""Variable -> its option; 0 leaves etcd's default. A release ignores a variable that it lacks, but no flag."""
+
 
 class Etcd(Shipped):
     """A cluster of three nodes."""
 
     nodes = 3
     port = 2379
-    options = {"reads": ("linearizable", "serializable")}
+    sizes = (1, 3, 5)
+    options = {
+        "reads": ("linearizable", "serializable"),
+        "snapshot_count": 0,
+        "compaction_batch": 0,
+    }
+    draws = {"snapshot_count": (0, 50, 500), "compaction_batch": (0, 1, 10)}
+    maintenance = ("compact", "defragment", "hand_over")
     unsafe = {"reads": ("serializable",)}
     source = "https://etcd.io/docs/v3.5/learning/api_guarantees/"
     install = "apt-get install etcd-server"
@@ -45,6 +59,10 @@ class Etcd(Shipped):
             "election-timeout": 500,
         }
         return ["etcd", *(f"--{option}={value}" for option, value in options.items())]
+
+    def environment(self, node: Node) -> Mapping[str, str]:
+        values = {name: self.options.get(option) for name, option in _VARIABLES.items()}
+        return {name: str(value) for name, value in values.items() if value}
 
     async def ready(self, node: Node) -> None:
         client = Client(node)
@@ -129,6 +147,23 @@ class Client:
             int(b64decode(one["value"]))
             for one in (await self.ask("kv/range", keys)).get("kvs", [])
         ]
+
+    async def compact(self) -> None:
+        """Drop all revisions but the newest."""
+        newest = (await self.ask("kv/range", {"key": _text("none")}))["header"]["revision"]
+        await self.ask("kv/compaction", {"revision": newest})
+
+    async def defragment(self) -> None:
+        """Write the node's database anew."""
+        await self.ask("maintenance/defragment", {})
+
+    async def hand_over(self) -> None:
+        """Let another member lead; etcd refuses if this one does not."""
+        cluster = await self.ask("cluster/member/list", {})
+        others = {one["ID"] for one in cluster["members"]} - {cluster["header"]["member_id"]}
+        if not others:
+            raise Fail("there is no other member")
+        await self.ask("maintenance/transfer-leadership", {"targetID": min(others)})
 
 
 def _text(value: object) -> str:

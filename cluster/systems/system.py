@@ -96,6 +96,8 @@ class System(ABC):
     """The name in results; by default that of the class in lower case."""
     nodes: ClassVar[int] = 1
     """How many nodes a run has unless ``--nodes`` says otherwise; 1: the program is no cluster."""
+    sizes: Sequence[int] = ()
+    """The numbers of nodes with which it keeps its promises, for a search to draw; empty: only `nodes`."""
     port: int = 0
     """The port on which every node serves clients."""
     user: str = ""
@@ -106,6 +108,10 @@ class System(ABC):
 
     Instances have the values of the run.
     """
+    draws: Mapping[str, Sequence[Any]] = {}
+    """Option -> safe values that make rare things frequent; a search draws one for each seed."""
+    maintenance: Sequence[str] = ()
+    """Methods of the client without arguments that act at its node, such as ``snapshot`` or ``compact``."""
     promises: Mapping[str, str] = {}
     """What the program promises, by workload: ``{"append": "snapshot-isolation"}``.
 
@@ -150,13 +156,20 @@ class System(ABC):
     """
 
     def __init_subclass__(cls, **more: Any) -> None:
-        """Make a tuple of each list of allowed values."""
+        """Make a tuple of each list of allowed values, and inherit nothing about what `cls` replaces."""
         super().__init_subclass__(**more)
+        own = vars(cls)
+        if "nodes" in own and "sizes" not in own:
+            cls.sizes = ()
+        if "client" in own and "maintenance" not in own:
+            cls.maintenance = ()
         if isinstance(cls.options, Mapping):  # anything else is refused when the system is loaded
             cls.options = {
                 option: tuple(value) if isinstance(value, list) and value else value
                 for option, value in cls.options.items()
             }
+            if "draws" not in own:
+                cls.draws = {name: cls.draws[name] for name in cls.draws if name in cls.options}
 
     def __init__(self, **given: Any) -> None:
         """`given` are values of options; the others have their defaults."""

@@ -107,31 +107,47 @@ def load_system(name: str, instead: str = "name another system") -> type[System]
 
 def with_options(kind: type[System], given: Mapping[str, Any]) -> System:
     """Return the system with these options. Raises UserMistake for an unknown one or a wrong value."""
-    checked = dict(given)
-    for name, value in given.items():
-        declared = kind.options
-        if name not in declared:
-            raise UserMistake(
-                f"{name_of(kind)} has no option {name!r}; {allowed_names(name, declared)}"
-            )
-        allowed = declared[name]
-        if isinstance(allowed, tuple):
-            by_text = {str(one): one for one in allowed}  # `-o` makes a number of "1"
-            if str(value) not in by_text:
-                words = ", ".join(by_text)
-                raise UserMistake(f"option {name}: {value!r} is not allowed; allowed: {words}")
-            checked[name] = by_text[str(value)]
-            continue
-        form = allowed if isinstance(allowed, type) else type(allowed)
-        try:
-            msgspec.convert(value, form)
-        except msgspec.ValidationError:
-            like = form.__name__ if form is allowed else f"a value like {allowed!r}"
-            raise UserMistake(f"option {name}: {value!r} is not allowed; allowed: {like}") from None
+    checked = {name: _option(kind, name, value) for name, value in given.items()}
     for name, declared in kind.options.items():
         if isinstance(declared, type) and not given.get(name):
             raise UserMistake(f"{name_of(kind)} needs the option {name}: -o {name}=...")
     return kind(**checked)
+
+
+def _option(kind: type[System], name: str, value: Any) -> Any:
+    """Return the value of an option as the system declares it. Raises UserMistake."""
+    if name not in kind.options:
+        hint = allowed_names(name, kind.options)
+        raise UserMistake(f"{name_of(kind)} has no option {name!r}; {hint}")
+    allowed = kind.options[name]
+    if isinstance(allowed, tuple):
+        by_text = {str(one): one for one in allowed}  # `-o` makes a number of "1"
+        if str(value) not in by_text:
+            words = ", ".join(by_text)
+            raise UserMistake(f"option {name}: {value!r} is not allowed; allowed: {words}")
+        return by_text[str(value)]
+    form = allowed if isinstance(allowed, type) else type(allowed)
+    try:
+        msgspec.convert(value, form)
+    except msgspec.ValidationError:
+        like = form.__name__ if form is allowed else f"a value like {allowed!r}"
+        raise UserMistake(f"option {name}: {value!r} is not allowed; allowed: {like}") from None
+    return value
+
+
+def _drawable(kind: type[System]) -> type[System]:
+    """Return `kind`. Raises ValueError if a search would draw something that a run refuses."""
+    if kind.nodes == 1 < max(kind.sizes, default=1):
+        raise ValueError(
+            "sizes: with nodes = 1 the program is no cluster; set nodes to one of them"
+        )
+    try:
+        for name, values in kind.draws.items():
+            for value in values:
+                _option(kind, name, value)
+    except UserMistake as mistake:
+        raise ValueError(f"draws: {mistake}") from None
+    return kind
 
 
 def changed_options(kind: type[System], given: Mapping[str, Any]) -> dict[str, Any]:
@@ -210,7 +226,7 @@ def _in_toml(path: Path) -> type[System]:
             hint = allowed_names(key[:_KEY_MAX], Description.__struct_fields__)
             raise UserMistake(f"{path}: [system] has no key {key[:_KEY_MAX]!r}; {hint}")
     try:
-        return described(read_toml_text(path), path)
+        return _drawable(described(read_toml_text(path), path))
     except ValueError as error:
         raise UserMistake(f"{path}: {' '.join(str(error).split())[:_MESSAGE_MAX]}") from None
 
@@ -222,6 +238,6 @@ def _checked(found: object, name: str) -> type[System]:
         )
     try:
         check_attributes(found)
+        return _drawable(found)
     except ValueError as error:
         raise UserMistake(f"{name}: {error}") from None
-    return found

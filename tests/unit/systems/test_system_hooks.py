@@ -1,0 +1,53 @@
+"""What a system may say besides command and client: sizes, draws and maintenance."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from cluster.systems.etcd import Etcd
+from commands.campaign.systems.catalogue import load_system
+from harness.errors import UserMistake
+
+TOML = '[system]\ncommand = ["db"]\nclient = ["c"]\noptions = { every = 9, sync = ["a", "b"] }\n'
+
+
+def test_toml_has_sizes_draws_and_maintenance(tmp_path: Path) -> None:
+    """They are attributes of the class, as in Python."""
+    keys = 'nodes = 3\nsizes = [1, 3]\ndraws = { every = [5, 9] }\nmaintenance = ["compact"]'
+    (tmp_path / "db.toml").write_text(TOML + keys)
+    kind = load_system(str(tmp_path / "db.toml"))
+    assert (kind.sizes, kind.draws, kind.maintenance) == ([1, 3], {"every": [5, 9]}, ["compact"])
+
+
+@pytest.mark.parametrize(
+    ("key", "message"),
+    [
+        ("sizes = [0]", "sizes: .* a list of numbers from 1"),
+        ("sizes = [1, 3]", "sizes: with nodes = 1 the program is no cluster"),
+        ("draws = { every = [] }", "draws: .* each with a list of values"),
+        ("draws = { evry = [5] }", "draws: db has no option 'evry'; did you mean 'every'"),
+        ('draws = { every = ["x"] }', "draws: option every: 'x' is not allowed"),
+        ('draws = { sync = ["c"] }', "draws: option sync: 'c' is not allowed; allowed: a, b"),
+        ('maintenance = "compact"', "maintenance: .* a list of methods of the client"),
+    ],
+)
+def test_what_a_run_would_refuse_is_refused_at_once(tmp_path: Path, key: str, message: str) -> None:
+    """Not in the middle of a search."""
+    (tmp_path / "db.toml").write_text(TOML + key)
+    with pytest.raises(UserMistake, match=message):
+        load_system(str(tmp_path / "db.toml"))
+
+
+def test_subclass_inherits_nothing_about_what_it_replaces() -> None:
+    """Its client may lack the methods, and its options the names."""
+
+    class Mine(Etcd):
+        nodes = 1
+        options = {"snapshot_count": 0}  # noqa: RUF012 - as users write it
+
+        def client(self, node):
+            return None
+
+    assert (Mine.sizes, [*Mine.draws], Mine.maintenance) == ((), ["snapshot_count"], ())
