@@ -10,11 +10,11 @@ from __future__ import annotations
 import inspect
 from collections.abc import Mapping
 from copy import copy
-from typing import Any, Self, dataclass_transform
+from typing import Any, NamedTuple, Self, dataclass_transform
 
 from harness.checkers.checker import Valid
 
-__all__ = ["CheckResult", "CheckerResult", "Record", "RunResult", "Summary"]
+__all__ = ["CheckResult", "CheckerResult", "Guarantee", "Record", "RunResult", "Summary"]
 
 
 @dataclass_transform(kw_only_default=True, frozen_default=True)
@@ -147,6 +147,13 @@ class Summary(RunResult):
     def is_search(self) -> bool:
         """Whether this sums up a search, be it of one seed."""
         return "seeds" in self
+
+
+class Guarantee(NamedTuple):
+    """What valid runs kept, and the numbers that show it; none if they did not exercise it."""
+
+    words: str
+    evidence: str
 
 
 class CheckResult(_Judged):

@@ -7,8 +7,8 @@ runs.
   with its data from `night_summary`.
 * `findings`: evidence of the checkers. `story`: the events that explain it. `operation_context`: what
   nodes did for an operation. `expected_halts`: halts that a run planted.
-* `verdicts`: the headline of a report. `facts`: facts as values and tables. `totals`: the most
-  important ones. `wording`: events, values and times as text.
+* `verdicts`: the headline of a report. `guarantees`: what a pass proved. `facts`: facts as values and
+  tables. `totals`: the most important ones. `wording`: events, values and times as text.
 * `columns`, `rates`, `fault_spans`, `replica_lanes`, `clocks`: the data of the charts. `svg`: pictures
   without a script.
 * `site`: the pages of ``reprise serve``. `results`: runs as data frames, files and plots.

@@ -18,7 +18,7 @@ from cluster.trace import Event, Fault, HitPoint, Started, Stopped
 from harness.history.operation import NEMESIS, Operation
 from reports.wording import LINKS_MAX, compact, links_phrase
 
-__all__ = ["KINDS", "LINKS_MAX", "FaultSpan", "collect_fault_spans", "faults_in_force"]
+__all__ = ["KINDS", "LINKS_MAX", "FaultSpan", "collect_fault_spans", "faults_in_force", "is_fault"]
 
 KINDS: Final = ("crash points", "processes", "network", "disk", "clock", "membership", "other")
 """The rows of the chart, in order. Rows without a fault are left out."""
@@ -94,6 +94,12 @@ def collect_fault_spans(
         elif type(event) is Started:
             spans.close(event.at_ns, "processes", event.node)
     return spans.finished(end_ns)
+
+
+def is_fault(action: str) -> bool:
+    """Return whether an action of a world injects a fault, and does not undo one."""
+    name = action.replace("_", "-")
+    return name not in _ENDING and name not in _IGNORED and not name.startswith("stop-")
 
 
 def faults_in_force(events: Iterable[Event]) -> list[Fault]:

@@ -1,27 +1,31 @@
-"""What a run, or all runs of a search, went through: the totals on the console and on the page."""
+"""What the console and the page count alike: the totals of a run or a search, and its findings."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Any, Final
 
+from harness.checkers.evidence import EVIDENCE_MAX
+from harness.checkers.finding_order import FindingKind, finding_kinds
 from harness.run_result import RunResult
-from reports.wording import fact_amount, fact_name
+from harness.verdict import STIMULI
+from reports.wording import counted, fact_amount, fact_name
 
-__all__ = ["totals"]
+__all__ = ["CAPPED", "is_capped", "shown_kinds", "totals"]
+
+CAPPED: Final = f"a checker keeps at most {EVIDENCE_MAX} findings"
 
 _FACTS: Final = (
     ("registrations_committed", "registrations committed"),
     ("replayed_registrations", "registrations replayed after a restart"),
-    ("replayed_noops", "of them without effect"),
+    ("replayed_noops", "replays onto a row that had the epoch already, or a later one"),
     ("acked_sync_writes", "acknowledged synced writes"),
     ("lost_sync_writes", "of them lost"),
-    ("halts", "halts of replicas, expected ones included"),
-    ("rollbacks_halted", "of them at a rollback"),
-    ("collisions_halted", "of them at an identity collision"),
-    ("malformed_halted", "of them at a malformed entry"),
-    ("missing_keys_halted", "of them at an entry that needs a missing key"),
-    ("failures_halted", "of them after an injected failure of the store"),
+    ("rollbacks_halted", "expected halts at a rollback"),
+    ("collisions_halted", "expected halts at an identity collision"),
+    ("malformed_halted", "expected halts at a malformed entry"),
+    ("missing_keys_halted", "expected halts at an entry that needs a missing key"),
+    ("failures_halted", "expected halts after an injected failure of the store"),
     ("halts_unexpected", "unexpected halts"),
     ("crash_points_hit", "crash points hit"),
     ("kills", "kills"),
@@ -64,6 +68,21 @@ USER_FACTS_MAX: Final = 10
 """Maximum number of facts of users' checkers that are listed."""
 
 
+def shown_kinds(results: RunResult) -> list[FindingKind]:
+    """Return the kinds of findings of a run; of an invalid one only those that make it so."""
+    checkers = {
+        name: one
+        for name, one in results.checkers.items()
+        if name != STIMULI and (results.valid is not False or one.valid is False)
+    }
+    return finding_kinds(checkers)
+
+
+def is_capped(results: RunResult, checker: str) -> bool:
+    """Return whether `checker` may have seen more findings than it kept."""
+    return checker in results.checkers and len(results.checkers[checker].evidence) == EVIDENCE_MAX
+
+
 def totals(summary: Mapping[str, Any]) -> list[tuple[str, str]]:
     """Return amounts and what they count, for a run or the summary of a search."""
     summary = RunResult.of(summary)
@@ -76,7 +95,7 @@ def totals(summary: Mapping[str, Any]) -> list[tuple[str, str]]:
         if name in facts and (facts[name] or not optional):
             value = facts[name]
             amount = sum(value.values()) if isinstance(value, Mapping) else value
-            kinds = f" (at {len(value)} different points)" if isinstance(value, Mapping) else ""
+            kinds = f" (at {counted(len(value), 'point')})" if isinstance(value, Mapping) else ""
             lines.append((f"{amount:,}", f"{label}{kinds}"))
     return lines + _user_facts(summary)
 

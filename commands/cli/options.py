@@ -46,6 +46,7 @@ __all__ = [
     "scheduler_option",
     "store_option",
     "system_option",
+    "verbose_option",
 ]
 
 WORLDS: Final = ("sim", "local", "docker", "ssh")
@@ -74,6 +75,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     store: Path
     json: bool
     quiet: bool
+    verbose: bool = False
     file: Any
     """The `Scenario` from ``--scenario``, or None."""
     concurrency: str | None
@@ -182,6 +184,7 @@ def request_from(values: Mapping[str, Any]) -> Request:
         store=values["store"],
         json=values["json"],
         quiet=values["quiet"],
+        verbose=values.get("verbose", False),
         file=file,
         concurrency=values["concurrency"],
         reach=reach_from(values),
@@ -398,6 +401,8 @@ _OUTPUT_OPTIONS: Final = (
     ),
     click.option("--quiet", is_flag=True, help="Print no progress."),
 )
+
+verbose_option = click.option("--verbose", is_flag=True, help="Print all counters too.")
 
 
 def scenario_options(command: Command) -> Command:

@@ -6,8 +6,9 @@ Change labels and wording here; the commands decide what is printed.
 from __future__ import annotations
 
 import shlex
+import textwrap
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -16,25 +17,30 @@ import msgspec
 
 from cluster.command_name import CALLED, as_called
 from harness.checkers.checker import UNKNOWN, verdict_word
-from harness.checkers.finding_order import FindingKind, alike
+from harness.checkers.finding_order import alike
 from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.invariant_names import named_cause
 from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
 from harness.records.failure_cause import Cause
-from harness.run_result import Summary
+from harness.run_result import RunResult, Summary
 from harness.store import open_run
 from harness.verdict import STIMULI
-from reports.totals import totals
+from reports.guarantees import faults_phrase, guarantee_table, guarantees
+from reports.totals import CAPPED, is_capped, shown_kinds, totals
+from reports.wording import counted, options_phrase, version_phrase, versions_phrase
 
 __all__ = [
     "VERDICT_WORDS",
     "cause_lines",
+    "finding_lines",
     "finish",
+    "guarantee_lines",
     "print_json",
     "print_notice",
     "print_reproduction",
     "print_result",
     "print_summary",
+    "print_worlds",
 ]
 
 VERDICT_WORDS: Final = {valid: verdict_word(valid).upper() for valid in (True, False, UNKNOWN)}
@@ -42,9 +48,10 @@ VERDICT_WORDS: Final = {valid: verdict_word(valid).upper() for valid in (True, F
 
 FINDINGS_SHOWN = 3
 CAUSES_SHOWN = 10
+WIDTH = 100
 
 
-def finish(summary: Mapping[str, Any], *, quiet: bool) -> None:
+def finish(summary: Mapping[str, Any], *, quiet: bool, verbose: bool = False) -> None:
     """Write the HTML reports of a run or search, and print its summary unless `quiet`."""
     from reports.loading import write_report
 
@@ -53,7 +60,7 @@ def finish(summary: Mapping[str, Any], *, quiet: bool) -> None:
         if run:
             write_report(open_run(Path(run)))
     if not quiet:
-        print_summary(summary)
+        print_summary(summary, verbose=verbose)
 
 
 def print_reproduction(summary: Mapping[str, Any]) -> None:
@@ -76,42 +83,86 @@ def print_reproduction(summary: Mapping[str, Any]) -> None:
     click.echo("\n".join(lines))
 
 
-def print_summary(summary: Mapping[str, Any]) -> None:
-    """Print the verdict, facts and first findings of a run or search, and where the report is."""
+def print_summary(summary: Mapping[str, Any], *, verbose: bool = False) -> None:
+    """Print the verdict of a run or search, what it proved or found, and what to do next."""
     summary = Summary.of(summary)
-    lines = [_headline(summary), *_promise(summary)]
-    lines += [f"  not exercised: {words}" for words in summary.not_exercised]
-    lines += [f"  {amount:>8}  {label}" for amount, label in totals(summary)]
-    kinds = alike([one for one in summary.evidence if not _beside_the_point(one, summary)])
-    lines += [_finding_line(kind) for kind in kinds[:FINDINGS_SHOWN]]
-    if len(kinds) > FINDINGS_SHOWN:
-        lines.append(f"  ! and {len(kinds) - FINDINGS_SHOWN} more in the report")
+    lines = [_headline(summary), *finding_lines(summary), *guarantee_lines([summary])]
     if summary.valid is False and (files := summary.facts.get(NOT_FSYNCED)):
         lines += _not_fsynced(files)
-    lost_power = summary.facts.get("power_losses") or summary.facts.get(NOT_FSYNCED)
-    if summary.valid is False and summary.disk_rule and lost_power:
-        lines.append(f"  limit:     {SYNCFS}")
-    lines += cause_lines(summary.causes)
-    if summary.coverage:
-        cells = ", ".join(f"{count:,} {kind}" for kind, count in summary.cells.items())
-        lines.append(f"  coverage:  {cells or 'no'} cells; {summary.coverage}")
-    lines.append(f"  report:    {summary.report}")
+    if len(summary.causes) > (summary.valid is False):
+        lines += cause_lines(summary.causes)
     if summary.valid is not True:
         lines.append(f"  reproduce: {as_called(summary.command)}")
     if summary.valid is False and shlex.split(summary.command)[1:2] == ["replay"]:
         lines.append(f"  shrink:    {CALLED} shrink {shlex.quote(summary.run)}")
-    click.echo("\n".join(lines))
+    if summary.valid is True:
+        lines += _wrapped("  faults:    ", faults_phrase([summary]))
+    lines += _promise(summary, verbose=verbose)
+    if verbose:
+        lines += _counters(summary)
+    click.echo("\n".join([*lines, f"  report:    {summary.report}"]))
 
 
-def _beside_the_point(found: Mapping[str, Any], summary: Summary) -> bool:
-    """Return whether a finding only says that a pass would mean nothing, and the run did not pass."""
-    proves_nothing = found["checker"] == STIMULI or found.get("invariant") == "stimulus"
-    return proves_nothing and summary.valid is False
+def print_worlds(summaries: Sequence[Summary], places: Sequence[str]) -> None:
+    """Print what one scenario came to in several worlds: first those where it did not pass, then the
+    others together. `places` say what ran in each.
+    """
+    passed = [
+        (one, place) for one, place in zip(summaries, places, strict=False) if one.valid is True
+    ]
+    for summary in sorted(summaries, key=lambda one: one.valid is not False):
+        if summary.valid is not True and "failed" not in summary:
+            print_summary(summary)
+    if not passed:
+        return
+    runs = [one for one, _ in passed]
+    where = ", then ".join(place for _, place in passed)
+    whole = len(passed) == len(places)
+    lines = [f"VALID  {runs[0].workload}: {where}" if whole else f"passed only with {where}:"]
+    lines += [*guarantee_lines(runs), *_wrapped("  faults:    ", faults_phrase(runs))]
+    lines += _promise(runs[0], verbose=False)
+    click.echo("\n".join([*lines, *(f"  report:    {one.report}" for one in runs)]))
 
 
-def _finding_line(kind: FindingKind) -> str:
-    more = f" (and {len(kind.others):,} more like it)" if kind.others else ""
-    return f"  ! {kind.first['checker']}: {summary_of(kind.first)}{more}"
+def guarantee_lines(results: Iterable[Mapping[str, Any]]) -> list[str]:
+    """Return a line for each guarantee that runs or searches proved together, with the sums of their
+    evidence. Those that are unknown count for nothing; if one is invalid there are no lines.
+    """
+    return [f"  {line}" for line in guarantee_table(guarantees(results))]
+
+
+def finding_lines(results: Mapping[str, Any]) -> list[str]:
+    """Return the first finding of each kind, wrapped, with the number of others like it."""
+    results = RunResult.of(results)
+    kinds = shown_kinds(results) if results.valid is False else []
+    kinds = kinds or alike(results.evidence)
+    lines = []
+    for kind in kinds[:FINDINGS_SHOWN]:
+        checker = kind.first["checker"]
+        text = ("" if checker == STIMULI else f"{checker}: ") + summary_of(kind.first)
+        if kind.others:
+            cap = f"; {CAPPED}" if is_capped(results, checker) else ""
+            text += f" (and {len(kind.others):,} more like it{cap})"
+        lines += _wrapped("  ! ", text)
+    if more := len(kinds[FINDINGS_SHOWN:]):
+        lines.append(f"  ! and {counted(more, 'more kind')} of finding in the report")
+    return lines
+
+
+def _wrapped(label: str, text: str) -> list[str]:
+    lines = textwrap.wrap(text, WIDTH - len(label), break_long_words=False, break_on_hyphens=False)
+    return [(" " * len(label) if number else label) + line for number, line in enumerate(lines)]
+
+
+def _counters(summary: Summary) -> list[str]:
+    """Return the totals of a run or search, and the coverage of a search."""
+    scope = f"all {summary.seeds:,} seeds" if summary.seeds_with and summary.seeds > 1 else ""
+    lines = [f"  counted in {scope or f'seed {summary.seed}'}:"]
+    lines += [f"  {amount:>8}  {label}" for amount, label in totals(summary)]
+    if summary.coverage:
+        cells = ", ".join(f"{count:,} {kind}" for kind, count in summary.cells.items())
+        lines.append(f"  coverage:  {cells or 'no'} cells; {summary.coverage}")
+    return lines
 
 
 def _not_fsynced(files: Mapping[str, int]) -> list[str]:
@@ -122,22 +173,22 @@ def _not_fsynced(files: Mapping[str, int]) -> list[str]:
     return [f"  changes that were not fsynced at a power loss: {shown}{more}"]
 
 
-def _promise(summary: Summary) -> list[str]:
+def _promise(summary: Summary, *, verbose: bool) -> list[str]:
     """Return what a system was checked against."""
     if not summary.disk_rule:
         return []
-    from reports.wording import options_phrase, version_phrase, versions_phrase
-
     options = options_phrase(summary.system_options)
     versions = versions_phrase(summary.versions)
     source = f", {summary.promise_source}" if summary.promise_source else ""
     program = f"; {version_phrase(summary.program)}" if summary.program else ""
-    aside = ", ".join(summary.stepped_aside)
+    aside = ", ".join(summary.stepped_aside) if verbose else ""
+    lost_power = summary.facts.get("power_losses") or summary.facts.get(NOT_FSYNCED)
     return [
         *([f"  options:   {options}"] if options else []),
         *([f"  promise:   {summary.promise}{source}{program}"] if summary.promise else []),
         *([f"  versions:  {versions}"] if versions else []),
         f"  disk:      loses at a power loss all or part of what was not fsynced; file names by a model of {summary.disk_rule}",
+        *([f"  limit:     {SYNCFS}"] if summary.valid is False and lost_power else []),
         *(
             [f"  skipped:   {aside}: they examine the nodes of the reference cluster"]
             if aside
@@ -200,7 +251,8 @@ def _headline(summary: Summary) -> str:
             proved_nothing = f"{unknown} proved nothing"
             invalid = f"{failed - unknown} invalid, " if failed > unknown else ""
             result = f"{invalid}{proved_nothing}"
-        result += f"; showing seed {summary.seed}"
+        if summary.valid is not True:
+            where += f", seed {summary.seed}"
     interrupted = "; interrupted" if summary.interrupted else ""
-    amount = f"{seeds} {'seed' if seeds == 1 else 'seeds'} in {summary.wall_s:.1f} s"
+    amount = f"{counted(seeds, 'seed')} in {summary.wall_s:.1f} s"
     return f"{verdict}  {where}: {amount}, {result}{interrupted}"

@@ -19,8 +19,9 @@ from commands.cli.options import (
     request_from,
     scenario_options,
     system_option,
+    verbose_option,
 )
-from commands.cli.output import finish, print_json
+from commands.cli.output import finish, print_json, print_worlds
 from commands.cli.parameter_types import LIST
 from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
@@ -30,6 +31,7 @@ from harness.errors import RunFailed, UserMistake
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import Store
+from reports.wording import counted
 
 __all__ = ["command"]
 
@@ -50,6 +52,7 @@ SEEDS = 100
 @scenario_options
 @host_options
 @output_options
+@verbose_option
 def command(**values: Any) -> int:
     """Run WORKLOAD and check its history.
 
@@ -78,29 +81,12 @@ def _run(request: Request) -> int:
             worlds += ("local",)
     scenarios = scenarios_from(request, workload=workload, worlds=worlds)
     prepare_worlds(*scenarios, reach=request.reach)
-    store = Store(request.store)
-    start_time = start_time_now()
-    summaries: list[Summary] = []
-    for scenario in scenarios:
-        try:
-            summary = _in_one_world(scenario, request, store, start_time)
-        except RunFailed as failure:
-            if len(scenarios) == 1:
-                raise
-            click.echo(f"reprise: {scenario.world}: {failure}", err=True)
-            summaries.append(
-                Summary(world=scenario.world, valid="unknown").replace(failed=str(failure))
-            )
-            continue
-        summaries.append(summary)
-        finish(summary, quiet=request.json and request.quiet)
-        if summary.interrupted:
-            break
+    summaries = _in_each_world(scenarios, request)
     valid = merge_valid([summary.valid for summary in summaries])
     result: dict[str, Any] = summaries[0]
     if len(scenarios) > 1:
         rows = compare(summaries)
-        if not (request.json and request.quiet):
+        if request.verbose and not (request.json and request.quiet):
             print_comparison(rows)
         result = {"valid": valid, "runs": summaries, "comparison": rows}
     if request.json:
@@ -108,6 +94,36 @@ def _run(request: Request) -> int:
     if any("failed" in summary for summary in summaries):
         return Exit.INTERNAL
     return exit_for(valid, interrupted=any(summary.interrupted for summary in summaries))
+
+
+def _in_each_world(scenarios: list[Scenario], request: Request) -> list[Summary]:
+    """Run the scenarios and print what they came to; after Ctrl-C, those that have ended."""
+    store, start_time = Store(request.store), start_time_now()
+    silent = request.json and request.quiet
+    together = len(scenarios) > 1 and not request.verbose
+    summaries: list[Summary] = []
+    places = [request.subject.describe_nodes(scenario) for scenario in scenarios]
+    try:
+        for number, scenario in enumerate(scenarios):
+            try:
+                summary = _in_one_world(scenario, request, store, start_time)
+            except RunFailed as failure:
+                if len(scenarios) == 1:
+                    raise
+                click.echo(f"reprise: {scenario.world}: {failure}", err=True)
+                unknown = Summary(world=scenario.world, valid="unknown")
+                summaries.append(unknown.replace(failed=str(failure)))
+                continue
+            summaries.append(summary)
+            if summary.is_search:
+                places[number] = counted(summary.seeds, "simulated seed")
+            finish(summary, quiet=silent or together, verbose=request.verbose)
+            if summary.interrupted:
+                break
+    finally:
+        if together and not silent:
+            print_worlds(summaries, places)
+    return summaries
 
 
 def _in_one_world(scenario: Scenario, request: Request, store: Store, start_time: str) -> Summary:

@@ -18,6 +18,7 @@ from commands.cli.options import (
     scenario_options,
     scheduler_option,
     system_option,
+    verbose_option,
 )
 from commands.cli.output import finish, print_json
 from commands.cli.parameter_types import DURATION
@@ -78,6 +79,7 @@ REAL_TIME_SEEDS = 20
 @scheduler_option
 @scenario_options
 @output_options
+@verbose_option
 def command(
     *,
     seeds: int | None,
@@ -142,7 +144,7 @@ def command(
             scheduler=scheduler,
             say=bar.say,
         )
-    finish(summary, quiet=request.json and request.quiet)
+    finish(summary, quiet=request.json and request.quiet, verbose=request.verbose)
     if request.json:
         print_json(summary)
     return exit_for(summary.valid, interrupted=summary.interrupted)

@@ -18,8 +18,8 @@ __all__ = ["compare", "print_comparison"]
 
 _FACTS: Final = (
     ("crash_points_hit", "crash points"),
-    ("replayed_entries", "replayed"),
-    ("replayed_noops", "without effect"),
+    ("replayed_entries", "entries replayed"),
+    ("replayed_noops", "epochs replayed"),
     ("rollbacks_halted", "rollbacks halted"),
     ("acked_sync_writes", "synced writes"),
     ("lost_sync_writes", "lost"),
@@ -87,7 +87,7 @@ def _facts(summary: Summary) -> dict[str, int]:
 
 
 def _cells(row: Mapping[str, Any], shown: Sequence[str]) -> list[str]:
-    facts = [str(row["facts"].get(fact, "-")) for fact in shown]
+    facts = [f"{row['facts'][fact]:,}" if fact in row["facts"] else "-" for fact in shown]
     return [
         row["world"],
         row["verdict"],

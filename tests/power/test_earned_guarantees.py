@@ -74,7 +74,9 @@ def test_a_valid_run_names_what_it_did_not_exercise(more, gaps, tmp_path, capsys
     assert main([*words, "--store", str(tmp_path)]) == 0
     result = reprise.load(tmp_path / "latest")
     lines = capsys.readouterr().out.splitlines()
-    assert [line.split(": ")[1] for line in lines if "not exercised" in line] == gaps
+    missing = [line.split()[:2] for line in lines if "not exercised" in line]
+    assert missing == [["–", gap.split()[0]] for gap in gaps]
+    assert sum("✓" in line for line in lines) == 3 - len(gaps)
     assert result.data.get("not_exercised", []) == gaps
     page = (result.folder / "report.html").read_text()
     assert (f"Not exercised: {'; '.join(gaps)}" in page) is bool(gaps)

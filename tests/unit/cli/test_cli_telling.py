@@ -23,7 +23,7 @@ from reports.totals import USER_FACTS_MAX
         ),
         (
             {"valid": False, "seeds": 1, "seeds_not_valid": [4], "seed": 4},
-            "INVALID  set on sim: 1 seed in 2.5 s, 1 not valid; showing seed 4",
+            "INVALID  set on sim, seed 4: 1 seed in 2.5 s, 1 not valid",
         ),
         (
             {"valid": True, "seeds": 3, "interrupted": True},
@@ -51,7 +51,7 @@ def test_the_result_names_the_options_of_the_system(capsys: pytest.CaptureFixtur
         {"valid": True, "evidence": [], **about, **of_system, "system_options": {"reads": "stale"}}
     )
 
-    assert capsys.readouterr().out.splitlines()[1] == "  options:   reads=stale"
+    assert capsys.readouterr().out.splitlines()[2] == "  options:   reads=stale"
 
 
 class Ids:
@@ -70,7 +70,7 @@ def test_the_numbers_of_a_users_checker_are_listed(capsys: pytest.CaptureFixture
     run = Run(nodes=("n1",), history=[], trace=[], options={}, final_state={})
     judged = judge([Stats(), Ids()], run, stimuli={}, harness_facts={"harness_errors": 0})
     about = {"workload": "ids.py", "world": "sim", "seed": 0, "report": "", "command": ""}
-    print_summary(results(judged, **about))
+    print_summary(results(judged, **about), verbose=True)
 
     lines = [line for line in capsys.readouterr().out.splitlines() if line.startswith("   ")]
     assert lines[:3] == ["     1,234  ids seen", "       0.5  share", "         0  kind 0"]

@@ -1,0 +1,103 @@
+"""What a result says that it proved: only what was exercised, with sums that can be checked."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from commands.campaign.run.simulation import simulate
+from commands.cli.output import WIDTH, finding_lines, guarantee_lines, print_worlds
+from harness.checkers.evidence import EVIDENCE_MAX
+from harness.run_result import Summary
+from harness.scenario import Scenario
+from reports.guarantees import faults_phrase, guarantees
+from workloads.catalogue import WORKLOADS
+
+
+def registry(*, valid: Any = True, **facts: Any) -> Summary:
+    """A run of the registry with these facts."""
+    checkers = {"registry": {"valid": valid}, "durability": {"valid": True}}
+    about = {"workload": "registry", "report": "report.html", "command": "./reprise"}
+    return Summary.of({"valid": valid, "checkers": checkers, "facts": facts, **about})
+
+
+def test_the_evidence_of_several_results_is_summed() -> None:
+    """What none of them exercised has no tick, and one that is unknown adds nothing."""
+    lines = guarantee_lines(
+        [
+            registry(replayed_noops=3000, acked_sync_writes=7, kills=1),
+            registry(replayed_noops=344, power_losses=2),
+            registry(valid="unknown", rollbacks_halted=9),
+        ]
+    )
+
+    assert [" ".join(line.split()) for line in lines] == [
+        "✓ replays of an equal epoch changed nothing 3,344 of 3,344, older epochs included",
+        "– rollbacks halted the replica not exercised",
+        "✓ synced writes survived 7 of 7, through 1 kill and 2 power losses",
+    ]
+
+
+def test_nothing_is_proved_beside_a_failure() -> None:
+    """Not even by the runs that passed."""
+    assert guarantees([registry(replayed_noops=1), registry(valid=False)]) == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("workload", WORKLOADS)
+def test_every_workload_has_a_guarantee_of_its_own(workload: str) -> None:
+    """Its evidence names a fact that its checker reports."""
+    scenario = Scenario(workload=workload, nodes=3, time_limit_s=1.5, rate=40.0, seed=1)
+    own = guarantees([simulate(scenario).results.replace(valid=True)])[:-1]
+
+    assert workload == "registry" or own[0].evidence
+    assert own
+
+
+def test_a_checker_of_a_user_has_a_line_with_its_numbers() -> None:
+    """Its name stands for its guarantee."""
+    checker = {"valid": True, "user_defined": True, "facts": {"ids_seen": 1234}}
+    run = {"valid": True, "checkers": {"ids": checker}, "facts": checker["facts"]}
+
+    assert guarantees([run]) == [("ids found no violation", "1,234 ids seen")]
+
+
+def test_faults_are_counted_without_what_undoes_them() -> None:
+    """One that has no words of its own is named as the world names it."""
+    faults = {"pause": 1, "resume": 1, "heal": 3, "bit-rot": 2}
+
+    assert faults_phrase([registry(kills=2, faults=faults)]) == "2 kills, 1 pause, 2 × bit-rot"
+    assert faults_phrase([registry(kills=0)]) == "no faults"
+
+
+@pytest.mark.parametrize(
+    ("second", "first_line"),
+    [
+        ([registry()], "VALID  registry: 100 simulated seeds, then 3 real processes"),
+        ([registry(valid=False)], "INVALID  registry on "),
+        ([], "passed only with 100 simulated seeds:"),
+    ],
+)
+def test_worlds_are_valid_only_together(
+    second: list[Summary], first_line: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """A world that failed comes first; one that never ended is no pass."""
+    print_worlds([registry(), *second], ["100 simulated seeds", "3 real processes"])
+    lines = capsys.readouterr().out.splitlines()
+
+    assert lines[0].startswith(first_line)
+    assert not any(line.startswith("VALID") for line in lines[1:])
+
+
+@pytest.mark.parametrize("count", [EVIDENCE_MAX - 1, EVIDENCE_MAX])
+def test_a_finding_is_wrapped_and_names_the_limit_that_it_reached(count: int) -> None:
+    """Findings about one entry count one by one, as on the page."""
+    found = {"invariant": "lost", "index": 1, "what": "an element was lost " * 9}
+    checkers = {"set": {"valid": False, "evidence": [found] * count}}
+    lines = finding_lines({"valid": False, "checkers": checkers})
+    text = " ".join(" ".join(lines).split())
+
+    assert max(map(len, lines)) <= WIDTH
+    assert f"and {count - 1} more like it" in text
+    assert ("keeps at most 100 findings" in text) is (count == EVIDENCE_MAX)
