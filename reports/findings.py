@@ -15,6 +15,7 @@ from cluster.reference.machine.kv_requests import KvRequest
 from cluster.trace import Applied, Event, ReadAnswered
 from harness.checkers.finding_order import FindingKind, alike, summary
 from harness.checkers.invariant_names import name_of, named_finding
+from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED
 from harness.history.operation import NEMESIS, Operation
 from reports.operation_context import (
     answer_to,
@@ -49,7 +50,7 @@ _CYCLES: Final = 3
 _SHOWN_FIELDS: Final = frozenset(
     {"what", "summary", "checker", "invariant", "node", "group", "index", "crash_point", "epoch_entry",
      "epoch_row", "time_ns", "times", "alike", "operations", "contradicts", "failed_write", "rows", "rows_differing",
-     "state_hash", "expected_hash", "steps", "cycles", "dot", "svg", "durable_id"}
+     "state_hash", "expected_hash", "steps", "cycles", "dot", "svg", "durable_id", CIRCUMSTANCES}
 )  # fmt: skip
 
 
@@ -157,13 +158,13 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
     what, *sentences = named_finding(str(found.get("what", "no description"))).split("\n")
     if found.get("summary"):
         what, sentences = summary(found), [what.split(";", 1)[0].rstrip(":")]
-    unsynced = unsynced_sentence(crashes)
+    unsynced = unsynced_sentence(crashes) if found.get(UNSYNCED, True) else ""
     rows = [_differing(row) for row in found.get("rows", ())]
     return Card(
         number=number,
         what=what,
         sentences=[*sentences, unsynced] if unsynced else sentences,
-        crashes=crash_sentence(crashes),
+        crashes=found.get(CIRCUMSTANCES) or crash_sentence(crashes),
         checker=str(found.get("checker", "")),
         invariant=name_of(str(found.get("invariant", ""))),
         node=str(found.get("node", "")),

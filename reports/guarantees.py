@@ -37,6 +37,8 @@ _ROWS: Final = (
     ("causal", "the history was causally consistent", "{causal_accesses:operation}"),
     ("unique-ids", "no identifier was returned twice", "{ids_acknowledged:identifier}"),
     ("monotonic", "values never went back", "{monotonic_operations:operation}"),
+    ("revisions", "revisions were unique and rose", "{revisions_seen:revision}"),
+    ("nodes", "all nodes held the same in the end", "{keys_compared:key}"),
     ("durability", "synced writes survived", "{acked_sync_writes} of {acked_sync_writes}"),
 )
 """Checker, its guarantee, and the evidence: ``{fact}`` is a number, ``{fact:noun}`` one with its noun. If

@@ -7,20 +7,23 @@ are those of the workload, except for checkers that need the trace of the refere
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, cast
+from collections.abc import Callable, Collection, Mapping
+from functools import partial
+from typing import Any
 
 import msgspec
 
 from cluster.systems.system import System
-from cluster.worlds.world import Mailbox, World
 from harness.check.run_checker import Linearizability
 from harness.checkers.checker import Checker
+from harness.checkers.objects.counter_sums import CounterSums
+from harness.checkers.objects.revisions import REVISION, Revisions
 from harness.checkers.objects.set_full import SetFull
 from harness.checkers.raft.unexpected_exits import UnexpectedExits
+from harness.checkers.run.circumstances import WithCircumstances
 from harness.checkers.run.crash_facts import CrashFacts
 from harness.checkers.run.logged_errors import LoggedErrors
+from harness.checkers.run.node_agreement import COMPARE, NodeAgreement
 from harness.checkers.run.recovery import Recovery
 from harness.checkers.run.rejoin import Rejoin
 from harness.checkers.run.stats import Stats
@@ -40,151 +43,30 @@ from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.runner.timeouts import ClientTimeouts, RecoveryLimits, recovery_limits
 from workloads.drain import DrainedQueue, drain
+from workloads.system_client import Carry, Clients, NodeCaller, SystemClient, Unsuccessful
+from workloads.system_loads import (
+    SPARE_DELETE,
+    SPARE_WRITE,
+    counter_load,
+    readers,
+    set_load,
+    with_spares,
+)
 
-if TYPE_CHECKING:
-    from cluster.worlds.system.connection import SystemConnection
-
-__all__ = ["ANY_METHODS", "ON_SYSTEMS", "OnSystem", "SystemClient", "on_system", "variant_for"]
+__all__ = [
+    "ANY_METHODS",
+    "ON_SYSTEMS",
+    "Clients",
+    "OnSystem",
+    "SystemClient",
+    "on_system",
+    "variant_for",
+]
 
 RETRY_NS = SECOND_NS // 5
 """Time between two attempts of a final read."""
 LAST_READS_NS = 2 * SECOND_NS
 """How much longer final reads are tried than a system may take to recover."""
-
-READERS = 16
-"""Connections that read many keys at the same time: a slow system would need as long for each read
-of the whole set as for all writes together, times the number of clients.
-"""
-READS_EACH = 20
-"""With fewer keys for each, another connection is not worth opening."""
-REFUSED_READ = 30
-"""How many of the elements that were refused are read, the newest ones: while a node is down there may be
-thousands.
-"""
-
-
-class _Unsuccessful(Exception):
-    """A call did not succeed: `kind` is ``fail`` or ``info``."""
-
-    def __init__(self, kind: Any, words: str) -> None:
-        super().__init__(words)
-        self.kind = kind
-
-
-class _Tried:
-    """Elements that processes have tried to add, for systems that cannot list them."""
-
-    def __init__(self) -> None:
-        self.sent: dict[Any, None] = {}
-        self.refused: deque[Any] = deque(maxlen=REFUSED_READ)
-
-
-class NodeCaller:
-    """One process's connection to its node."""
-
-    def __init__(self, world: World, node: str, timeouts: ClientTimeouts, tried: _Tried) -> None:
-        self.node = node
-        self.tried = tried
-        self._world = world
-        self._connection = self._connect()
-        self._timeouts = timeouts
-
-    async def ask(self, method: str, *arguments: Any, reads: bool = False) -> Any:
-        """Call a method of the client and return its result.
-
-        With `reads` the call changes nothing, so an unknown outcome is a failure.
-        """
-        return await self._ask(self._connection, method, arguments, reads=reads)
-
-    async def read_all(self, keys: Sequence[str]) -> list[Any]:
-        """Read many keys over several connections. Raises what the first failed read raises."""
-        readers = max(1, min(READERS, len(keys) // READS_EACH))
-        if readers == 1:
-            return [await self.ask("read", key, reads=True) for key in keys]
-        found: dict[str, Any] = {}
-        failed: list[Exception] = []
-        ended: Mailbox[None] = self._world.mailbox()
-
-        async def read(part: Sequence[str]) -> None:
-            connection = self._connect()
-            try:
-                for key in part:
-                    if failed:
-                        break
-                    found[key] = await self._ask(connection, "read", (key,), reads=True)
-            except Exception as error:  # noqa: BLE001 - raised again below
-                failed.append(error)
-            finally:
-                connection.close()
-                ended.put(None)
-
-        for number in range(readers):
-            self._world.spawn(read(keys[number::readers]))
-        for _ in range(readers):
-            await ended.get(None)
-        if failed:
-            raise failed[0]
-        return [found[key] for key in keys]
-
-    async def _ask(
-        self, connection: SystemConnection, method: str, arguments: Sequence[Any], *, reads: bool
-    ) -> Any:
-        began_ns = self._now_ns()
-        timeout_ns = self._timeouts.of_call(self.node, began_ns)
-        reply = await connection.invoke(method, arguments, timeout_ns)
-        took_ns = self._now_ns() - began_ns
-        self._timeouts.record(self.node, took_ns, succeeded=reply.status == "ok")
-        if reply.status == "ok":
-            return reply.value
-        definite = reply.definite or reads
-        raise _Unsuccessful("fail" if definite else "info", f"{reply.code}: {reply.message}")
-
-    def _connect(self) -> SystemConnection:
-        return cast("SystemConnection", self._world.connect(self.node))
-
-    def _now_ns(self) -> int:
-        """Return the time, which only the timeouts of final operations depend on."""
-        return self._world.now_ns() if self._timeouts.is_final else 0
-
-    def close(self) -> None:
-        """Close the connection."""
-        self._connection.close()
-
-
-Carry = Callable[[NodeCaller, Operation], Awaitable[Any]]
-"""Carries out an operation and returns the value of its completion."""
-
-
-class SystemClient:
-    """Carries out operations by calls of a system's client. See `harness.runner.client.Client`."""
-
-    def __init__(
-        self, carry: Carry, timeout_ns: int | ClientTimeouts, caller: NodeCaller | None = None
-    ) -> None:
-        self._carry = carry
-        self._timeouts = ClientTimeouts(timeout_ns) if isinstance(timeout_ns, int) else timeout_ns
-        self._caller = caller
-        self._tried = _Tried()
-
-    async def open(self, world: World, node: str, process: int) -> SystemClient:
-        """See `Client`."""
-        caller = NodeCaller(world, node, self._timeouts, self._tried)
-        return SystemClient(self._carry, self._timeouts, caller)
-
-    async def invoke(self, operation: Operation) -> Operation:
-        """See `Client`."""
-        assert self._caller is not None, "open it first"
-        try:
-            value = await self._carry(self._caller, operation)
-        except _Unsuccessful as outcome:
-            return operation.completed(outcome.kind, error=str(outcome), node=self._caller.node)
-        completed = operation.completed("ok", node=self._caller.node)
-        return msgspec.structs.replace(completed, value=value)
-
-    def close(self) -> None:
-        """See `Client`."""
-        if self._caller is not None:
-            self._caller.close()
 
 
 async def _register(caller: NodeCaller, operation: Operation) -> Any:
@@ -194,7 +76,7 @@ async def _register(caller: NodeCaller, operation: Operation) -> Any:
     if operation.f == "write":
         await caller.ask("write", key, value)
     elif await caller.ask("cas", key, *value) is False:
-        raise _Unsuccessful("fail", "another value was found")
+        raise Unsuccessful("fail", "another value was found")
     return operation.value
 
 
@@ -223,7 +105,7 @@ async def _set_of_keys(caller: NodeCaller, operation: Operation) -> Any:
         caller.tried.sent[element] = None
         try:
             await caller.ask("write", f"e{element}", element)
-        except _Unsuccessful as outcome:
+        except Unsuccessful as outcome:
             if outcome.kind == "fail":
                 del caller.tried.sent[element]
                 caller.tried.refused.append(element)
@@ -260,6 +142,18 @@ async def _any(caller: NodeCaller, operation: Operation) -> Any:
     return operation.value if result is None else result
 
 
+async def _or_hook(carry: Carry, caller: NodeCaller, operation: Operation) -> Any:
+    """Carry out an operation that optional methods add to a workload, or one of its own."""
+    if operation.f == COMPARE:
+        return await caller.compare()
+    if operation.f == REVISION:
+        return await caller.ask("newest_revision", reads=True)
+    if operation.f in (SPARE_WRITE, SPARE_DELETE):
+        await caller.ask("write" if operation.f == SPARE_WRITE else "delete", *operation.value)
+        return operation.value
+    return await carry(caller, operation)
+
+
 def _isolation(promise: str) -> Checker:
     from harness.checkers.transactions.judge import Isolation  # noqa: PLC0415 - loads numpy
 
@@ -277,10 +171,8 @@ def _elements(promise: str) -> Checker:
 
 
 def _count(promise: str) -> Checker:
-    from harness.check.run_checker import LinearizableObject  # noqa: PLC0415 - loads numpy
-
     _check_promise(promise, ("linearizable",))
-    return LinearizableObject("counter")
+    return CounterSums()
 
 
 def _deliveries(promise: str) -> Checker:
@@ -304,7 +196,8 @@ class OnSystem(msgspec.Struct, frozen=True, kw_only=True):
     checker of a promise, and raises UserMistake for an unknown one; it takes the place of the
     workload's checkers with the same name and of those in `without` (None: the workload has its
     own). `fixed` are options that take the place of drawn ones, `least` the smallest values to draw.
-    `final` returns final operations that end within a time, in place of the workload's.
+    `final` returns final operations that end within a time, in place of the workload's; otherwise those
+    only read. `load` takes the place of the workload's load.
     """
 
     methods: tuple[str, ...]
@@ -317,6 +210,7 @@ class OnSystem(msgspec.Struct, frozen=True, kw_only=True):
     least: Mapping[str, int] = {}
     may_fail: tuple[str, ...] = ()
     final: Callable[[int], Generatorish] | None = None
+    load: Callable[[Mapping[str, Any]], Generatorish] | None = None
 
 
 ANY_METHODS = OnSystem(methods=(), carry=_any)
@@ -338,6 +232,7 @@ _SET = OnSystem(
     promise="linearizable",
     checker=_elements,
     stimuli={"elements_stable": 1},
+    load=set_load,
 )
 
 ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
@@ -356,7 +251,9 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
             carry=_counter,
             promise="linearizable",
             checker=_count,
+            without=("linearizable",),
             stimuli={"counter_reads": 1},
+            load=counter_load,
         ),
     ),
     "queue": (
@@ -422,12 +319,13 @@ def on_system(
     first_start_ns: int,
     nodes: int,
     limits: RecoveryLimits | None = None,
+    clients: Clients | None = None,
 ) -> tuple[Workload, tuple[str, ...]]:
     """Return `workload` for a system that promises `promise`, and the names of the checkers that
     step aside because they need the trace of the reference cluster.
 
     `limits` are the times in which it must recover; by default they follow from `first_start_ns`, the
-    time of its first start.
+    time of its first start. With `clients` the workload gets readers, and what their methods allow.
     """
     limits = limits or recovery_limits(System, first_start_ns)
     timeouts = ClientTimeouts(timeout_ns) if isinstance(timeout_ns, int) else timeout_ns
@@ -440,13 +338,13 @@ def on_system(
     stimuli = variant.stimuli or workload.stimuli
     if variant.checker is not None:
         judge = variant.checker(promise)
-        kept[judge.name] = judge
+        kept[judge.name] = WithCircumstances(judge)
         if judge.name == "linearizable":  # whatever the object is
             stimuli = {"operations_judged": 1}
     kept |= {
         "crashes": CrashFacts(),
         "errors": UnexpectedExits(),
-        "stats": Stats(variant.may_fail),
+        "stats": Stats((*variant.may_fail, SPARE_WRITE, SPARE_DELETE, REVISION, COMPARE)),
         "log": LoggedErrors(),
     }
     kept["availability"] = Recovery(limits.serve_ns)
@@ -460,7 +358,41 @@ def on_system(
         final_generator=generator(_last_reads(final, nodes, limits.serve_ns)),
         stimuli=stimuli,
     )
-    return adapted, aside
+    if clients is None or variant.checker is None:
+        return adapted, aside
+    reads = final if variant.final is None and workload.options.get("read_percent") else None
+    return _with_hooks(adapted, variant, clients, timeouts, reads=reads, nodes=nodes), aside
+
+
+def _with_hooks(
+    workload: Workload,
+    variant: OnSystem,
+    clients: Clients,
+    timeouts: ClientTimeouts,
+    *,
+    reads: Generatorish,
+    nodes: int,
+) -> Workload:
+    """Return `workload` with a reader at each node if there are `reads`, and with the operations and checkers
+    of revisions and of what nodes hold if the client has their methods.
+    """
+    load = workload.generator if variant.load is None else variant.load(workload.options)
+    compares = "local_state" in clients.methods and nodes > 1
+    checkers: list[Checker] = [NodeAgreement()] if compares else []
+    if "newest_revision" in clients.methods:
+        checkers.append(WithCircumstances(Revisions()))
+    clients = msgspec.structs.replace(clients, readers=0 if reads is None else nodes)
+    own_threads = range(clients.threads, clients.threads + nodes)
+    return msgspec.structs.replace(
+        workload,
+        client=SystemClient(partial(_or_hook, variant.carry), timeouts, clients=clients),
+        generator=on_threads(
+            range(clients.threads), with_spares(load, clients.methods) if checkers else load
+        ),
+        readers=workload.readers if reads is None else on_threads(own_threads, readers(reads)),
+        epilogue=on_threads([0], {"f": COMPARE}) if compares else workload.epilogue,
+        checkers=(*workload.checkers, *checkers),
+    )
 
 
 def _last_reads(final: Generatorish, nodes: int, recovery_ns: int) -> Generatorish:

@@ -28,10 +28,10 @@ from cluster.systems.system import Node, System
 __all__ = ["PROTOCOLS", "Description", "described"]
 
 
-def _redis(node: Node, _options: Mapping[str, Any]) -> Any:
+def _redis(node: Node, options: Mapping[str, Any]) -> Any:
     from cluster.systems.redis_client import KeyValueClient  # noqa: PLC0415 - one protocol is used
 
-    return KeyValueClient(node)
+    return KeyValueClient(node, value_bytes=options.get("value_bytes", 0))
 
 
 def _postgresql(node: Node, _options: Mapping[str, Any]) -> Any:
@@ -123,7 +123,8 @@ class _Described(System):
         return self._filled(self.description.client, node)
 
     def _filled(self, words: Sequence[str], node: Node) -> list[str]:
-        return [filled(word, node, {"here": self.here, **self.options}) for word in words]
+        load = {"value_bytes": self.value_bytes, "slow": str(self.slow).lower()}
+        return [filled(word, node, {"here": self.here, **load, **self.options}) for word in words]
 
 
 class _WithProtocol(_Described):
@@ -151,7 +152,9 @@ class _WithProtocol(_Described):
         return client
 
     def _client(self, node: Node) -> Any:
-        return PROTOCOLS[self.description.protocol][1](node, self.options)
+        return PROTOCOLS[self.description.protocol][1](
+            node, {**self.options, "value_bytes": self.value_bytes}
+        )
 
 
 def described(text: str, path: Path) -> type[System]:
@@ -183,7 +186,7 @@ def described(text: str, path: Path) -> type[System]:
         "port": found.port or (PROTOCOLS[found.protocol][0] if found.protocol else 0),
         "options": found.options,
         "unknown_placeholders": unknown_placeholders(
-            [*words, *found.environment.values()], options
+            [*words, *found.environment.values()], [*options, "value_bytes", "slow"]
         ),
     }
     same = ("nodes", "user", "install", "image", "dockerfile", "promises", "source")

@@ -1,16 +1,18 @@
 """etcd 3.4 and later, through its JSON gateway: ``-o reads=serializable`` for stale reads.
 
-Needs httpx: ``pip install 'reprise-harness[systems]'``.
+The client speaks HTTP itself: a library takes more processor time for a request than etcd does.
 """
 
 from __future__ import annotations
 
 import asyncio
+import json
 from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
+from contextlib import aclosing
 from typing import Any
 
-from cluster.systems.shipped import Shipped
+from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
 
 __all__ = ["Client", "Etcd"]
@@ -24,6 +26,9 @@ _VARIABLES = {
     "ETCD_EXPERIMENTAL_COMPACTION_BATCH_LIMIT": "compaction_batch",
 }
 """Variable -> its option; 0 leaves etcd's default. A release ignores a variable that it lacks, but no flag."""
+
+_BALLAST = 100
+"""With the option ``slow``, each write first compares so many keys so many times."""
 
 
 class Etcd(Shipped):
@@ -65,55 +70,65 @@ class Etcd(Shipped):
         return {name: str(value) for name, value in values.items() if value}
 
     async def ready(self, node: Node) -> None:
-        client = Client(node)
-        try:
+        async with aclosing(Client(node)) as client:
             if not (await client.ask("maintenance/status", {})).get("leader"):
                 raise ConnectionError("there is no leader")
-        finally:
-            await client.aclose()
+
+    async def setup(self, nodes: Sequence[Node]) -> None:
+        if self.slow:
+            puts = [{"request_put": {"key": _text(f"b/{one}")}} for one in range(_BALLAST)]
+            async with aclosing(Client(nodes[0])) as client:
+                await client.ask("kv/txn", {"success": puts})
 
     async def leader(self, nodes: Sequence[Node]) -> str:
-        return next(filter(None, await asyncio.gather(*map(_leads, nodes))), "")
+        return await named_by_most(_leader, nodes)
 
     def client(self, node: Node) -> Client:
-        return Client(node, serializable=self.options["reads"] == "serializable")
+        stale = self.options["reads"] == "serializable"
+        return Client(node, serializable=stale, value_bytes=self.value_bytes, slow=self.slow)
 
 
-async def _leads(node: Node) -> str:
-    """Return the name of `node` if it is the leader, else ``""``."""
-    client = Client(node)
-    try:
-        status = await client.ask("maintenance/status", {}, timeout_s=0.4)
-    except Exception:  # noqa: BLE001 - it is down or cut off
-        return ""
-    finally:
-        await client.aclose()
-    return node.name if status.get("leader") == status["header"]["member_id"] else ""
+async def _leader(node: Node) -> str:
+    """Return the name of the leader that `node` knows."""
+    async with aclosing(Client(node)) as client:
+        leader = (await client.ask("maintenance/status", {})).get("leader")
+        members = (await client.ask("cluster/member/list", {}))["members"]
+    return next((one["name"] for one in members if one["ID"] == leader), "")
 
 
 class Client:
-    """Talks to one node."""
+    """Talks to one node. Writes return their revision."""
 
-    def __init__(self, node: Node, *, serializable: bool = False) -> None:
-        import httpx  # noqa: PLC0415 - an extra
-
-        self._http = httpx.AsyncClient(
-            base_url=f"http://{node.address}:{node.port}/v3/",
-            trust_env=False,
-            verify=False,  # noqa: S501 - without TLS; loading certificates takes longer than a request
-            timeout=None,  # noqa: S113 - the harness cancels
-        )
+    def __init__(
+        self, node: Node, *, serializable: bool = False, value_bytes: int = 0, slow: bool = False
+    ) -> None:
+        self._node = node
+        self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
         self._reads = {"serializable": serializable}
+        self._value_bytes = value_bytes
+        always = {**_below("b"), "target": "VERSION", "result": "GREATER", "version": 0}
+        self._guards = [always] * _BALLAST if slow else []
 
     async def aclose(self) -> None:
         """Close the connection."""
-        await self._http.aclose()
+        if self._streams is not None:
+            self._streams[1].close()
 
     async def ask(self, what: str, body: dict[str, Any], timeout_s: float | None = None) -> Any:
         """Send a request and return the answer. Raises Fail if it certainly had no effect."""
-        reply = await self._http.post(what, json=body, timeout=timeout_s)
-        answer = reply.json()
-        if reply.status_code == 200:
+        if self._streams is None or self._streams[0].at_eof():
+            await self.aclose()
+            try:
+                self._streams = await asyncio.open_connection(self._node.address, self._node.port)
+            except OSError as error:
+                raise Fail(str(error)) from error
+        reader, writer = self._streams
+        text = json.dumps(body)
+        head = f"POST /v3/{what} HTTP/1.1\r\nHost: etcd\r\nContent-Length: {len(text)}"
+        writer.write(f"{head}\r\n\r\n{text}".encode())
+        async with asyncio.timeout(timeout_s):
+            succeeded, answer = await _response(reader)
+        if succeeded:
             return answer
         message = answer.get("message", str(answer))
         raise Fail(message) if any(one in message for one in _DEFINITE) else RuntimeError(message)
@@ -123,35 +138,71 @@ class Client:
         found = (await self.ask("kv/range", {"key": _text(key), **self._reads})).get("kvs")
         return int(b64decode(found[0]["value"])) if found else None
 
-    async def write(self, key: str, value: int) -> None:
+    async def write(self, key: str, value: int) -> int:
         """Set `key`."""
-        await self.ask("kv/put", {"key": _text(key), "value": _text(value)})
+        if self._guards:
+            return _revision(await self._commit([self._put(key, value)]))
+        return _revision(await self.ask("kv/put", self._put(key, value)["request_put"]))
 
-    async def cas(self, key: str, old: int, new: int) -> None:
+    async def cas(self, key: str, old: int, new: int) -> int:
         """Replace `old` by `new`."""
-        compare = {"key": _text(key), "target": "VALUE", "value": _text(old)}
-        put = {"request_put": {"key": _text(key), "value": _text(new)}}
-        if not (await self.ask("kv/txn", {"compare": [compare], "success": [put]})).get(
-            "succeeded"
-        ):
-            raise Fail("another value was found")
+        same = {**self._put(key, old)["request_put"], "target": "VALUE"}
+        return _revision(await self._commit([self._put(key, new)], same))
 
-    async def add(self, element: int) -> None:
+    async def delete(self, key: str) -> int | None:
+        """Remove `key`; there is no new revision if it does not exist."""
+        answer = await self.ask("kv/deleterange", {"key": _text(key)})
+        return _revision(answer) if int(answer.get("deleted", 0)) else None
+
+    async def add(self, element: int) -> int:
         """Add an element to the set: a key below ``e/``."""
-        await self.write(f"e/{element}", element)
+        return await self.write(f"e/{element}", element)
 
     async def elements(self) -> list[int]:
         """Return the set."""
-        keys = {"key": _text("e/"), "range_end": _text("e0"), **self._reads}
-        return [
-            int(b64decode(one["value"]))
-            for one in (await self.ask("kv/range", keys)).get("kvs", [])
+        return _numbers(await self.ask("kv/range", self._listing("e")))
+
+    async def txn(self, operations: list[list[Any]]) -> list[list[Any]]:
+        """Read and append to lists in one transaction; each element is a key below its list."""
+        requests = [
+            {"request_range": self._listing(f"l{key}")}
+            if f == "r"
+            else self._put(f"l{key}/{value}", value)
+            for f, key, value in operations
         ]
+        answers = (await self._commit(requests))["responses"]
+        return [
+            [f, key, _numbers(answer["response_range"]) if f == "r" else value]
+            for (f, key, value), answer in zip(operations, answers, strict=True)
+        ]
+
+    async def newest_revision(self) -> int:
+        """Return the revision of the store."""
+        return _revision(await self.ask("kv/range", {"key": _text("none")}))
+
+    async def local_state(self) -> dict[str, Any]:
+        """Return the member's own revision, and its keys with revision, version and value."""
+        every = {"key": _text("\0"), "range_end": _text("\0"), "keys_only": self._value_bytes > 0}
+        answer = await self.ask("kv/range", {**every, "serializable": True})
+        keys = {b64decode(one.pop("key")).decode(): one for one in answer.get("kvs", [])}
+        return {**keys, "revision": _revision(answer)}
+
+    def _put(self, key: str, value: int) -> dict[str, Any]:
+        padded = str(value).ljust(self._value_bytes)
+        return {"request_put": {"key": _text(key), "value": _text(padded)}}
+
+    def _listing(self, folder: str) -> dict[str, Any]:
+        return {**_below(folder), **self._reads, "keys_only": True}
+
+    async def _commit(self, requests: list[Any], *conditions: Any) -> Any:
+        body = {"compare": [*self._guards, *conditions], "success": requests}
+        if not (answer := await self.ask("kv/txn", body)).get("succeeded"):
+            raise Fail("another value was found")
+        return answer
 
     async def compact(self) -> None:
         """Drop all revisions but the newest."""
-        newest = (await self.ask("kv/range", {"key": _text("none")}))["header"]["revision"]
-        await self.ask("kv/compaction", {"revision": newest})
+        await self.ask("kv/compaction", {"revision": await self.newest_revision()})
 
     async def defragment(self) -> None:
         """Write the node's database anew."""
@@ -164,6 +215,35 @@ class Client:
         if not others:
             raise Fail("there is no other member")
         await self.ask("maintenance/transfer-leadership", {"targetID": min(others)})
+
+
+async def _response(reader: asyncio.StreamReader) -> tuple[bool, Any]:
+    """Read a response; return whether its status is 200, and its JSON."""
+    head = (await reader.readuntil(b"\r\n\r\n")).lower()
+    if length := head.partition(b"\ncontent-length:")[2].partition(b"\r")[0]:
+        parts = [await reader.readexactly(int(length))]
+    else:
+        parts = []
+        while size := int(await reader.readuntil(b"\r\n"), 16):
+            parts.append((await reader.readexactly(size + 2))[:-2])
+        while await reader.readuntil(b"\r\n") != b"\r\n":
+            pass  # trailers
+    return head.split()[1] == b"200", json.loads(b"".join(parts))
+
+
+def _revision(answer: Any) -> int:
+    return int(answer["header"]["revision"])
+
+
+def _below(folder: str) -> dict[str, str]:
+    return {"key": _text(f"{folder}/"), "range_end": _text(f"{folder}0")}
+
+
+def _numbers(listing: Any) -> list[int]:
+    """Return the numbers with which keys end, in the order of their writes; those of one transaction rise."""
+    found = listing.get("kvs", [])
+    pairs = [(int(one["mod_revision"]), int(b64decode(one["key"]).split(b"/")[1])) for one in found]
+    return [number for _, number in sorted(pairs)]
 
 
 def _text(value: object) -> str:

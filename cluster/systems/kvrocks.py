@@ -17,6 +17,7 @@ class Kvrocks(Redis):
 
     port = 6666
     options = {"sync": ("yes", "no")}
+    maintenance = ()
     unsafe = {"sync": ("no",)}
     source = "https://github.com/apache/kvrocks/blob/unstable/kvrocks.conf"
     install = "micromamba install -c conda-forge kvrocks"

@@ -24,7 +24,7 @@ cp -a "$made/db" "$1/db"
 
 _TABLES = (
     "create database reprise",
-    "create table reprise.registers (k varchar(64) primary key, v int)",
+    "create table reprise.registers (k varchar(255) primary key, v int)",
     "create table reprise.elements (v int primary key)",
     "create table reprise.lists (k int primary key, v mediumtext not null)",
 )

@@ -10,8 +10,9 @@ import asyncio
 from collections.abc import Sequence
 from struct import pack, unpack_from
 from typing import Any
+from uuid import UUID, uuid4
 
-from cluster.systems.shipped import Shipped
+from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
 
 __all__ = ["Client", "MongoDB"]
@@ -34,7 +35,8 @@ class MongoDB(Shipped):
     nodes = 3
     port = 27017
     options = {"w": ("majority", 1)}
-    promises = {"set": "durable"}
+    promises = {"set": "durable", "append": "snapshot-isolation"}
+    maintenance = ("hand_over",)
     unsafe = {"w": (1,)}
     source = "https://www.mongodb.com/docs/manual/reference/write-concern/"
     install = "micromamba install -c conda-forge mongodb"
@@ -69,9 +71,15 @@ class MongoDB(Shipped):
         client.close()
         for node in nodes:
             await _until_elected(node)
+        client = await self.client(nodes[0])
+        await client.ask({"create": "lists", "writeConcern": {"w": len(nodes)}})
+        client.close()
 
     async def leader(self, nodes: Sequence[Node]) -> str:
-        return (await _primary(nodes[0])).name
+        async def known(node: Node) -> str:
+            return (await _primary(node)).name
+
+        return await named_by_most(known, nodes)
 
     async def client(self, node: Node) -> Client:
         client = Client(self.options["w"], member=node)
@@ -90,9 +98,10 @@ async def _state(node: Node) -> dict[str, Any]:
 
 
 async def _until_elected(node: Node) -> None:
-    """Wait until `node` knows a primary. Raises TimeoutError."""
+    """Wait until `node` knows a primary, or takes writes itself. Raises TimeoutError."""
     for _ in range(_ELECTION_TRIES):
-        if (await _state(node)).get("primary"):
+        state = await _state(node)
+        if state["isWritablePrimary"] or state.get("primary") not in (None, state.get("me")):
             return
         await asyncio.sleep(0.1)
     raise TimeoutError("no primary was elected")
@@ -118,6 +127,7 @@ class Client:
         """
         self._concern = {"w": acknowledged_by, "j": True}
         self._member = member
+        self._session, self._transactions = uuid4(), 0
         self._deposed = False
         """Whether the connected member is not the primary any more."""
 
@@ -191,6 +201,38 @@ class Client:
             found += cursor["nextBatch"]
         return [one["_id"] for one in found]
 
+    async def txn(self, operations: list[list[Any]]) -> list[list[Any]]:
+        """Read and append to lists in one transaction, on a snapshot."""
+        self._transactions += 1
+        inside = {
+            "lsid": {"id": self._session},
+            "txnNumber": self._transactions,
+            "autocommit": False,
+        }
+        first = {"startTransaction": True, "readConcern": {"level": "snapshot"}}
+        done: list[list[Any]] = []
+        for f, key, value in operations:
+            push = {"q": {"_id": key}, "u": {"$push": {"v": value}}, "upsert": True}
+            read = {"find": "lists", "filter": {"_id": key}}
+            command = read if f == "r" else {"update": "lists", "updates": [push]}
+            try:
+                reply = await self.ask({**command, **inside, **({} if done else first)})
+            except RuntimeError as error:  # it is never committed
+                raise Fail(str(error)) from error
+            lists = [one["v"] for one in reply["cursor"]["firstBatch"]] if f == "r" else [value]
+            done.append([f, key, lists[0] if lists else []])
+        try:
+            await self.ask(
+                {"commitTransaction": 1, **inside, "writeConcern": self._concern}, "admin"
+            )
+        except Fail as error:  # the primary may have stepped down after the commit
+            raise RuntimeError(str(error)) from error
+        return done
+
+    async def hand_over(self) -> None:
+        """Let the primary step down."""
+        await self.ask({"replSetStepDown": 2, "secondaryCatchUpPeriodSecs": 1}, "admin")
+
     async def _update(self, query: dict[str, Any], value: int, *, upsert: bool) -> int:
         """Return how many documents matched."""
         change = {"q": query, "u": {"$set": {"v": value}}, "upsert": upsert}
@@ -214,6 +256,8 @@ def _element(name: bytes, value: Any) -> bytes:
     if isinstance(value, str):
         text = value.encode() + b"\0"
         return b"\x02" + name + pack("<i", len(text)) + text
+    if isinstance(value, UUID):
+        return b"\x05" + name + pack("<iB", 16, 4) + value.bytes
     if isinstance(value, dict):
         return b"\x03" + name + _document(value)
     return b"\x04" + name + _document({str(place): one for place, one in enumerate(value)})

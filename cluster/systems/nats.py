@@ -1,17 +1,17 @@
 """NATS with JetStream: the elements of a set are messages of a stream with three replicas.
 
-A server acknowledges a message before it is fsynced, so a power loss of all servers loses it; kills
-do not. So its default faults have no power loss. Needs nats-py: ``pip install 'reprise-harness[systems]'``.
+Before 2.10, and with ``-o sync_interval=2m``, a server acknowledges a message before it is fsynced, so the
+default faults have no power loss. Needs nats-py: ``pip install 'reprise-harness[systems]'``.
 """
 
 from __future__ import annotations
 
 import asyncio
-import json
 from collections.abc import Sequence
+from contextlib import aclosing
 from typing import Any
 
-from cluster.systems.shipped import Shipped
+from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Node
 
 __all__ = ["Client", "Nats"]
@@ -19,18 +19,21 @@ __all__ = ["Client", "Nats"]
 _STREAM = "elements"
 _MARK = f"{_STREAM}.read"
 """The subject of the message that each read publishes first."""
-_PAGE_TIMEOUT_S = 3600
-"""nats-py needs a limit; the harness cancels earlier."""
 _SERVER = """
 server_name: {name}
 listen: "{address}:{port}"
-jetstream {{ store_dir: "{data}" }}
+jetstream {{
+    store_dir: "{data}"
+    sync_interval: "{sync}"
+}}
 cluster {{
     name: reprise
     listen: "{address}:6222"
     routes: [{routes}]
 }}
 """
+_FIT = 'file=$1; shift; "$@" -t -c "$file" || sed -i /sync_interval/d "$file"'
+"""Removes the setting for a release that does not know it."""
 
 
 class Nats(Shipped):
@@ -38,9 +41,14 @@ class Nats(Shipped):
 
     nodes = 3
     port = 4222
+    sizes = (3, 5)
+    options = {"sync_interval": ("always", "2m")}
+    unsafe = {"sync_interval": ("2m",)}
+    maintenance = ("hand_over",)
     promises = {"set": "durable"}
+    recovery_timeout_s = 60  # a stream of 2.9 may stay without a leader for 20 s at a time
     faults = ("kill", "pause", "partition", "upgrade")
-    unpromised = "at a power loss: NATS acknowledges a message before it is fsynced"
+    unpromised = "at a power loss before 2.10, which acknowledges a message before it is fsynced"
     source = "https://docs.nats.io/using-nats/developer/develop_jetstream"
     install = "apt-get install nats-server"
     version = ("nats-server", "--version")
@@ -48,25 +56,33 @@ class Nats(Shipped):
     def prepare(self, node: Node) -> None:
         routes = ", ".join(f'"nats://{peer.address}:6222"' for peer in node.peers)
         places = {"address": node.address, "port": node.port, "data": node.data}
-        node.write("nats.conf", _SERVER.format(name=node.name, routes=routes, **places))
+        sync = self.options.get("sync_interval", "always")
+        text = _SERVER.format(name=node.name, routes=routes, sync=sync, **places)
+        program = self.versions.get(node.version) or "nats-server"
+        words = [program] if isinstance(program, str) else program
+        node.run(["sh", "-c", _FIT, "sh", str(node.write("nats.conf", text)), *words])
 
     def command(self, node: Node) -> Sequence[str]:
         return ["nats-server", "-c", str(node.folder / "nats.conf")]
 
     async def ready(self, node: Node) -> None:
         """Ask for something that only a cluster with a leader answers."""
-        client = await self.client(node)
-        try:
+        async with aclosing(await self.client(node)) as client:
             await client.stream.account_info()
-        finally:
-            await client.aclose()
+
+    async def leader(self, nodes: Sequence[Node]) -> str:
+        return await named_by_most(self._leader, nodes)
+
+    async def _leader(self, node: Node) -> str:
+        async with aclosing(await self.client(node)) as client:
+            return str((await client.stream.stream_info(_STREAM)).cluster.leader or "")
 
     async def setup(self, nodes: Sequence[Node]) -> None:
         """Create the stream. The leader refuses until it has heard of enough servers."""
         from nats.js.errors import APIError  # noqa: PLC0415 - an extra
 
         client = await self.client(nodes[0])
-        subjects, replicas = [f"{_STREAM}.*"], min(3, len(nodes))
+        subjects, replicas = [f"{_STREAM}.*"], min(5, len(nodes))
         try:
             async with asyncio.timeout(self.ready_timeout_s):
                 while True:
@@ -82,7 +98,7 @@ class Nats(Shipped):
             await client.aclose()
 
     async def client(self, node: Node) -> Client:
-        client = Client()
+        client = Client(self.value_bytes)
         await client.connect(node)
         return client
 
@@ -90,9 +106,10 @@ class Nats(Shipped):
 class Client:
     """One connection, which is not made again."""
 
-    def __init__(self) -> None:
+    def __init__(self, value_bytes: int = 0) -> None:
         import nats.aio.client  # noqa: PLC0415 - an extra
 
+        self._value_bytes = value_bytes
         self._connection = nats.aio.client.Client()
         self.stream: Any = self._connection.jetstream()
 
@@ -106,40 +123,34 @@ class Client:
         """Close the connection."""
         await self._connection.close()
 
-    async def add(self, element: int) -> None:
-        """Publish the element under a subject of its own."""
-        await self.stream.publish(f"{_STREAM}.{element}", stream=_STREAM)
+    async def add(self, element: int) -> int:
+        """Publish the element under a subject of its own; return the number of the message."""
+        content = str(element).ljust(self._value_bytes).encode()
+        return int((await self.stream.publish(f"{_STREAM}.{element}", content, stream=_STREAM)).seq)
+
+    async def newest_revision(self) -> int:
+        """Publish a message that is no element, and return its number."""
+        return int((await self.stream.publish(_MARK, stream=_STREAM)).seq)
 
     async def elements(self) -> list[int]:
-        """Return the set: the subjects of the stream, page by page.
+        """Return the set as a consumer gets it; -1 for a message with another content than was sent.
 
-        A server that knows no leader answers from its own copy, which may be old or missing. So a
-        message is published first, and only a copy that has it counts. New subjects push others to
-        the next page, which then repeats them; only a copy that is older than the last would skip some.
+        The consumer's server may have an old copy, so it must get as far as a message that is published first.
         """
-        newest = (await self.stream.publish(_MARK, stream=_STREAM)).seq
-        subjects: set[str] = set()
-        offset = 0
-        while True:
-            page = await self._page(offset)
-            if page["state"]["last_seq"] < newest:
-                raise ConnectionError("a server answered from an old copy of the stream")
-            newest, found = page["state"]["last_seq"], page["state"]["subjects"]
-            subjects.update(found)
-            offset += len(found)
-            if offset >= page["total"]:
-                return sorted(int(subject.rpartition(".")[2]) for subject in subjects - {_MARK})
+        newest, reached, found = await self.newest_revision(), 0, []
+        source = await self.stream.subscribe(f"{_STREAM}.*", stream=_STREAM, ordered_consumer=True)
+        while reached < newest:
+            message = await source.next_msg(timeout=None)
+            reached = message.metadata.sequence.stream
+            if message.subject != _MARK:
+                element = message.subject.rpartition(".")[2]
+                found.append(int(element) if message.data.rstrip() == element.encode() else -1)
+        await source.unsubscribe()
+        return found
 
-    async def _page(self, offset: int) -> Any:
-        """Return the state of the stream with its subjects from `offset` on; nats-py gets the first 100,000 only."""
-        request = json.dumps({"subjects_filter": ">", "offset": offset}).encode()
-        reply = await self._connection.request(
-            f"$JS.API.STREAM.INFO.{_STREAM}", request, timeout=_PAGE_TIMEOUT_S
-        )
-        page = json.loads(reply.data)
-        if "error" in page:
-            raise ConnectionError(page["error"].get("description"))
-        return page
+    async def hand_over(self) -> None:
+        """Let another server lead the stream."""
+        await self._connection.request(f"$JS.API.STREAM.LEADER.STEPDOWN.{_STREAM}", b"")
 
 
 async def _ignore(error: Exception) -> None:

@@ -25,6 +25,10 @@ create table if not exists registers (k text primary key, v int);
 create table if not exists elements (v int primary key);
 create table if not exists lists (k int primary key, v int[] not null);
 """
+_PADDING = """
+alter table {table} add column padding text default repeat('x', {size});
+alter table {table} alter column padding set storage external;
+"""
 _TIMELINE = "select left(pg_walfile_name(pg_current_wal_lsn()), 8) where not pg_is_in_recovery()"
 _READ = "select v from lists where k = $1"
 _APPEND = (
@@ -55,7 +59,13 @@ class PostgreSQL(Shipped):
 
     port = 5432
     user = "nobody"  # it refuses root, and this user is everywhere
-    options = {"synchronous_commit": ("on", "off"), "isolation": tuple(_PROMISES)}
+    options = {
+        "synchronous_commit": ("on", "off"),
+        "isolation": tuple(_PROMISES),
+        "max_wal_size": "1GB",
+    }
+    draws = {"max_wal_size": ("1GB", "2MB")}
+    maintenance = ("checkpoint", "vacuum", "rewrite")
     unsafe = {"synchronous_commit": ("off",)}
     source = "https://www.postgresql.org/docs/current/transaction-iso.html"
     install = "apt-get install postgresql"
@@ -72,7 +82,8 @@ class PostgreSQL(Shipped):
     def command(self, node: Node) -> Sequence[str]:
         commit = f"synchronous_commit={self.options['synchronous_commit']}"
         place = ["-D", f"{node.data}/pg", "-h", node.address, "-p", str(node.port), "-k", ""]
-        return ["postgres", *place, "-c", commit]
+        log = f"max_wal_size={self.options.get('max_wal_size', '1GB')}"
+        return ["postgres", *place, "-c", commit, "-c", log]
 
     async def ready(self, node: Node) -> None:
         client = Client(node, database=DATABASE)
@@ -84,12 +95,12 @@ class PostgreSQL(Shipped):
     async def setup(self, nodes: Sequence[Node]) -> None:
         client = Client(nodes[0], database=DATABASE)
         try:
-            await client.setup()
+            await client.setup(self.value_bytes)
         finally:
             await client.aclose()
 
     async def client(self, node: Node) -> Client:
-        client = Client(node, self.options["isolation"], DATABASE)
+        client = Client(node, self.options["isolation"], DATABASE, slow=self.slow)
         await client.connect()
         return client
 
@@ -98,8 +109,15 @@ class Client:
     """One connection. Serialization failures and deadlocks are definite failures."""
 
     def __init__(
-        self, node: Node, isolation: str = "serializable", database: str = "postgres"
+        self,
+        node: Node,
+        isolation: str = "serializable",
+        database: str = "postgres",
+        *,
+        slow: bool = False,
     ) -> None:
+        """With `slow` a transaction waits in the server before each statement."""
+        self._slow = slow
         self._database = database
         self._node = node
         self._isolation = isolation
@@ -133,10 +151,24 @@ class Client:
         await self.connect()
         await self._connection.fetchval("select pg_promote()")
 
-    async def setup(self) -> None:
-        """Create the tables."""
+    async def setup(self, value_bytes: int = 0) -> None:
+        """Create the tables, whose rows are padded by `value_bytes`."""
         await self.connect()
         await self._connection.execute(_TABLES)
+        for table in ("registers", "elements", "lists") if value_bytes else ():
+            await self._connection.execute(_PADDING.format(table=table, size=value_bytes))
+
+    async def checkpoint(self) -> None:
+        """Write all changed pages, and remove old files of the log."""
+        await self._ask("execute", "checkpoint")
+
+    async def vacuum(self) -> None:
+        """Remove old versions of rows."""
+        await self._ask("execute", "vacuum freeze registers, elements, lists")
+
+    async def rewrite(self) -> None:
+        """Write the tables anew."""
+        await self._ask("execute", "vacuum full registers, elements, lists")
 
     async def read(self, key: str) -> int | None:
         """Return the value of `key`."""
@@ -169,6 +201,8 @@ class Client:
         try:
             async with self._connection.transaction(isolation=self._isolation.replace(" ", "_")):
                 for f, key, value in operations:
+                    if self._slow:
+                        await self._connection.execute("select pg_sleep(0.002)")
                     if f == "r":
                         done.append([f, key, await self._connection.fetchval(_READ, key) or []])
                     else:

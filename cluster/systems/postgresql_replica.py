@@ -28,6 +28,7 @@ class PostgreSQLReplica(PostgreSQL):
         "reads": ("primary", "replica"),
         "synchronous_standby_names": ("", "*"),
     }
+    draws = {}  # a small log is removed before a replica that was down has it
     unsafe = {**PostgreSQL.unsafe, "reads": ("replica",)}
     unpromised = "if an asynchronous replica is promoted"
     source = "https://www.postgresql.org/docs/current/warm-standby.html"

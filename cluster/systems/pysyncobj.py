@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from cluster.systems.shipped import Shipped
+from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
 
 __all__ = ["Client", "PySyncObj"]
@@ -25,6 +25,9 @@ class PySyncObj(Shipped):
     nodes = 3
     port = 4322
     options = {"reads": ("log", "local"), "snapshot_entries": 5000}
+    sizes = (1, 3, 5)
+    draws = {"snapshot_entries": (5000, 50)}
+    maintenance = ("snapshot",)
     faults = ("kill", "pause", "partition", "upgrade")
     unsafe = {"reads": ("local",)}
     unpromised = "at a power loss: PySyncObj never fsyncs"
@@ -44,15 +47,14 @@ class PySyncObj(Shipped):
             raise ConnectionError("it has no leader, or not all of its log")
 
     async def leader(self, nodes: Sequence[Node]) -> str:
-        for node in nodes:
-            leader = str((await _status(node))["leader"])
-            for one in nodes:
-                if leader.startswith(f"{one.address}:"):
-                    return one.name
-        return ""
+        async def known(node: Node) -> str:
+            address = str((await _status(node))["leader"]).partition(":")[0]
+            return next((one.name for one in nodes if one.address == address), "")
+
+        return await named_by_most(known, nodes)
 
     async def client(self, node: Node) -> Client:
-        client = Client(local=self.options["reads"] == "local")
+        client = Client(local=self.options["reads"] == "local", value_bytes=self.value_bytes)
         await client.connect(node)
         return client
 
@@ -69,9 +71,10 @@ async def _status(node: Node) -> Any:
 class Client:
     """A connection to one node."""
 
-    def __init__(self, *, local: bool = False) -> None:
+    def __init__(self, *, local: bool = False, value_bytes: int = 0) -> None:
         """With `local`, reads are answered by the node alone and not through the log."""
         self._local = local
+        self._padding = "x" * value_bytes
 
     async def connect(self, node: Node) -> None:
         """Connect. Raises OSError."""
@@ -97,7 +100,16 @@ class Client:
     async def txn(self, operations: list[list[Any]]) -> Any:
         """Carry out a transaction."""
         reads = all(f == "r" for f, _, _ in operations)
-        return (await self.ask({"txn": operations, "local": reads and self._local}))["txn"]
+        request = {"txn": operations, "local": reads and self._local}
+        return (await self.ask(request if reads else {**request, "padding": self._padding}))["txn"]
+
+    async def local_state(self) -> Any:
+        """Return the node's own keys and values."""
+        return (await self.ask({"state": True}))["state"]
+
+    async def snapshot(self) -> None:
+        """Let the node take a snapshot."""
+        await self.ask({"snapshot": True})
 
     async def read(self, key: str) -> Any:
         """Return the value of `key`."""

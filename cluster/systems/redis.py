@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from typing import Any
 
@@ -23,7 +22,9 @@ class Redis(Shipped):
     """A server with an append-only file."""
 
     port = 6379
-    options = {"appendfsync": ("always", "everysec", "no")}
+    options = {"appendfsync": ("always", "everysec", "no"), "rewrite_at": "64mb"}
+    draws = {"rewrite_at": ("64mb", "16kb")}
+    maintenance: Sequence[str] = ("rewrite_log",)
     unsafe = {"appendfsync": ("everysec", "no")}
     source = "https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/"
     install = "apt-get install redis-server"
@@ -33,7 +34,8 @@ class Redis(Shipped):
     def command(self, node: Node) -> Sequence[str]:
         words = (
             f"redis-server --bind {node.address} --port {node.port} --protected-mode no --appendonly yes "
-            f"--appendfsync {self.options['appendfsync']}"
+            f"--appendfsync {self.options['appendfsync']} "
+            f"--auto-aof-rewrite-min-size {self.options.get('rewrite_at', '64mb')}"
         )
         return [*words.split(), "--dir", str(node.data), "--save", ""]
 
@@ -45,7 +47,7 @@ class Redis(Shipped):
             await client.aclose()
 
     async def client(self, node: Node) -> Client:
-        client = Client(node)
+        client = Client(node, value_bytes=self.value_bytes)
         await client.connect()
         return client
 
@@ -55,7 +57,7 @@ class Client(KeyValueClient):
 
     async def cas(self, key: str, old: Any, new: Any) -> None:
         """Replace `old` by `new`."""
-        if not await self.ask("EVAL", _CAS, 1, key, json.dumps(old), json.dumps(new)):
+        if not await self.ask("EVAL", _CAS, 1, key, self._stored(old), self._stored(new)):
             raise Fail("another value was found")
 
     async def add(self, element: int) -> None:
@@ -82,6 +84,10 @@ class Client(KeyValueClient):
         """Remove and return the first element of the queue; None if there is none."""
         element = await self.ask("LPOP", "queue")
         return None if element is None else int(element)
+
+    async def rewrite_log(self) -> None:
+        """Begin to replace the append-only file by a snapshot."""
+        await self.ask("BGREWRITEAOF")
 
     async def txn(self, operations: list[list[Any]]) -> list[list[Any]]:
         """Read and append to lists in one transaction."""

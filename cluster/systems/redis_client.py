@@ -31,8 +31,9 @@ class ErrorReply(RuntimeError):
 class KeyValueClient:
     """A connection to one server. Values are kept as JSON."""
 
-    def __init__(self, node: Node, port: int = 0) -> None:
-        """`port` is that of the node unless given."""
+    def __init__(self, node: Node, port: int = 0, *, value_bytes: int = 0) -> None:
+        """`port` is that of the node unless given. Values are padded to `value_bytes`."""
+        self._value_bytes = value_bytes
         self._address, self._port = node.address, port or node.port
         self._reader: asyncio.StreamReader
         self._writer: asyncio.StreamWriter | None = None
@@ -76,7 +77,10 @@ class KeyValueClient:
 
     async def write(self, key: str, value: Any) -> None:
         """Set `key`."""
-        await self.ask("SET", key, json.dumps(value))
+        await self.ask("SET", key, self._stored(value))
+
+    def _stored(self, value: Any) -> str:
+        return json.dumps(value).ljust(self._value_bytes)
 
     async def _reply(self) -> Any:
         line = await self._reader.readline()

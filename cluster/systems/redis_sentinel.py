@@ -10,6 +10,7 @@ from typing import Any
 
 from cluster.systems.redis import Client, Redis
 from cluster.systems.redis_client import ErrorReply, KeyValueClient
+from cluster.systems.shipped import named_by_most
 from cluster.systems.system import Fail, Node
 
 __all__ = ["ConfirmedClient", "RedisSentinel"]
@@ -22,6 +23,7 @@ dir {data}
 protected-mode no
 appendonly yes
 appendfsync {appendfsync}
+auto-aof-rewrite-min-size {rewrite_at}
 save ""
 repl-diskless-sync-delay 0
 repl-ping-replica-period 1
@@ -52,6 +54,7 @@ class RedisSentinel(Redis):
 
     def prepare(self, node: Node) -> None:
         values = {
+            "rewrite_at": Redis.options["rewrite_at"],
             **self.options,
             "address": node.address,
             "port": node.port,
@@ -81,7 +84,10 @@ class RedisSentinel(Redis):
             raise ConnectionError(f"it is a {role.decode()} without connection to the others")
 
     async def leader(self, nodes: Sequence[Node]) -> str:
-        return (await _primary(nodes[0])).name
+        async def known(node: Node) -> str:
+            return (await _primary(node)).name
+
+        return await named_by_most(known, nodes)
 
     async def client(self, node: Node) -> Client:
         client = ConfirmedClient(await _primary(node), self.options["wait"])

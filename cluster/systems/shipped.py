@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from statistics import mode
 from typing import Any, ClassVar
 
-from cluster.systems.system import System
+from cluster.systems.system import Node, System
 
-__all__ = ["Shipped"]
+__all__ = ["Shipped", "named_by_most"]
+
+_ANSWER_S = 0.4
 
 
 class Shipped(System):
@@ -27,3 +31,10 @@ class Shipped(System):
         ]
         if text := ", or ".join(filter(None, [*cases, self.unpromised])):
             self.source = f"{self.source} (the check exceeds the vendor's promise {text})"
+
+
+async def named_by_most(ask: Callable[[Node], Awaitable[str]], nodes: Sequence[Node]) -> str:
+    """Ask all nodes who leads, and return the most frequent name among those that know one soon."""
+    asked = (asyncio.wait_for(ask(node), _ANSWER_S) for node in nodes)
+    answers = await asyncio.gather(*asked, return_exceptions=True)
+    return mode([name for name in answers if name and isinstance(name, str)] or [""])

@@ -154,6 +154,10 @@ class System(ABC):
     """How long the system may take to serve again after a fault; None: `ready_timeout_s`, or more
     if the first start was slow.
     """
+    value_bytes: int = 0
+    """The option of this name: the size to which a client should pad what it stores."""
+    slow: bool = False
+    """The option of this name: whether a client should make its writes take the server long to apply."""
 
     def __init_subclass__(cls, **more: Any) -> None:
         """Make a tuple of each list of allowed values, and inherit nothing about what `cls` replaces."""

@@ -51,6 +51,7 @@ class Tarantool(Shipped):
 
     port = 3301
     options = {"wal_mode": ("fsync", "write")}
+    maintenance = ("snapshot",)
     unsafe = {"wal_mode": ("write",)}
     source = "https://www.tarantool.io/en/doc/latest/reference/configuration/#cfg-binary-logging-snapshots-wal-mode"
     install = "apt-get install tarantool"
@@ -111,6 +112,10 @@ class Client:
     async def elements(self) -> list[int]:
         """Return the set."""
         return await self._ask(_ELEMENTS)  # type: ignore[no-any-return]
+
+    async def snapshot(self) -> None:
+        """Write all data to a snapshot, and begin a new log."""
+        await self._ask("box.snapshot()")
 
     async def _ask(self, program: str, *arguments: Any) -> Any:
         """Run Lua in the server and return its first result."""

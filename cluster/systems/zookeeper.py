@@ -10,7 +10,7 @@ import logging
 from collections.abc import Sequence
 from typing import Any
 
-from cluster.systems.shipped import Shipped
+from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
 
 __all__ = ["Client", "ZooKeeper"]
@@ -35,7 +35,14 @@ class ZooKeeper(Shipped):
 
     nodes = 3
     port = 2181
-    options = {"reads": ("sync", "local"), "forceSync": ("yes", "no")}
+    sizes = (3, 5)
+    options = {
+        "reads": ("sync", "local"),
+        "forceSync": ("yes", "no"),
+        "snapCount": 0,
+        "preAllocSize": 0,
+    }
+    draws = {"snapCount": (0, 50, 500), "preAllocSize": (0, 64)}
     unsafe = {"reads": ("local",), "forceSync": ("no",)}
     source = "https://zookeeper.apache.org/doc/r3.8.0/zookeeperInternals.html"
     install = "apt-get install zookeeper"
@@ -54,7 +61,8 @@ class ZooKeeper(Shipped):
             "zookeeper.root.logger": "INFO,CONSOLE",
             "zookeeper.log.dir": node.folder,
         }
-        defined = [f"-D{name}={value}" for name, value in settings.items()]
+        settings |= {f"zookeeper.{name}": self.options.get(name) for name in ZooKeeper.draws}
+        defined = [f"-D{name}={value}" for name, value in settings.items() if value]
         main = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
         return [*java.split(), *defined, "-cp", _CLASSES, main, str(node.folder / "zoo.cfg")]
 
@@ -63,13 +71,10 @@ class ZooKeeper(Shipped):
             raise ConnectionError("it has found no leader")
 
     async def leader(self, nodes: Sequence[Node]) -> str:
-        for node in nodes:
-            try:
-                if await asyncio.wait_for(_mode(node), 0.1) == "leader":
-                    return node.name
-            except (OSError, TimeoutError):
-                continue
-        return ""
+        async def claim(node: Node) -> str:
+            return node.name if await _mode(node) == "leader" else ""
+
+        return await named_by_most(claim, nodes)
 
     def setup(self, nodes: Sequence[Node]) -> None:
         client = Client(nodes[0])
@@ -79,7 +84,7 @@ class ZooKeeper(Shipped):
             client.close()
 
     def client(self, node: Node) -> Client:
-        return Client(node, sync=self.options["reads"] == "sync")
+        return Client(node, sync=self.options["reads"] == "sync", value_bytes=self.value_bytes)
 
 
 async def _mode(node: Node) -> str:
@@ -94,13 +99,14 @@ async def _mode(node: Node) -> str:
 
 
 class Client:
-    """A session with one server. Its methods block; none is tried again."""
+    """A session with one server. Its methods block; none is tried again. Writes return their zxid."""
 
-    def __init__(self, node: Node, *, sync: bool = True) -> None:
+    def __init__(self, node: Node, *, sync: bool = True, value_bytes: int = 0) -> None:
         """Connect. With `sync` the server catches up with a quorum before each read."""
         from kazoo.client import KazooClient  # noqa: PLC0415 - an extra
 
         self._sync = sync
+        self._value_bytes = value_bytes
         self._session: Any = KazooClient(f"{node.address}:{node.port}", timeout=4)
         try:
             self._session.start(timeout=1.5)
@@ -113,28 +119,28 @@ class Client:
         self._session.stop()
         self._session.close()
 
-    def create(self, path: str, value: int | None = None) -> None:
+    def create(self, path: str, value: int | None = None) -> int:
         """Create a node of the tree."""
-        self._session.create(path, b"" if value is None else str(value).encode())
+        return int(self._session.create(path, self._stored(value), include_data=True)[1].mzxid)
 
     def read(self, key: str) -> int | None:
         """Return the value of `key`."""
         found = self._found(key)
         return found and found[0]
 
-    def write(self, key: str, value: int) -> None:
+    def write(self, key: str, value: int) -> int:
         """Set `key`, and create it if need be."""
         from kazoo.exceptions import NodeExistsError, NoNodeError  # noqa: PLC0415 - an extra
 
         try:
-            self._session.set(f"/{key}", str(value).encode())
+            return int(self._session.set(f"/{key}", self._stored(value)).mzxid)
         except NoNodeError:
             try:
-                self.create(f"/{key}", value)
+                return self.create(f"/{key}", value)
             except NodeExistsError as error:
                 raise Fail("another client created it") from error
 
-    def cas(self, key: str, old: int, new: int) -> None:
+    def cas(self, key: str, old: int, new: int) -> int:
         """Replace `old` by `new`, if nobody writes between the read and the write."""
         from kazoo.exceptions import BadVersionError  # noqa: PLC0415 - an extra
 
@@ -142,18 +148,35 @@ class Client:
         if found is None or found[0] != old:
             raise Fail("another value was found")
         try:
-            self._session.set(f"/{key}", str(new).encode(), version=found[1])
+            return int(self._session.set(f"/{key}", self._stored(new), version=found[1]).mzxid)
         except BadVersionError as error:
             raise Fail("another client wrote") from error
 
-    def add(self, element: int) -> None:
+    def delete(self, key: str) -> None:
+        """Remove `key`, if it exists."""
+        self._session.delete(f"/{key}", recursive=True)
+
+    def add(self, element: int) -> int:
         """Add an element to the set."""
-        self.create(f"{_ELEMENTS}/{element}")
+        return self.create(f"{_ELEMENTS}/{element}")
 
     def elements(self) -> list[int]:
         """Return the set."""
         self._catch_up()
         return [int(name) for name in self._session.get_children(_ELEMENTS)]
+
+    def newest_revision(self) -> int:
+        """Write something, and return its zxid."""
+        return int(self._session.set("/", b"").mzxid)
+
+    def local_state(self) -> dict[str, Any]:
+        """Return the server's own elements, and its keys with their zxid."""
+        keys = {*self._session.get_children("/")} - {"zookeeper"}
+        zxids = {key: self._session.get(f"/{key}")[1].mzxid for key in keys}
+        return zxids | dict.fromkeys(self._session.get_children(_ELEMENTS), "present")
+
+    def _stored(self, value: int | None) -> bytes:
+        return ("" if value is None else str(value)).ljust(self._value_bytes).encode()
 
     def _found(self, key: str) -> tuple[int, int] | None:
         """Return the value of `key` and its version."""
@@ -169,4 +192,4 @@ class Client:
     def _catch_up(self) -> None:
         """Write something. ZooKeeper's own ``sync`` asks no quorum, so a replaced leader can answer it."""
         if self._sync:
-            self._session.set("/", b"")
+            self.newest_revision()

@@ -20,6 +20,7 @@ from harness.checkers.checker import UNKNOWN, verdict_word
 from harness.checkers.finding_order import alike
 from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.invariant_names import named_cause
+from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED
 from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
 from harness.records.failure_cause import Cause
 from harness.run_result import RunResult, Summary
@@ -87,8 +88,10 @@ def print_summary(summary: Mapping[str, Any], *, verbose: bool = False) -> None:
     """Print the verdict of a run or search, what it proved or found, and what to do next."""
     summary = Summary.of(summary)
     lines = [_headline(summary), *finding_lines(summary), *guarantee_lines([summary])]
-    if summary.valid is False and (files := summary.facts.get(NOT_FSYNCED)):
-        lines += _not_fsynced(files)
+    if files := [path for found in summary.evidence for path in found.get(UNSYNCED, ())]:
+        lines += _not_fsynced(
+            {path: summary.facts.get(NOT_FSYNCED, {}).get(path, 1) for path in files}
+        )
     if len(summary.causes) > (summary.valid is False):
         lines += cause_lines(summary.causes)
     if summary.valid is not True:
@@ -140,6 +143,7 @@ def finding_lines(results: Mapping[str, Any]) -> list[str]:
     for kind in kinds[:FINDINGS_SHOWN]:
         checker = kind.first["checker"]
         text = ("" if checker == STIMULI else f"{checker}: ") + summary_of(kind.first)
+        text += f"; {kind.first[CIRCUMSTANCES]}" if CIRCUMSTANCES in kind.first else ""
         if kind.others:
             cap = f"; {CAPPED}" if is_capped(results, checker) else ""
             text += f" (and {len(kind.others):,} more like it{cap})"

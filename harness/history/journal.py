@@ -79,6 +79,7 @@ class Journal:
             value=operation.value,
             error=operation.error,
             node=operation.node,
+            revision=operation.revision,
         )
         operations.append(recorded)
         self.flush_if_due()

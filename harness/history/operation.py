@@ -28,7 +28,7 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     `index` counts events from 0 and is -1 before the event is recorded. `time_ns` counts from the
     start of the run. `f` names the operation, and `value` is plain data (JSON types; lists, not
     tuples). `error` is why it did not end ``ok``, `node` the node that answered or got the last
-    request.
+    request. `revision` is what a system numbered it with; 0: nothing.
     """
 
     index: int = -1
@@ -39,6 +39,7 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     value: Any = None
     error: str = ""
     node: str = ""
+    revision: int = 0
 
     def completed(
         self, kind: Kind, value: Any = None, *, error: str = "", node: str = ""

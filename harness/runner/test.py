@@ -52,12 +52,13 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True):
     rate and time limit, which `arrange` adds; `final_generator` runs at the end, when all faults
     are healed, and `epilogue` after it. `stimuli` are facts with the smallest value at which a pass
     counts (see `harness.verdict`). `options` are the workload's options including defaults, for the
-    checkers.
+    checkers. `readers` run beside the load, at a pace and on threads of their own.
     """
 
     name: str
     client: Client = NO_CLIENT
     generator: Generatorish
+    readers: Generatorish = NOTHING
     final_generator: Generatorish = NOTHING
     epilogue: Generatorish = NOTHING
     checkers: tuple[Checker, ...] = ()
@@ -111,7 +112,8 @@ def arrange(
     With `outlasts` the load ends `AFTER_FAULTS_NS` after the last of the `exact` faults is done, and the
     limit is for their beginning.
     """
-    load = clients(stagger(round(SECOND_NS / rate_hz), workload.generator))
+    paced = stagger(round(SECOND_NS / rate_hz), workload.generator)
+    load = clients(any_of(paced, workload.readers))
     limited = time_limit(time_limit_ns, any_of(load, nemesis(faults), exact))
     if outlasts:
         rest = [nemesis(sleep(AFTER_FAULTS_NS)), nemesis(sleep(0))]  # each waits for the one before

@@ -4,7 +4,8 @@
 
 It imports nothing of Reprise, so that any environment with some version of the library can run it.
 A request is one line of JSON, ``{"txn": [[f, key, value], ...], "local": false}``, and so is its
-answer: ``{"txn": [...]}`` or ``{"error": "...", "definite": true}``. ``{}`` asks for the status.
+answer: ``{"txn": [...]}`` or ``{"error": "...", "definite": true}``. ``{}`` asks for the status,
+``{"state": true}`` for all that this node holds, and ``{"snapshot": true}`` for a snapshot.
 """
 
 from __future__ import annotations
@@ -43,8 +44,8 @@ class Store(SyncObjConsumer):  # type: ignore[misc]  # the library has no types
         self.values: dict[str, Any] = {}
 
     @replicated  # type: ignore[untyped-decorator]
-    def through_log(self, operations: list[list[Any]]) -> list[list[Any]] | None:
-        """Carry out a transaction on every node."""
+    def through_log(self, operations: list[list[Any]], padding: str = "") -> list[list[Any]] | None:
+        """Carry out a transaction on every node; `padding` only makes its entry larger."""
         return self.carry_out(operations)
 
     def carry_out(self, operations: list[list[Any]]) -> list[list[Any]] | None:
@@ -79,14 +80,19 @@ class Connection(StreamRequestHandler):
 
     def answer(self, request: dict[str, Any]) -> dict[str, Any]:
         """Return the answer to a request."""
-        if not request:
+        if "state" in request:
+            return {"state": self.store.values}
+        if "snapshot" in request:
+            self.raft.forceLogCompaction()
+        if "txn" not in request:
             leader = self.raft.getStatus()["leader"]
             return {"ready": self.raft.isReady(), "leader": leader and str(leader)}
         try:
             if request["local"]:
                 done = self.store.carry_out(request["txn"])
             else:
-                done = self.store.through_log(request["txn"], sync=True, timeout=TIMEOUT_S)
+                padding = request.get("padding", "")
+                done = self.store.through_log(request["txn"], padding, sync=True, timeout=TIMEOUT_S)
         except SyncObjException as error:
             return {"error": str(error.errorCode), "definite": error.errorCode in _DEFINITE}
         if done is None:

@@ -11,7 +11,7 @@ import asyncio
 import itertools
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
@@ -112,7 +112,7 @@ class _Caller:
         raise ClientFails(f"the client's {method} fails without any fault: {reply.message}")
 
 
-_OLD, _NEW = 1, 2
+_OLD, _NEW, _AMOUNT = 1, 2, 7
 
 
 async def _write_old(caller: _Caller, number: int) -> None:
@@ -142,11 +142,14 @@ async def _added(caller: _Caller, number: int) -> int:
 
 
 async def _prepare_increment(_caller: _Caller, _number: int) -> list[Any]:
-    return [1]
+    return [_AMOUNT]
 
 
 async def _incremented(caller: _Caller, _number: int) -> int:
-    return int(await caller.ask("count") or 0)
+    count, rest = divmod(int(await caller.ask("count") or 0), _AMOUNT)
+    if rest:
+        raise ClientFails("the client's increment must add its amount")
+    return count
 
 
 async def _prepare_append(_caller: _Caller, number: int) -> list[Any]:
@@ -267,11 +270,30 @@ def lint_system(system: System, folder: Path) -> tuple[list[MethodLint], list[st
             known = [name for name, probe in METHODS.items() if has >= {name, *probe.needs}]
             unchecked.extend(sorted({*METHODS} & has - {*known}))
             found.extend(await lint_client(system, world.places(), known, NETWORK))
+            found.extend(await _lint_hooks(world, has))
         finally:
             await world.down()
 
     world.run(main())
     return found, unchecked
+
+
+async def _lint_hooks(world: SystemWorld, has: frozenset[str]) -> list[MethodLint]:
+    """Call the methods without arguments; return those that are missing or that no node carries out."""
+    found = []
+    for method in (*sorted(has & {"local_state", "newest_revision"}), *world.system.maintenance):
+        failure = f"maintenance names {method}, but the client has no such method"
+        for node in world.nodes if method in has else ():
+            with closing(world.connect(node)) as connection:
+                reply = await connection.invoke(method, (), _TIMEOUT_NS)
+            if reply.status == "ok":
+                break
+            failure = (
+                f"the client's {method} fails at every node without any fault: {reply.message}"
+            )
+        else:
+            found.append(MethodLint(method, 0, 0, "", failure))
+    return found
 
 
 class _Method:

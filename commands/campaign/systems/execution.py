@@ -157,6 +157,8 @@ def execute_system(
         try:
             await world.up()
             methods = await world.client_methods()
+            if missing := [name for name in system.maintenance if name not in methods]:
+                raise SystemMistake(f"maintenance: the client has no method {missing[0]}")
             plans.append(plan_system(scenario, tape, system, methods, world.first_start_ns))
             folder.begin()
             world.begin()

@@ -21,13 +21,13 @@ from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.unused_disks import UnusedDisks
 from harness.checkers.run.wall_clocks import WallClocks
 from harness.errors import UserMistake
-from harness.generator import SECOND_NS, sleep
+from harness.generator import NOTHING, SECOND_NS, sleep
 from harness.runner.test import OVERTIME_NS
 from harness.runner.timeouts import ClientTimeouts, final_timeout_ns, recovery_limits
 from harness.scenario import SECONDS_MAX, Scenario
 from nemesis.ready import AWAIT_SERVICE, ReadyNemesis
 from workloads.catalogue import WORKLOADS
-from workloads.on_systems import OnSystem, on_system, variant_for
+from workloads.on_systems import Clients, OnSystem, on_system, variant_for
 
 __all__ = ["SystemPlan", "plan_system", "system_with_options"]
 
@@ -51,6 +51,8 @@ TIMES: dict[str, Any] = {
         ("timeout_s", "final_timeout_s", "ready_timeout_s", "recovery_timeout_s"), _Timeout
     ),
     "settle_s": Annotated[float, msgspec.Meta(ge=0, le=SECONDS_MAX)],
+    "value_bytes": Annotated[int, msgspec.Meta(ge=0, le=1_000_000)],
+    "slow": bool,
 }
 """Attributes of a system that an option changes for one run, with their types."""
 
@@ -118,6 +120,12 @@ def plan_system(
         first_start_ns=first_start_ns,
         nodes=scenario.nodes,
         limits=limits,
+        clients=Clients(
+            methods=frozenset(methods),
+            threads=scenario.concurrency,
+            key_bytes=system.value_bytes,
+            agree_ns=limits.rejoin_ns + round(system.settle_s * SECOND_NS),
+        ),
     )
     faults = system_faults(scenario, system, ReadyNemesis(timeouts.end_load))
     # A stronger promise leaves no time to agree.
@@ -133,7 +141,8 @@ def plan_system(
         after_healing=[{"f": CATCH_UP}, settle],
     )
     overtime_ns = _overtime_ns(scenario, system, limits.rejoin_ns, timeouts.final_ns)
-    test = msgspec.structs.replace(test, overtime_ns=overtime_ns)
+    threads = scenario.concurrency + (0 if workload.readers is NOTHING else scenario.nodes)
+    test = msgspec.structs.replace(test, overtime_ns=overtime_ns, concurrency=threads)
     drawn = {
         "nemesis": faults.names,
         **{key: value for key, value in options.items() if key != "nodes"},
@@ -144,8 +153,9 @@ def plan_system(
 def _overtime_ns(scenario: Scenario, system: System, rejoin_ns: int, final_ns: int) -> int:
     """Return how long after the load a run counts as stuck: longer than all its waits may take."""
     reads_s = LAST_READS_SHARE * scenario.nodes * scenario.time_limit_s
-    # A rolling upgrade waits for each node; the first fault, the catch-up and the final reads once.
-    waits_ns = (scenario.nodes + 3) * rejoin_ns + FINAL_OPERATIONS_MAX * final_ns
+    # A rolling upgrade waits for each node; the first fault, the catch-up and the final reads once;
+    # the comparison of the nodes up to twice for each.
+    waits_ns = (3 * scenario.nodes + 5) * rejoin_ns + FINAL_OPERATIONS_MAX * final_ns
     return OVERTIME_NS + waits_ns + round((reads_s + system.settle_s) * SECOND_NS)
 
 

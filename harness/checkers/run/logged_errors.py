@@ -6,10 +6,10 @@ disk was broken on purpose are expected.
 
 from __future__ import annotations
 
-from cluster.trace import Fault, Logged
+from cluster.trace import Logged
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding
-from harness.checkers.raft.replica_state import is_disk_fault
+from harness.checkers.run.rejoin import broken_nodes
 
 __all__ = ["LoggedErrors"]
 
@@ -21,9 +21,7 @@ class LoggedErrors:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``logged_errors``, ``logged_errors_expected``."""
-        broken = {
-            event.node for event in run.trace if isinstance(event, Fault) and is_disk_fault(event)
-        }
+        broken = broken_nodes(run.trace)
         lines = [event for event in run.trace if isinstance(event, Logged)]
         found = [event for event in lines if event.node not in broken]
         evidence = [

@@ -14,6 +14,8 @@ import msgspec
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
 from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS, Availability
+from harness.checkers.run.node_agreement import COMPARE
+from harness.checkers.run.rejoin import damaged_nodes
 from harness.history.operation import NEMESIS, Operation
 
 __all__ = ["Recovery"]
@@ -33,6 +35,8 @@ class Recovery:
         self._limit_ns = limit_ns
 
     def check(self, run: Run) -> Verdict:
+        # Nodes tell what they hold also if the system does not serve.
+        run = msgspec.structs.replace(run, history=[one for one in run.history if one.f != COMPARE])
         verdict = Availability(self._limit_ns).check(run)
         if verdict.valid is not False:
             return verdict
@@ -42,6 +46,8 @@ class Recovery:
         what = ""
         if errors and errors[-1].startswith(DEFECT):
             what = f"the system's client does not work: {errors[-1]}"
+        elif 2 * len(damaged := damaged_nodes(run.trace)) >= len(run.nodes) and damaged:
+            what = "nothing could be read in the end: no majority of the nodes has undamaged files"
         elif errors and _never_worked(run.history, verdict.facts["healed_at_ns"]):
             what = f"all nodes are ready, but what failed has never succeeded; check the client: {errors[-1]}"
         slow = bool(errors) and errors[-1].startswith(_TIMEOUT)

@@ -10,16 +10,26 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from cluster.trace import Fault
+from cluster.trace import Event, Fault
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
-from harness.checkers.raft.replica_state import is_disk_fault
+from harness.checkers.raft.replica_state import is_disk_fault, is_file_damage
 from harness.checkers.run.availability import CATCH_UP
 from harness.history.operation import NEMESIS, Operation
 
-__all__ = ["Rejoin"]
+__all__ = ["Rejoin", "broken_nodes", "damaged_nodes"]
 
 _SECOND_NS = 1_000_000_000
+
+
+def broken_nodes(trace: Sequence[Event]) -> set[str]:
+    """Return the nodes whose disks were made to fail or whose files were damaged."""
+    return {one.node for one in trace if isinstance(one, Fault) and is_disk_fault(one)}
+
+
+def damaged_nodes(trace: Sequence[Event]) -> set[str]:
+    """Return the nodes whose files were damaged, which nothing heals."""
+    return {one.node for one in trace if isinstance(one, Fault) and is_file_damage(one)}
 
 
 class Rejoin:
@@ -34,7 +44,7 @@ class Rejoin:
         """See `Checker`; the fact ``disk_crashes`` counts the crashes at operations on a disk."""
         # The nemesis does one thing at a time, so every second operation is a completion.
         done = [one for one in run.history if one.process == NEMESIS][1::2]
-        excused = {one.node for one in run.trace if isinstance(one, Fault) and is_disk_fault(one)}
+        excused = broken_nodes(run.trace)
         if any(one.f == "downgrade" for one in done):
             excused |= {*run.nodes}
         evidence = [

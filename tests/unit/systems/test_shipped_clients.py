@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import socket
 from pathlib import Path
 from struct import pack
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
-from cluster.systems import mariadb, mongodb, nats, rabbitmq, redis, zookeeper
+from cluster.systems import etcd, mariadb, mongodb, nats, rabbitmq, redis, zookeeper
 from cluster.systems.catalogue import SHIPPED
 from cluster.systems.redis_client import ErrorReply
 from cluster.systems.system import Fail, Node
@@ -67,45 +67,59 @@ def test_an_error_inside_a_transaction_of_redis_is_never_definite(error: bytes) 
         ask_redis(replies, "txn", [["append", 1, 2], ["append", 3, 4]])
 
 
-def read_nats(*copies: list[int] | None) -> list[int]:
-    """Read a stream whose leader has four elements; each page, of three subjects, comes from the next of
-    `copies`. In a copy -1 is the message of the reader; None: the server does not have the stream.
-    """
-    answering = iter(copies)
-
-    async def publish(subject: str, stream: str) -> Any:
-        return SimpleNamespace(seq=5)
-
-    async def request(subject: str, body: bytes, **_: Any) -> Any:
-        copy, offset = next(answering), json.loads(body)["offset"]
-        if copy is None:
-            return SimpleNamespace(data=json.dumps({"error": {"description": "stream not found"}}))
-        subjects = sorted(f"elements.{'read' if one < 0 else one}" for one in copy)
-        state = {"last_seq": len(copy), "subjects": dict.fromkeys(subjects[offset:][:3], 1)}
-        return SimpleNamespace(data=json.dumps({"total": len(copy), "state": state}))
-
+def read_nats(*contents: bytes) -> list[int]:
+    """Read the elements 1, 2 ... with these contents; the reader's own message is the third of the stream."""
+    subjects = ("elements.1", "elements.2", "elements.read")
+    messages = [
+        SimpleNamespace(subject=subject, data=data, metadata=SimpleNamespace(sequence=SimpleNamespace(stream=number)))
+        for number, (subject, data) in enumerate(zip(subjects, contents, strict=False), 1)
+    ]  # fmt: skip
+    source = AsyncMock()
+    source.next_msg.side_effect = [*messages, TimeoutError]
     client = nats.Client.__new__(nats.Client)
-    client.stream = SimpleNamespace(publish=publish)
-    client._connection = SimpleNamespace(request=request)
+    client.stream = AsyncMock()
+    client.stream.publish.return_value.seq = 3
+    client.stream.subscribe.return_value = source
     return asyncio.run(client.elements())
 
 
-def test_all_pages_of_a_stream_of_nats_are_read() -> None:
-    """Also if new elements shift the pages."""
-    assert read_nats(*[[2, 3, 4, 5, -1]] * 2) == [2, 3, 4, 5]
-    assert read_nats([2, 3, 4, 5, -1], *[[2, 3, 4, 5, -1, 0, 1]] * 2) == [2, 3, 4, 5]
+def test_the_content_of_messages_of_nats_is_read() -> None:
+    """One that changed is an element that nobody added."""
+    assert read_nats(b"1  ", b"2  ", b"") == [1, 2]
+    assert read_nats(b"1  ", b"2 !", b"") == [1, -1]
 
 
-@pytest.mark.parametrize(
-    "copies", [[[2, 3]], [[]], [None], [[2, 3, 4, 5, -1, 0], [2, 3, 4, 5, -1]]]
-)
-def test_an_old_copy_of_a_stream_of_nats_is_no_answer(copies: list[Any]) -> None:
-    """A server without a leader answers with what it has, or that there is no stream."""
-    with pytest.raises(ConnectionError, match=r"old copy|stream not found"):
-        read_nats(*copies)
+def test_an_old_copy_of_a_stream_of_nats_is_no_answer() -> None:
+    """It ends before the reader's own message."""
+    with pytest.raises(TimeoutError):
+        read_nats(b"1")
 
 
-def read_mongodb(*replies: dict[str, Any]) -> tuple[list[int], list[dict[str, Any]]]:
+def test_responses_of_etcd_are_read_to_their_end() -> None:
+    """Errors come in chunks with trailers, and the next response follows on the same connection."""
+
+    async def main() -> list[Any]:
+        reader = asyncio.StreamReader()
+        reader.feed_data(b"HTTP/1.1 503 No\r\nTransfer-Encoding: chunked\r\n\r\n")
+        reader.feed_data(b'2\r\n{"\r\n5\r\na":1}\r\n0\r\nGrpc-Trailer: x\r\n\r\n')
+        reader.feed_data(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")
+        return [await etcd._response(reader), await etcd._response(reader)]
+
+    assert asyncio.run(main()) == [(False, {"a": 1}), (True, {})]
+
+
+def test_a_commit_that_a_former_primary_of_mongodb_refuses_may_have_happened() -> None:
+    """An error before the commit is definite."""
+    append, deposed = [["append", 1, 2]], {"ok": 0, "code": 10107, "errmsg": "not primary"}
+    with pytest.raises(Fail, match="conflict"):
+        read_mongodb({"ok": 0, "code": 112, "errmsg": "conflict"}, txn=append)
+    with pytest.raises(RuntimeError, match="not primary"):
+        read_mongodb({"n": 1}, deposed, txn=append)
+
+
+def read_mongodb(
+    *replies: dict[str, Any], txn: Any = None
+) -> tuple[list[int], list[dict[str, Any]]]:
     """Return the set, and the commands that were sent."""
     sent: list[bytes] = []
 
@@ -115,7 +129,7 @@ def read_mongodb(*replies: dict[str, Any]) -> tuple[list[int], list[dict[str, An
         for reply in replies:
             body = mongodb._document({"ok": 1, **reply})
             client._reader.feed_data(pack("<i17x", 21 + len(body)) + body)
-        return await client.elements()
+        return await (client.txn(txn) if txn else client.elements())
 
     return asyncio.run(main()), [mongodb._read_document(one, 21)[0] for one in sent]
 

@@ -23,7 +23,8 @@ from harness.checkers.run.logged_errors import LoggedErrors
 from harness.errors import UserMistake
 from harness.history.operation import Operation
 from harness.scenario import Scenario
-from workloads.on_systems import ON_SYSTEMS, READERS, REFUSED_READ, SystemClient, variant_for
+from workloads.on_systems import ON_SYSTEMS, SystemClient, variant_for
+from workloads.system_client import READERS, REFUSED_READ
 
 KEY_VALUE = ("read", "write")
 
@@ -53,6 +54,9 @@ class World:
 
     def connect(self, _node: str) -> Connection:
         return self.connection
+
+    async def sleep(self, _duration_ns: int) -> None:
+        pass
 
 
 def carried(
@@ -247,7 +251,8 @@ def test_an_option_belongs_to_the_system_or_the_workload() -> None:
     options = {"appendfsync": "no", "read_percent": 5}
 
     assert system_with_options(kind, Scenario(workload="set", options=options)).options == {
-        "appendfsync": "no"
+        "appendfsync": "no",
+        "rewrite_at": "64mb",
     }
     with pytest.raises(UserMistake, match="option durability is for the reference cluster"):
         system_with_options(kind, Scenario(workload="set", options={"durability": "data"}))
@@ -297,5 +302,5 @@ def test_a_fault_needs_a_system_that_tells_who_leads(fault: dict[str, Any]) -> N
     )
 
     check_system(etcd)
-    with pytest.raises(UserMistake, match=r"nats does not tell who leads: .* leader\(nodes\)"):
-        check_system(msgspec.structs.replace(etcd, system="nats"))
+    with pytest.raises(UserMistake, match=r"rabbitmq does not tell who leads: .* leader\(nodes\)"):
+        check_system(msgspec.structs.replace(etcd, system="rabbitmq"))

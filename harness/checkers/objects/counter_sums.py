@@ -1,0 +1,97 @@
+"""Checks a counter whose increments are positive and differ: every read is a sum of increments.
+
+A read has all that were acknowledged before it, some of those that ran beside it, and some of those with
+an unknown outcome; their part never shrinks. So an increment that counts twice is found although the
+read is within the bounds. Sets of sums are the bits of an integer: no order is searched for, and the
+time hardly depends on how many outcomes are unknown.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.evidence import finding
+from harness.checkers.objects.counter_bounds import CounterBounds
+from harness.history.paired import Paired, paired, shown
+
+__all__ = ["CounterSums"]
+
+_MANY = 300
+"""So many unknown increments are taken to add up to anything but less than the smallest."""
+
+
+class CounterSums(CounterBounds):
+    """Checks the bounds, and then the sums."""
+
+    def check(self, run: Run) -> Verdict:
+        """See `CounterBounds`."""
+        verdict = super().check(run)
+        operations = paired(run.history)
+        adds = [one for one in operations if one.f == "add" and one.possible]
+        reads = [one for one in operations if one.f == "read" and one.ok]
+        reads.sort(key=lambda read: (read.result, read.called))
+        highest = max((read.result for read in reads), default=0)
+        if 0 < highest <= len(adds) < min(add.argument for add in adds):
+            what = "the counter grew by 1 each time: the client's increment must add its amount"
+            evidence = [finding(self.name, "stimulus", what)]
+            return Verdict(valid="unknown", facts=verdict.facts, evidence=evidence)
+        wrong = verdict and (_going_back(reads) or _no_sum(adds, reads))
+        if not wrong:
+            return verdict
+        what, *involved = wrong
+        evidence = [finding(self.name, "sums", what, **shown(*involved))]
+        return Verdict(valid=False, facts=verdict.facts, evidence=evidence)
+
+
+def _going_back(reads: Sequence[Paired]) -> tuple[str, Paired, Paired] | None:
+    """Return a read that began after another had returned more; `reads` are ordered by value."""
+    latest = reads[0]
+    for read in reads:
+        if read.returned < latest.called:
+            return f"the counter went back from {read.result:,} to {latest.result:,}", read, latest
+        latest = max(latest, read, key=lambda read: read.called)
+    return None
+
+
+def _no_sum(adds: Sequence[Paired], reads: Sequence[Paired]) -> tuple[str, Paired, Paired] | None:
+    """Return the first read that is no sum, and the one before; `reads` are ordered by value."""
+    waiting, before = list(reversed(adds)), reads[0]
+    running: list[Paired] = []
+    unknown: list[int] = []
+    certain = least = 0
+    parts = any_part = 1
+    """What unknown increments may have added: so far, counted from `least`; and in any combination."""
+    for read in reads:
+        while waiting and waiting[-1].called < read.returned:
+            add = waiting.pop()
+            if add.ok:
+                running.append(add)
+            else:
+                unknown.append(add.argument)
+                any_part = any_part | any_part << add.argument if len(unknown) < _MANY else -1
+        certain += sum(add.argument for add in running if add.returned < read.called)
+        running = [add for add in running if add.returned > read.called]
+        room = max(-1, read.result - certain - least)
+        beside = [add.argument for add in running if add.called < read.returned]
+        left = (1 << room + 1) >> 1
+        for amount in beside:
+            left |= left >> amount
+        parts = _sums(parts, unknown, room) & left & any_part >> least
+        if not parts:
+            what = f"the counter was read as {read.result:,}, which no increments add up to"
+            return f"{what}: one counts twice or is lost", before, read
+        lowest = (parts & -parts).bit_length() - 1
+        parts, least, before = parts >> lowest, least + lowest, read
+    return None
+
+
+def _sums(starts: int, amounts: Sequence[int], most: int) -> int:
+    """Return all sums up to `most` of one of `starts` and any of `amounts`."""
+    allowed = (1 << most + 1) - 1
+    if len(amounts) >= _MANY:
+        return starts | -1 << min(amounts)
+    for amount in amounts:
+        if amount <= most:
+            starts |= starts << amount & allowed
+    return starts

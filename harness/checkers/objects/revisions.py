@@ -1,0 +1,57 @@
+"""Checks the revisions that a system returns: each write has its own, above all that were known when it
+began, at whichever node. A read of the revision returns no less than was known.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.history.operation import Operation
+
+__all__ = ["REVISION", "Revisions"]
+
+REVISION = "revision"
+"""The operation that reads the newest revision; all others that have one are writes."""
+
+
+class Revisions:
+    """Reports a revision that is given twice or goes back."""
+
+    name = "revisions"
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`; facts ``revisions_seen``, ``revisions_wrong``."""
+        newest = Operation(f=REVISION)
+        known: dict[int, Operation] = {}
+        """Process -> the newest when its operation began."""
+        writes: dict[int, Operation] = {}
+        wrong: list[tuple[Operation, Operation]] = []
+        seen = 0
+        for one in run.history:
+            if one.type == "invoke":
+                known[one.process] = newest
+            elif one.revision:
+                seen += 1
+                before, wrote = known[one.process], one.f != REVISION
+                if wrote and writes.setdefault(one.revision, one) is not one:
+                    wrong.append((writes[one.revision], one))
+                elif one.revision < before.revision + wrote:
+                    wrong.append((before, one))
+                newest = one if one.revision > newest.revision else newest
+        facts = {"revisions_seen": seen, "revisions_wrong": len(wrong)}
+        if not seen and any(one.f == REVISION for one in run.history):
+            what = "the client has newest_revision, but no operation returned a revision"
+            return Verdict(
+                valid="unknown", facts=facts, evidence=[finding(self.name, "stimulus", what)]
+            )
+        evidence = [self._finding(*pair) for pair in wrong[:EVIDENCE_MAX]]
+        return Verdict(valid=not wrong, facts=facts, evidence=evidence)
+
+    def _finding(self, first: Operation, then: Operation) -> dict[str, Any]:
+        what = f"the revision went back from {first.revision} to {then.revision}"
+        if first.revision == then.revision:
+            what = f"revision {then.revision} was given twice"
+        shown = [first.index, then.index]
+        return finding(self.name, "revisions-rise", what, operations=shown, time_ns=then.time_ns)

@@ -1,0 +1,234 @@
+"""The client of a process in the run of a system: it calls the methods of the system's own client.
+
+Which calls make up an operation is in `workloads.on_systems`; timeouts, padded keys and revisions are here.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Awaitable, Callable, Sequence
+from typing import TYPE_CHECKING, Any, cast
+
+import msgspec
+
+from cluster.worlds.world import Mailbox, World
+from harness.checkers.run.rejoin import damaged_nodes
+from harness.generator import (
+    SECOND_NS,
+)
+from harness.history.operation import Operation
+from harness.runner.timeouts import ClientTimeouts
+from workloads.node_states import compare_nodes
+
+if TYPE_CHECKING:
+    from cluster.worlds.system.connection import SystemConnection
+
+__all__ = ["Carry", "Clients", "NodeCaller", "SystemClient", "Unsuccessful"]
+
+READERS = 16
+"""Connections that read many keys at the same time: a slow system would need as long for each read
+of the whole set as for all writes together, times the number of clients.
+"""
+READS_EACH = 20
+"""With fewer keys for each, another connection is not worth opening."""
+REFUSED_READ = 30
+"""How many of the elements that were refused are read, the newest ones: while a node is down there may be
+thousands.
+"""
+
+KEY_BYTES_MAX = 200
+"""Longer keys would be too long for many programs."""
+READER_IMPATIENCE = 4
+"""The reader of a node waits this many times less than other clients, so that it asks again soon."""
+FAILURES_AT_ONCE, BACKOFF_NS = 10, SECOND_NS // 20
+"""After so many failures in a row at a node its clients wait, or they would use up the rate."""
+_WRITES = ("write", "cas", "delete", "add", "increment", "enqueue")
+
+
+class Clients(msgspec.Struct, frozen=True, kw_only=True):
+    """The clients of one run: their `methods`, the `threads` of the load and those of the `readers`, the
+    size to which keys are padded, and how long nodes may take to agree in the end.
+    """
+
+    methods: frozenset[str] = frozenset()
+    threads: int = 1
+    readers: int = 0
+    key_bytes: int = 0
+    agree_ns: int = 0
+
+
+_PLAIN = Clients()
+
+
+class Unsuccessful(Exception):
+    """A call did not succeed: `kind` is ``fail`` or ``info``."""
+
+    def __init__(self, kind: Any, words: str) -> None:
+        super().__init__(words)
+        self.kind = kind
+
+
+class _Tried:
+    """Elements that processes have tried to add, for systems that cannot list them; and how many calls in a
+    row have failed at each node.
+    """
+
+    def __init__(self) -> None:
+        self.sent: dict[Any, None] = {}
+        self.refused: deque[Any] = deque(maxlen=REFUSED_READ)
+        self.failures: Counter[str] = Counter()
+
+
+class NodeCaller:
+    """One process's connection to its node."""
+
+    def __init__(
+        self,
+        world: World,
+        node: str,
+        timeouts: ClientTimeouts,
+        tried: _Tried,
+        *,
+        clients: Clients = _PLAIN,
+        process: int = 0,
+    ) -> None:
+        self.node = node
+        self.revision = 0
+        """That of the last call; 0: it returned none."""
+        self._clients = clients
+        self._is_reader = process % (clients.threads + clients.readers) >= clients.threads
+        self.tried = tried
+        self._world = world
+        self._connection = self._connect()
+        self._timeouts = timeouts
+
+    async def ask(self, method: str, *arguments: Any, reads: bool = False) -> Any:
+        """Call a method of the client and return its result.
+
+        With `reads` the call changes nothing, so an unknown outcome is a failure.
+        """
+        value = await self._ask(self._connection, method, arguments, reads=reads)
+        numbered = "newest_revision" in self._clients.methods and type(value) is int
+        self.revision = value if numbered and method in (*_WRITES, "newest_revision") else 0
+        return value
+
+    async def compare(self) -> dict[str, Any]:
+        """See `compare_nodes`."""
+        writes = "write" in self._clients.methods
+        return await compare_nodes(self._world, self._clients.agree_ns, writes=writes)
+
+    def leave_if_damaged(self) -> None:
+        """After the load, go on at another node if this one's files were damaged: it may never serve."""
+        if self._timeouts.is_final and self.node in (damaged := damaged_nodes(self._world.trace())):
+            self.close()
+            self.node = next((one for one in self._world.nodes if one not in damaged), self.node)
+            self._connection = self._connect()
+
+    async def read_all(self, keys: Sequence[str]) -> list[Any]:
+        """Read many keys over several connections. Raises what the first failed read raises."""
+        readers = max(1, min(READERS, len(keys) // READS_EACH))
+        if readers == 1:
+            return [await self.ask("read", key, reads=True) for key in keys]
+        found: dict[str, Any] = {}
+        failed: list[Exception] = []
+        ended: Mailbox[None] = self._world.mailbox()
+
+        async def read(part: Sequence[str]) -> None:
+            connection = self._connect()
+            try:
+                for key in part:
+                    if failed:
+                        break
+                    found[key] = await self._ask(connection, "read", (key,), reads=True)
+            except Exception as error:  # noqa: BLE001 - raised again below
+                failed.append(error)
+            finally:
+                connection.close()
+                ended.put(None)
+
+        for number in range(readers):
+            self._world.spawn(read(keys[number::readers]))
+        for _ in range(readers):
+            await ended.get(None)
+        if failed:
+            raise failed[0]
+        return [found[key] for key in keys]
+
+    async def _ask(
+        self, connection: SystemConnection, method: str, arguments: Sequence[Any], *, reads: bool
+    ) -> Any:
+        began_ns = self._now_ns()
+        timeout_ns = self._timeouts.of_call(self.node, began_ns)
+        if self._is_reader and not self._timeouts.is_final:
+            timeout_ns //= READER_IMPATIENCE
+        if self._clients.key_bytes and method in ("read", "write", "cas", "delete"):
+            key, *rest = arguments
+            arguments = (key.ljust(min(self._clients.key_bytes, KEY_BYTES_MAX), "x"), *rest)
+        reply = await connection.invoke(method, arguments, timeout_ns)
+        took_ns = self._now_ns() - began_ns
+        self._timeouts.record(self.node, took_ns, succeeded=reply.status == "ok")
+        if reply.status == "ok":
+            self.tried.failures[self.node] = 0
+            return reply.value
+        self.tried.failures[self.node] += 1
+        if self.tried.failures[self.node] > FAILURES_AT_ONCE:
+            await self._world.sleep(BACKOFF_NS)
+        definite = reply.definite or reads
+        raise Unsuccessful("fail" if definite else "info", f"{reply.code}: {reply.message}")
+
+    def _connect(self) -> SystemConnection:
+        return cast("SystemConnection", self._world.connect(self.node))
+
+    def _now_ns(self) -> int:
+        """Return the time, which only the timeouts of final operations depend on."""
+        return self._world.now_ns() if self._timeouts.is_final else 0
+
+    def close(self) -> None:
+        """Close the connection."""
+        self._connection.close()
+
+
+Carry = Callable[[NodeCaller, Operation], Awaitable[Any]]
+"""Carries out an operation and returns the value of its completion."""
+
+
+class SystemClient:
+    """Carries out operations by calls of a system's client. See `harness.runner.client.Client`."""
+
+    def __init__(
+        self,
+        carry: Carry,
+        timeout_ns: int | ClientTimeouts,
+        caller: NodeCaller | None = None,
+        clients: Clients = _PLAIN,
+    ) -> None:
+        self._clients = clients
+        self._carry = carry
+        self._timeouts = ClientTimeouts(timeout_ns) if isinstance(timeout_ns, int) else timeout_ns
+        self._caller = caller
+        self._tried = _Tried()
+
+    async def open(self, world: World, node: str, process: int) -> SystemClient:
+        """See `Client`."""
+        caller = NodeCaller(
+            world, node, self._timeouts, self._tried, clients=self._clients, process=process
+        )
+        return SystemClient(self._carry, self._timeouts, caller)
+
+    async def invoke(self, operation: Operation) -> Operation:
+        """See `Client`."""
+        caller = self._caller
+        assert caller is not None, "open it first"
+        node, caller.revision = caller.node, 0
+        try:
+            value = await self._carry(caller, operation)
+        except Unsuccessful as outcome:
+            caller.leave_if_damaged()
+            return operation.completed(outcome.kind, error=str(outcome), node=node)
+        completed = operation.completed("ok", node=node)
+        return msgspec.structs.replace(completed, value=value, revision=caller.revision)
+
+    def close(self) -> None:
+        """See `Client`."""
+        if self._caller is not None:
+            self._caller.close()

@@ -1,0 +1,129 @@
+"""What the load on a system has besides that of its workload: a reader at each node, and spare writes.
+
+Two loads differ from those on the reference cluster: the set's, which must stay cheap in long runs, and
+the counter's, whose repeats no trace reveals.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Any
+
+import msgspec
+
+from harness.checkers.objects.revisions import REVISION
+from harness.generator import (
+    PENDING,
+    SECOND_NS,
+    Answer,
+    Context,
+    Generator,
+    Generatorish,
+    RandomSource,
+    Sleep,
+    cycle,
+    each_thread,
+    generator,
+)
+from harness.generator.base import Wrapper
+from harness.history.operation import Operation
+from workloads.operation_mix import Mix, NextOperation, NumbersUsed
+
+__all__ = ["SPARE_DELETE", "SPARE_WRITE", "counter_load", "readers", "set_load", "with_spares"]
+
+SPARE_WRITE, SPARE_DELETE = "spare-write", "spare-delete"
+_LIFE_OF_A_KEY = (SPARE_WRITE, SPARE_WRITE, SPARE_DELETE, SPARE_WRITE, SPARE_DELETE)
+_SPARES_AMONG = 18
+"""Each step of the spare operations comes once among so many operations."""
+
+_PAUSE_MIN_NS, _PAUSE_MAX_NS = SECOND_NS // 10, SECOND_NS
+_PAUSE_IN_READS = 10
+_SMALL_SET = 200
+_AMOUNTS = 10_007
+_SCATTER = 6_185
+
+
+class _Reader(msgspec.Struct, frozen=True):
+    """Reads and pauses in turn. The pause grows with the time of a read, so large reads are rare."""
+
+    reads: Generator
+    pause_ns: int = _PAUSE_MIN_NS
+    read_ns: int = -1
+    """When the last read began; -1 after the pause."""
+
+    def operation(self, context: Context) -> Answer:
+        process = context.some_free_process()
+        if process is not None and self.read_ns >= 0:
+            pause = Sleep(context.time_ns, process, self.pause_ns)
+            return pause, _Reader(self.reads, self.pause_ns)
+        answer = self.reads.operation(context)
+        if answer is None or answer is PENDING:
+            return answer
+        return answer[0], _Reader(answer[1], self.pause_ns, context.time_ns)
+
+    def update(self, context: Context, event: Operation) -> Generator:
+        if event.type != "ok":
+            return self
+        pause_ns = _PAUSE_IN_READS * (event.time_ns - self.read_ns)
+        return _Reader(self.reads, min(max(pause_ns, _PAUSE_MIN_NS), _PAUSE_MAX_NS), self.read_ns)
+
+
+def readers(reads: Generatorish) -> Generator:
+    """Return a generator in which every thread repeats `reads`, up to ten in a second."""
+    return each_thread(_Reader(cycle(reads)))
+
+
+class _WithSpares(Wrapper, frozen=True):
+    """`number` counts the spare operations. Each round of `steps` has a key of its own, so that a node
+    which misses a delete keeps the key.
+    """
+
+    inner: Generator
+    steps: tuple[str, ...]
+    number: int = 0
+
+    def operation(self, context: Context) -> Answer:
+        process = context.some_free_process()
+        if process is not None and context.random.below(_SPARES_AMONG) < len(self.steps):
+            key, step = divmod(self.number, len(self.steps))
+            f = self.steps[step]
+            value = {SPARE_WRITE: [f"spare{key}", self.number], SPARE_DELETE: [f"spare{key}"]}
+            spare = Operation(time_ns=context.time_ns, process=process, f=f, value=value.get(f))
+            return spare, _WithSpares(self.inner, self.steps, self.number + 1)
+        answer = self.inner.operation(context)
+        if answer is None or answer is PENDING:
+            return answer
+        return answer[0], _WithSpares(answer[1], self.steps, self.number)
+
+
+def with_spares(load: Generatorish, methods: Collection[str]) -> Generator:
+    """Return `load` with overwrites and deletes of spare keys and reads of the revision, as far as a
+    client with `methods` has them.
+    """
+    steps = _LIFE_OF_A_KEY if {"write", "delete"} <= {*methods} else ()
+    reads = (REVISION,) if "newest_revision" in methods else ()
+    return _WithSpares(generator(load), (*steps, *reads))
+
+
+def set_load(options: Mapping[str, Any]) -> Generator:
+    """Return additions and reads. Reads become rarer as the set grows, or they would take all the time."""
+
+    def make(random: RandomSource, number: int) -> NextOperation:
+        if random.below(100 * max(number, _SMALL_SET)) < options["read_percent"] * _SMALL_SET:
+            return NextOperation("read")
+        return NextOperation("add", number, 1)
+
+    return Mix(make, NumbersUsed(), 0)
+
+
+def counter_load(options: Mapping[str, Any]) -> Generator:
+    """Return reads and increments. Of 10,007 amounts in a row no two are equal, and none is the sum of
+    others; 140,000 of them fit into 32 bits.
+    """
+
+    def make(random: RandomSource, number: int) -> NextOperation:
+        if random.below(100) < options["read_percent"]:
+            return NextOperation("read")
+        return NextOperation("add", _AMOUNTS + pow(_SCATTER, number, _AMOUNTS), 1)
+
+    return Mix(make, NumbersUsed())
