@@ -208,13 +208,20 @@ class Store:
         return RunFolder(path)
 
     @contextmanager
-    def new_run(self, test_name: str, start_time: str) -> Iterator[RunFolder]:
+    def new_run(
+        self, test_name: str, start_time: str, on_begin: Callable[[], None] = lambda: None
+    ) -> Iterator[RunFolder]:
         """Like `create`, for a run that may never begin: it becomes ``latest`` at `RunFolder.begin`,
-        and an exception before that removes its folder.
+        and an exception before that removes its folder. After a later one it stays, but not as ``latest``.
         """
         is_first = not self.root.exists()
         path = self._new_folder(test_name, start_time)
-        folder = RunFolder(path, lambda: self._point_latest_at(path))
+
+        def begin() -> None:
+            self._point_latest_at(path)
+            on_begin()
+
+        folder = RunFolder(path, begin)
         try:
             yield folder
         except BaseException:
@@ -223,18 +230,25 @@ class Store:
                 if is_first:
                     with suppress(OSError):  # another run is there by now
                         self.root.rmdir()
+            elif not folder.results.exists():
+                self._pass_latest_on(folder)
             raise
 
     def remove(self, folder: RunFolder) -> None:
-        """Remove a run; if it was ``latest``, the newest of the others is."""
-        link = self.root / _LATEST
-        was_latest = link.resolve() == folder.path.resolve()
+        """Remove a run; if it was ``latest``, the newest of those that have ended is."""
         _remove_tree(folder.path)
         with suppress(OSError):  # the test has other runs
             folder.path.parent.rmdir()
-        if was_latest and (others := self.runs()):
-            self._point_latest_at(others[0].path)
-        elif was_latest:
+        self._pass_latest_on(folder)
+
+    def _pass_latest_on(self, folder: RunFolder) -> None:
+        """Point ``latest``, if it is `folder`, at the newest run that has ended."""
+        link = self.root / _LATEST
+        if link.resolve() != folder.path.resolve():
+            return
+        if ended := next((run for run in self.runs() if run.results.exists()), None):
+            self._point_latest_at(ended.path)
+        else:
             link.unlink(missing_ok=True)
 
     def runs(self) -> list[RunFolder]:

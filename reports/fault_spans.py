@@ -99,7 +99,7 @@ def collect_fault_spans(
 def is_fault(action: str) -> bool:
     """Return whether an action of a world injects a fault, and does not undo one."""
     name = action.replace("_", "-")
-    return name not in _ENDING and name not in _IGNORED and not name.startswith("stop-")
+    return name not in {*_ENDING, *_IGNORED, "catch-up", "disarm"} and not name.startswith("stop-")
 
 
 def faults_in_force(events: Iterable[Event]) -> list[Fault]:

@@ -150,7 +150,7 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         answer = answer_to(operation, invoked_ns, context.trace)
         answers.append(answer)
         entries = entries_of(operation, invoked_ns, context.trace)
-        lines.append(_operation_line(operation, invoked_ns, at_ns, answer, entries))
+        lines.append(_operation_line(_about(found, operation), invoked_ns, at_ns, answer, entries))
     lines += [
         _event_line(event, found, at_ns, context.trace)
         for event in _story(found, named, at_ns, crashes, context)
@@ -296,6 +296,15 @@ def _time(found: Mapping[str, Any], operations: Sequence[tuple[Operation, int]])
     return max((operation.time_ns for operation, _ in operations), default=-1)
 
 
+def _about(found: Mapping[str, Any], operation: Operation) -> Operation:
+    """Return an operation as a card shows it: of a set that was read, whether it had the element."""
+    if "element" not in found or not isinstance(operation.value, list):
+        return operation
+    had = "with" if found["element"] in operation.value else "without"
+    f = f"{operation.f} of {counted(len(operation.value), 'element')}, {had}"
+    return msgspec.structs.replace(operation, f=f, value=found["element"])
+
+
 def _operation_line(
     operation: Operation,
     invoked_ns: int,
@@ -366,5 +375,6 @@ def _event_line(event: Event, found: Mapping[str, Any], at_ns: int, trace: Seque
         text=text,
         here=event.at_ns == at_ns
         and event.node == found.get("node")
-        and (index is None or getattr(event, "index", index) == index),
+        and (index is None or getattr(event, "index", index) == index)
+        and ("epoch_row" not in found or hasattr(event, "index")),
     )

@@ -14,7 +14,7 @@ from harness.run_result import Guarantee, RunResult
 from reports.fault_spans import is_fault
 from reports.wording import counted, fact_amount, fact_name
 
-__all__ = ["faults_phrase", "guarantee_table", "guarantees"]
+__all__ = ["faults_phrase", "guarantee_table", "guarantees", "of_all_seeds"]
 
 _ROWS: Final = (
     ("data keys", "no epoch of a data key was used twice", "{epochs_begun:epoch}"),
@@ -102,6 +102,12 @@ def guarantees(results: Iterable[Mapping[str, Any]]) -> list[Guarantee]:
             )
             found.append(Guarantee(f"{name} found no violation", shown or "no numbers reported"))
     return found
+
+
+def of_all_seeds(results: RunResult) -> RunResult:
+    """Return the results of a run with the facts of its search, if it stands for a valid one."""
+    search = results.search
+    return results.replace(facts=search.facts) if search and search.valid is True else results
 
 
 def guarantee_table(found: Sequence[Guarantee]) -> list[str]:

@@ -19,6 +19,7 @@ from harness.checkers.finding_order import finding_kinds, summary
 from harness.run_result import CheckResult, RunResult
 from harness.store import NotARunFolder, RunFolder, Store
 from reports.page import render_template
+from reports.verdicts import planted_bug
 from reports.wording import options_phrase, start_phrase, time_phrase
 
 __all__ = ["IndexRow", "index_rows", "render_index", "write_index"]
@@ -44,6 +45,8 @@ class IndexRow(msgspec.Struct, frozen=True, kw_only=True):
     """The code that ran, as far as it is known."""
     options: str = ""
     """The options of a system that differ from its defaults."""
+    planted: str = ""
+    """The bugs that were planted in the nodes."""
 
     @property
     def path(self) -> str:
@@ -109,6 +112,7 @@ def _row(store: Store, folder: RunFolder) -> IndexRow:
         link=str(folder.report.relative_to(store.root)) if folder.report.exists() else "",
         version=results.environment.get("code", ""),
         options=options_phrase(results.system_options),
+        planted=planted_bug(str(results.bug), str(results.compat)),
     )
 
 
@@ -143,11 +147,13 @@ def _night(store: Store, path: Path) -> IndexRow:
     bad = any(counts.get(grade) for grade in ("error", "failed"))
     verdict = "invalid" if bad else "unknown" if counts.get("unknown") else "valid"
     page = path.with_name("index.html")
+    entries = [one for one in results.get("entries", ()) if one.get("grade") == "failed"]
     return IndexRow(
         kind="night",
         verdict=verdict if results.get("ended") else "unfinished",
         name=path.parent.parent.name,
         started=path.parent.name,
+        planted=", ".join(str(one["planted"]) for one in entries if one.get("planted")),
         remark=", ".join(f"{count} {grade}" for grade, count in counts.items()),
         link=str(page.relative_to(store.root)) if page.exists() else "",
     )
@@ -174,7 +180,7 @@ def _planned(folder: RunFolder) -> dict[str, Any]:
         scenario = tomllib.loads(folder.read_scenario())
     except (NotARunFolder, OSError, tomllib.TOMLDecodeError):
         return {}
-    return {name: scenario.get(name, "") for name in ("workload", "world", "seed", "bug")}
+    return {name: scenario.get(name, "") for name in ("workload", "world", "seed", "bug", "compat")}
 
 
 def _remark(results: RunResult) -> str:

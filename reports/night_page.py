@@ -12,6 +12,7 @@ from __future__ import annotations
 import os
 import re
 import shlex
+import textwrap
 from pathlib import Path
 from typing import Any
 from xml.sax.saxutils import escape, quoteattr
@@ -25,9 +26,11 @@ from harness.history.shown import printable
 from harness.records.night_folder import NightFolder, nights_of
 from harness.records.night_plan import NightPlan
 from harness.records.night_progress import RunLine
-from harness.run_result import RunResult
+from harness.run_result import Guarantee, RunResult
 from harness.store import write_atomically
 from harness.version import FORMAT
+from reports.guarantees import guarantee_table, guarantees
+from reports.night_details import details, shrunk_page
 from reports.night_summary import NightRow, NightView, Past, night_view, past_of, verdict_of
 from reports.page import render_template
 from reports.verdicts import portable_command, shrink_command
@@ -76,11 +79,14 @@ def render_night(view: NightView, folder: Path) -> str:
         started=start_phrase(view.started),
         tones=_TONES,
         time=_time,
-        verdict=verdict_of,
-        portable=portable_command,
-        shrunk=lambda run: shrunk_page(run) if shrunk_page(run).exists() else None,
+        code=code_version.environment()["code"],
+        proved=_proved(*view.rows) if set(view.counts) == {"passed"} else [],
+        guarantees=_proved,
+        verdict_of=verdict_of,
+        unexpected=_unexpected,
+        details=details,
+        shrunk_page=shrunk_page,
         shrink_command=_shrink_command,
-        picture=_picture,
         trends=(folder / "trends.png").exists(),
         start=start_phrase,
         link=lambda path: _link(Path(path), folder),
@@ -96,10 +102,12 @@ def _link(path: Path, folder: Path) -> str:
     return str(within) if (folder / within).exists() else address
 
 
-def shrunk_page(run: RunLine) -> Path:
-    """Return the page of the shrunk run, which exists once the run was shrunk."""
-    page = "shrink.html" if run.world == "sim" else "report.html"
-    return Path(run.report).parent / "shrunk" / page
+def _proved(*rows: NightRow) -> list[Guarantee]:
+    return guarantees(details(run).results for row in rows for run in row.runs if run.valid is True)
+
+
+def _unexpected(row: NightRow) -> list[RunLine]:
+    return [run for run in row.runs if verdict_of(run) != row.expect]
 
 
 def can_shrink(run: RunLine) -> bool:
@@ -112,12 +120,6 @@ def _shrink_command(run: RunLine) -> str:
     if run.valid is False and run.world == "sim":
         return portable_command(shlex.join([REPRISE, "shrink", str(Path(run.report).parent)]))
     return shrink_command(RunResult(valid=run.valid, command=run.command))
-
-
-def _picture(run: RunLine) -> str:
-    """Return the latencies of the run as a file to show, or an empty string."""
-    picture = Path(run.report).with_name("latency-raw.png")
-    return str(picture) if picture.exists() else ""
 
 
 def render_junit(view: NightView) -> str:
@@ -143,14 +145,21 @@ def render_summary(view: NightView, index: Path) -> str:
     lines = [f"{view.name}, started {start_phrase(view.started)}: {counts}"]
     width = max(len(row.name) for row in view.rows)
     for row in view.rows:
+        words = row.words.splitlines()[0]
+        for run in _unexpected(row):
+            words = words.removesuffix(f"; {run.words}")
+        marks = ("  [new]" if row.new else "") + ("  [planted bug]" if row.planted else "")
         lines.append(
             f"  {row.grade.upper() if row.grade != 'passed' else 'passed':<10}  "
-            f"{row.name:<{width}}  "
-            f"{_time(row.wall_s):>8}  {row.words.splitlines()[0]}"
+            f"{row.name:<{width}}  {_time(row.wall_s):>8}  {words}{marks}"
         )
-        if row.grade != "passed":
-            lines += [f"{'':<14}report: {_in_store(run)}/report.html" for run in row.runs]
-    return printable("\n".join([*lines, f"  index: {index}", ""]))
+        below = guarantee_table(_proved(row)) if row.grade == "passed" else []
+        for run in _unexpected(row):
+            below += textwrap.wrap(details(run).finding, 86, break_on_hyphens=False)
+            below += [f"reproduce: {details(run).command}", f"report: {_in_store(run)}/report.html"]
+        lines += [f"{'':<14}{line}" for line in below]
+    code = f"  code:  {code_version.environment()['code']}"
+    return printable("\n".join([*lines, code, f"  index: {index}", ""]))
 
 
 def _in_store(run: RunLine) -> str:
@@ -175,7 +184,7 @@ def _results(view: NightView, night: NightFolder) -> dict[str, Any]:
 
 def _entry(row: NightRow) -> dict[str, Any]:
     entry: dict[str, Any] = msgspec.to_builtins(row)
-    del entry["past"]
+    del entry["past"], entry["since"]
     entry["runs"] = [{**msgspec.to_builtins(run), "run": _in_store(run)} for run in row.runs]
     return entry
 
@@ -198,13 +207,13 @@ def _past(plan: NightPlan, night: NightFolder) -> list[Past]:
 
 
 def _junit_result(row: NightRow) -> str:
-    summary, details = quoteattr(_clean(row.words.splitlines()[0])), escape(_clean(_details(row)))
+    summary, body = quoteattr(_clean(row.words.splitlines()[0])), escape(_clean(_details(row)))
     return {
-        "error": f"<error message={summary}>{details}</error>",
-        "failed": f'<failure type="verdict" message={summary}>{details}</failure>',
-        "unknown": f'<failure type="unknown" message={summary}>{details}</failure>',
+        "error": f"<error message={summary}>{body}</error>",
+        "failed": f'<failure type="verdict" message={summary}>{body}</failure>',
+        "unknown": f'<failure type="unknown" message={summary}>{body}</failure>',
         "unfinished": f"<skipped message={summary}/>",
-        "passed": f"<system-out>{details}</system-out>",
+        "passed": f"<system-out>{body}</system-out>",
     }[row.grade]
 
 

@@ -16,6 +16,7 @@ import msgspec
 from harness.checkers.checker import verdict_word
 from harness.records.night_plan import NightPlan, Step
 from harness.records.night_progress import Outcome, Progress, RunLine, grade
+from reports.verdicts import planted_bug
 from reports.wording import counted
 
 __all__ = ["GRADES", "NightRow", "NightView", "Past", "night_view", "past_of", "verdict_of"]
@@ -40,7 +41,12 @@ class NightRow(msgspec.Struct, frozen=True, kw_only=True):
     runs: tuple[RunLine, ...]
     past: tuple[str, ...] = ()
     new: bool = False
-    """Whether it did not pass and the nightly run before had another grade, or no such entry."""
+    """Whether it did not pass, and the night before had another grade or cause, or no such entry."""
+    since: str = ""
+    """How it did the night before, as a sentence."""
+    number: int = 0
+    planted: str = ""
+    """The bug that the plan planted in the nodes."""
     flaky: str = ""
     """How often it did not pass, if it passed at other times."""
 
@@ -54,6 +60,8 @@ class Past(msgspec.Struct, frozen=True, kw_only=True):
     counts: dict[str, int]
     grades: dict[str, str]
     index: str
+    code: str = ""
+    causes: dict[str, set[str]] = {}
 
 
 class NightView(msgspec.Struct, frozen=True, kw_only=True):
@@ -77,9 +85,7 @@ def night_view(
     runs, newest first.
     """
     shown = tuple(past[:PAST_SHOWN])
-    rows = [
-        _row(step, progress.outcomes.get(number), shown) for number, step in enumerate(plan.steps)
-    ]
+    rows = [_row(at, step, progress.outcomes.get(at), shown) for at, step in enumerate(plan.steps)]
     counts = Counter(row.grade for row in rows)
     return NightView(
         name=plan.name,
@@ -99,6 +105,10 @@ def past_of(results: Mapping[str, Any]) -> Past:
         counts=results["counts"],
         grades={entry["name"]: entry["grade"] for entry in results["entries"]},
         index=results["index"],
+        code=results.get("code", ""),
+        causes={
+            one["name"]: {run.get("cause", "") for run in one["runs"]} for one in results["entries"]
+        },
     )
 
 
@@ -107,15 +117,28 @@ def verdict_of(run: RunLine) -> str:
     return verdict_word(run.valid)
 
 
-def _row(step: Step, outcome: Outcome | None, past: Sequence[Past]) -> NightRow:
+def _row(number: int, step: Step, outcome: Outcome | None, past: Sequence[Past]) -> NightRow:
     now = "unfinished" if outcome is None else grade(step, outcome)
     before = past[0].grades.get(step.name) if past else now
     grades = [night.grades[step.name] for night in past if step.name in night.grades]
+    causes = {run.cause for run in outcome.runs} - {""} if outcome else set()
+    known = past[0].causes.get(step.name, set()) - {""} if past else set()
+    other_cause = now == before == "failed" and bool(known and causes - known)
+    since = f"The night before: {before or 'not in the plan'}" if past else "No earlier night"
+    if causes and known:
+        since += (
+            f", with another cause ({', '.join(sorted(known))})"
+            if other_cause
+            else ", with the same cause"
+        )
     return NightRow(
+        number=number,
+        since=since,
+        planted=next((planted_bug(one.bug, one.compat) for one in step.scenarios), ""),
         name=step.name,
         kind=step.kind,
         grade=now,
-        new=now not in {"passed", "unfinished", before},
+        new=other_cause or now not in {"passed", "unfinished", before},
         flaky=_flaky([now, *grades]),
         expect=step.expect,
         words=_words(step, outcome),

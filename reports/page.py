@@ -17,7 +17,6 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from cluster.trace import Event
 from harness.checkers.checker import verdict_word
-from harness.checkers.finding_order import finding_kinds
 from harness.checkers.invariant_names import named_cause
 from harness.history.journal import without_collector
 from harness.history.operation import Operation
@@ -29,11 +28,19 @@ from reports.expected_halts import PlannedHalt, planned_halts
 from reports.facts import single_facts, tables
 from reports.fault_spans import KINDS, collect_fault_spans
 from reports.findings import Card, Context, cards
+from reports.guarantees import faults_phrase, guarantees, of_all_seeds
 from reports.rates import rate_series
 from reports.replica_lanes import lanes
-from reports.totals import totals
-from reports.verdicts import headline, reproduce_command, shrink_command, stimuli
-from reports.wording import options_phrase, start_phrase, time_phrase, versions_phrase
+from reports.totals import CAPPED, is_capped, shown_kinds, totals
+from reports.verdicts import headline, planted_bug, reproduce_command, shrink_command, stimuli
+from reports.wording import (
+    counted,
+    options_phrase,
+    start_phrase,
+    time_phrase,
+    version_phrase,
+    versions_phrase,
+)
 
 __all__ = ["ReportData", "environment", "render", "render_template"]
 
@@ -71,9 +78,7 @@ def render(data: ReportData) -> str:
     nodes = _nodes(data)
     # The page shows missing stimuli separately.
     checkers = {name: one for name, one in results.checkers.items() if name != STIMULI}
-    kinds = finding_kinds(checkers)
-    if results.valid is False:
-        kinds = [kind for kind in kinds if checkers[kind.first["checker"]].valid is False]
+    kinds = shown_kinds(results)
     evidence = [found for kind in kinds for found in (kind.first, *kind.others)]
     found = cards(evidence, Context(history=data.history, trace=data.trace))
     planned = planned_halts(results, data.trace)
@@ -83,6 +88,10 @@ def render(data: ReportData) -> str:
         verdict=verdict_word(results.valid),
         title=results.workload or results.name or "run",
         headline=headline(results, found, len(evidence), needed),
+        proved=guarantees([of_all_seeds(results)]),
+        faults=faults_phrase([of_all_seeds(results)]),
+        planted=planted_bug(str(results.bug), str(results.compat)),
+        capped=CAPPED if any(is_capped(results, card.checker) for card in found) else "",
         search=results.search,
         seed=results.seed,
         totals=totals(results.search) if results.search else [],
@@ -122,8 +131,8 @@ def environment() -> Environment:
         lstrip_blocks=True,
         keep_trailing_newline=True,
     )
-    templates.filters["named_cause"] = named_cause
-    templates.filters["verdict_word"] = verdict_word
+    for words in (counted, named_cause, options_phrase, verdict_word, version_phrase):
+        templates.filters[words.__name__] = words
     return templates
 
 
@@ -198,8 +207,6 @@ def _about(results: RunResult, nodes: int, end_ns: int) -> list[tuple[str, str]]
         ("nodes", nodes or None),
         ("Raft groups", results.get("groups")),
         ("duration", time_phrase(end_ns) if end_ns else None),
-        ("bug", results.bug),
-        ("compat", results.compat),
         ("fingerprint", results.fingerprint),
         ("started", start_phrase(str(results.started))),
     ]

@@ -27,7 +27,8 @@ from cluster.trace import (
 from harness.history.operation import NEMESIS, Operation
 from harness.records.shrunk import Shrunk, ShrunkFiles
 from harness.run_result import CheckerResult
-from reports.findings import Card, Context, cards
+from reports.fault_spans import is_fault
+from reports.key_steps import KeySteps, key_steps
 from reports.loading import read_run
 from reports.page import ReportData, render_template
 from reports.verdicts import portable_command
@@ -41,6 +42,12 @@ EVENTS_MAX: Final = 150
 _LISTED: Final = (Started, Stopped, Halted, HitPoint, SnapshotTaken, Installed, FalseClaim)
 """Events of nodes that are listed, besides a node that becomes leader."""
 
+_KINDS: Final[dict[object, str]] = {
+    **dict.fromkeys((Halted, FalseClaim, "error"), "failure"),
+    **dict.fromkeys((HitPoint, "kill", "power"), "fault"),
+}
+"""Type of an event, or cause of an exit -> its kind, unless it is routine."""
+
 
 class RunEvent(msgspec.Struct, frozen=True, kw_only=True):
     """One line of the list."""
@@ -48,8 +55,9 @@ class RunEvent(msgspec.Struct, frozen=True, kw_only=True):
     at: str
     who: str
     kind: str
-    """``fault``, ``operation`` or ``node``."""
+    """``fault``, ``operation``, ``failure`` of a node, or ``routine``."""
     text: str
+    at_us: int = 0
 
 
 def write_shrink_page(folder: ShrunkFiles) -> None:
@@ -61,11 +69,12 @@ def write_shrink_page(folder: ShrunkFiles) -> None:
 def render_shrink_page(data: ReportData, shrunk: Shrunk) -> str:
     """Return the HTML page of the shrunk run `data`."""
     lines = run_events(data.history, data.trace)
-    sibling = shrunk.sibling
+    sibling, key = shrunk.sibling, _key_steps(data, shrunk)
     return render_template(
         "shrink.html",
         shrunk=shrunk,
-        cards=_cards(data, shrunk),
+        key=key,
+        until=sum(key is None or line.at_us <= key.card.at_us for line in lines),
         lines=lines[:EVENTS_MAX],
         missing=max(0, len(lines) - EVENTS_MAX),
         common=_events(sibling.common) if sibling else [],
@@ -96,17 +105,14 @@ def run_events(history: Sequence[Operation], trace: Sequence[Event]) -> list[Run
     return [line for _, _, line in sorted(lines, key=lambda entry: entry[:2])]
 
 
-def _cards(data: ReportData, shrunk: Shrunk) -> list[Card]:
-    """Return the first finding with the cause that the run was shrunk for."""
+def _key_steps(data: ReportData, shrunk: Shrunk) -> KeySteps | None:
+    """Return the timeline of the first finding with the cause that the run was shrunk for."""
     cause = shrunk.cause
-    found = data.results.checkers.get(cause.checker, CheckerResult()).evidence
-    alike = [
-        {"checker": cause.checker, **piece}
-        for piece in found
-        if piece.get("invariant") == cause.anomaly
-        and str(piece.get("crash_point") or "") == cause.code_point
-    ]
-    return cards(alike[:1], Context(history=data.history, trace=data.trace))
+    for piece in data.results.checkers.get(cause.checker, CheckerResult()).evidence:
+        point = str(piece.get("crash_point") or "")
+        if (piece.get("invariant"), point) == (cause.anomaly, cause.code_point):
+            return key_steps({"checker": cause.checker, **piece}, data)
+    return None
 
 
 def _operation(operation: Operation) -> RunEvent:
@@ -115,7 +121,7 @@ def _operation(operation: Operation) -> RunEvent:
     if operation.error:
         text += f" ({operation.error})"
     who = f"client {operation.process}"
-    return RunEvent(at=time_phrase(operation.time_ns), who=who, kind="operation", text=text)
+    return _line(operation.time_ns, who, "operation", text)
 
 
 def _fault(invoked: Operation, completed: Operation | None) -> RunEvent:
@@ -126,7 +132,7 @@ def _fault(invoked: Operation, completed: Operation | None) -> RunEvent:
     text = f"{invoked.f} {_words(value)}".rstrip()
     if completed and completed.error:
         text += f" ({completed.error})"
-    return RunEvent(at=time_phrase(invoked.time_ns), who="nemesis", kind="fault", text=text)
+    return _line(invoked.time_ns, "nemesis", "fault" if is_fault(invoked.f) else "routine", text)
 
 
 def _words(value: Any) -> str:
@@ -136,9 +142,12 @@ def _words(value: Any) -> str:
 
 
 def _event(event: Event) -> RunEvent:
-    return RunEvent(
-        at=time_phrase(event.at_ns), who=event.node, kind="node", text=event_phrase(event)
-    )
+    kind = _KINDS.get(event.cause if isinstance(event, Stopped) else type(event), "routine")
+    return _line(event.at_ns, event.node, kind, event_phrase(event))
+
+
+def _line(at_ns: int, who: str, kind: str, text: str) -> RunEvent:
+    return RunEvent(at=time_phrase(at_ns), at_us=at_ns // 1000, who=who, kind=kind, text=text)
 
 
 def _events(events: Sequence[Event]) -> list[RunEvent]:

@@ -46,6 +46,7 @@ EVENTS_MAX: Final = 24
 _ELECTED: Final = frozenset({"candidate", "leader"})
 _OF_THE_DISK: Final = frozenset({"durability", "errors", "images", "raft"})
 """Checkers whose findings can come from a snapshot, which replaces a part of the log."""
+_OF_ELECTIONS: Final = (RoleChanged, VoteDecided)
 _NEARBY: Final = 3
 _SOON_NS: Final = 1_000_000_000
 """How long after a finding an event of its node can be a consequence."""
@@ -102,7 +103,11 @@ def story(found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]) -> list[
     if found.get("index"):
         of_group = [event for event in trace if event.group == group]
         chosen += _of_entry(of_group, int(found["index"]), node, at_ns)
+    if "epoch_row" in found:  # A node decides on a registration by its own row alone.
+        chosen = [one for one in chosen if one.node == node and not isinstance(one, _OF_ELECTIONS)]
+        chosen = [event for event in chosen if event.at_ns <= at_ns]
     chosen.sort(key=lambda event: abs(event.at_ns - at_ns))
+    chosen = [*_wrote_the_state(found, at_ns, trace), *chosen]
     kept = {id(event): event for event in _without_repetitions(chosen)}
     nearest = dict(list(kept.items())[:EVENTS_MAX])
     return [event for event in trace if id(event) in nearest]
@@ -113,6 +118,21 @@ def _decisive(trace: Sequence[Event]) -> list[Event]:
     """Return the events that are not routine of log entries and reads."""
     routine = (ReadAnswered, ReadAsked, ReadConfirmed)
     return [event for event in rare_events(trace) if not isinstance(event, routine)]
+
+
+def _wrote_the_state(found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]) -> list[Event]:
+    """Return where the finding's node last applied the entries that wrote the rows in question."""
+    place = (found.get("node"), found.get("group") or 0)
+    own = [one for one in trace if type(one) is Applied and (one.node, one.group) == place]
+    own = [one for one in own if one.at_ns <= at_ns]
+    rows = {one.row_before for one in own if one.index == found.get("index") and one.at_ns == at_ns}
+    entries = {row["actual_entry"] for row in found.get("rows", ())}
+    wrote = {
+        one.index: one
+        for one in own
+        if one.index in entries or (one.row_writes and one.row_after in rows)
+    }
+    return list(wrote.values())
 
 
 def _is_consequence(event: Event) -> bool:

@@ -9,63 +9,19 @@ from harness.checkers.evidence import EVIDENCE_MAX
 from harness.checkers.finding_order import FindingKind, finding_kinds
 from harness.run_result import RunResult
 from harness.verdict import STIMULI
-from reports.wording import counted, fact_amount, fact_name
+from reports.wording import fact_amount, fact_name
 
 __all__ = ["CAPPED", "is_capped", "shown_kinds", "totals"]
 
 CAPPED: Final = f"a checker keeps at most {EVIDENCE_MAX} findings"
 
-_FACTS: Final = (
-    ("registrations_committed", "registrations committed"),
-    ("replayed_registrations", "registrations replayed after a restart"),
-    ("replayed_noops", "replays onto a row that had the epoch already, or a later one"),
-    ("acked_sync_writes", "acknowledged synced writes"),
-    ("lost_sync_writes", "of them lost"),
-    ("rollbacks_halted", "expected halts at a rollback"),
-    ("collisions_halted", "expected halts at an identity collision"),
-    ("malformed_halted", "expected halts at a malformed entry"),
-    ("missing_keys_halted", "expected halts at an entry that needs a missing key"),
-    ("failures_halted", "expected halts after an injected failure of the store"),
-    ("halts_unexpected", "unexpected halts"),
-    ("crash_points_hit", "crash points hit"),
-    ("kills", "kills"),
-    ("power_losses", "power losses"),
-    ("links_cut", "links between nodes cut"),
-    ("packets_dropped", "messages lost to faults of the network"),
-    ("restarts", "restarts"),
-    ("snapshots", "snapshots taken"),
-    ("installs", "snapshots installed"),
-    ("leader_changes", "leader changes"),
-)
-
-_IF_SEEN: Final = frozenset({"malformed_halted", "missing_keys_halted", "failures_halted"})
-"""Facts that are shown only if they occurred."""
-
-_SYSTEM_FACTS: Final = (
-    ("operations_judged", "operations checked"),
-    ("isolation_transactions_judged", "transactions checked"),
-    ("elements_acknowledged", "elements acknowledged"),
-    ("elements_lost", "elements lost"),
-    ("elements_stale", "elements that a later read lacked"),
-    ("queue_acknowledged", "messages acknowledged"),
-    ("queue_lost", "messages lost"),
-    ("queue_duplicated", "messages delivered again"),
-    ("kills", "kills"),
-    ("power_losses", "power losses"),
-    ("error_exits", "exits by itself"),
-    ("links_cut", "links cut"),
-    ("faults/degrade", "times links were bad"),
-    ("faults/cut-clients", "times clients were cut off"),
-    ("faults/pause", "pauses"),
-    ("faults/disk-eio", "failing disks"),
-    ("faults/disk-slow", "slow disks"),
-    ("faults/disk-small", "full disks"),
-    ("faults/clock-set", "wrong clocks"),
-)
-"""The facts of a run of another system; those that did not occur are not shown."""
-
-USER_FACTS_MAX: Final = 10
-"""Maximum number of facts of users' checkers that are listed."""
+_LABELS: Final = {
+    "replayed_noops": "replays onto a row that had their epoch or a later one",
+    "acked_sync_writes": "acknowledged synced writes",
+    "lost_sync_writes": "lost synced writes",
+    "installs": "snapshots installed",
+}
+"""The facts whose names do not say enough."""
 
 
 def shown_kinds(results: RunResult) -> list[FindingKind]:
@@ -84,28 +40,11 @@ def is_capped(results: RunResult, checker: str) -> bool:
 
 
 def totals(summary: Mapping[str, Any]) -> list[tuple[str, str]]:
-    """Return amounts and what they count, for a run or the summary of a search."""
-    summary = RunResult.of(summary)
-    other_system = "promise" in summary
+    """Return the counters of a run or a search that are not zero, and what they count."""
     lines = []
-    faults = summary.facts.get("faults", {})
-    facts = summary.facts | {f"faults/{name}": count for name, count in faults.items()}
-    for name, label in _SYSTEM_FACTS if other_system else _FACTS:
-        optional = other_system or name in _IF_SEEN
-        if name in facts and (facts[name] or not optional):
-            value = facts[name]
-            amount = sum(value.values()) if isinstance(value, Mapping) else value
-            kinds = f" (at {counted(len(value), 'point')})" if isinstance(value, Mapping) else ""
-            lines.append((f"{amount:,}", f"{label}{kinds}"))
-    return lines + _user_facts(summary)
-
-
-def _user_facts(summary: RunResult) -> list[tuple[str, str]]:
-    """Return the numbers among the facts that checkers of users reported, with their names."""
-    facts = summary.facts
-    names = [name for one in summary.checkers.values() if one.user_defined for name in one.facts]
-    numbers = [name for name in names if type(facts.get(name)) in (int, float)]
-    lines = [(fact_amount(name, facts[name]), fact_name(name)) for name in numbers[:USER_FACTS_MAX]]
-    if len(numbers) > USER_FACTS_MAX:
-        lines.append(("", f"and {len(numbers) - USER_FACTS_MAX} more facts in the report"))
+    for name, value in RunResult.of(summary).facts.items():
+        parts = value.values() if isinstance(value, Mapping) else [value]
+        amount = sum(part for part in parts if type(part) in (int, float))
+        if amount and not name.endswith("_ns") and name != "faults":
+            lines.append((fact_amount(name, amount), _LABELS.get(name, fact_name(name))))
     return lines

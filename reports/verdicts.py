@@ -11,12 +11,20 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from cluster.command_name import REPRISE
+from cluster.reference.bugs.catalogue import CATALOGUE
 from harness.run_result import RunResult
 from harness.verdict import OWN, Stimulus
 from reports.findings import Card
 from reports.wording import counted, fact_name
 
-__all__ = ["headline", "portable_command", "reproduce_command", "shrink_command", "stimuli"]
+__all__ = [
+    "headline",
+    "planted_bug",
+    "portable_command",
+    "reproduce_command",
+    "shrink_command",
+    "stimuli",
+]
 
 _STORED_RUN: Final = re.compile(r"^/(?:.*/)?([^/]+/\d{8}T\d{6}[^/]*(?:/.*)?)$")
 """The absolute path of a run, or of a file in it: its folder is named after the start time."""
@@ -43,12 +51,9 @@ def headline(
     if results.valid is True:
         own_checkers = [name for name in checkers if name not in OWN]
         passed = f"{counted(len(own_checkers), 'checker')} found no violation"
-        if needed:
-            passed += (
-                f", and {counted(len(needed), 'required stimulus', 'required stimuli')} occurred"
-            )
-        gaps = "; ".join(results.not_exercised)
-        return f"{passed}. Not exercised: {gaps}." if gaps else f"{passed}."
+        if (search := results.search) and search.valid is True and search.seeds > 1:
+            return f"{passed} in {counted(search.seeds - search.seeds_unknown, 'seed')}."
+        return f"{passed}."
     if results.valid is False:
         failed = [name for name, checker in checkers.items() if checker.valid is False]
         if not total:
@@ -56,9 +61,16 @@ def headline(
         crashes = f"; {found[0].crashes}" if found[0].crashes else ""
         return f"{found[0].what.rstrip('.: ')}{crashes}."
     if missing:
-        return f"Inconclusive: required stimuli did not occur ({', '.join(missing)})."
+        return f"Inconclusive: too little happened for a pass (too few {', '.join(missing)})."
     reason = found[0].what.rstrip(".") if found else "a checker could not decide"
     return f"Inconclusive: {reason}."
+
+
+def planted_bug(bug: str, compat: str) -> str:
+    """Return what was planted in the nodes, such as ``B-S1 (an equal epoch halts)``; empty if nothing."""
+    if bug:
+        return f"{bug} ({CATALOGUE[bug].title})" if bug in CATALOGUE else bug
+    return f"--compat {compat} (the rules of the public system)" if compat == "original" else ""
 
 
 def portable_command(command: str) -> str:

@@ -42,7 +42,7 @@ from cluster.trace import (
     VoteDecided,
     WorkLost,
 )
-from harness.checkers.invariant_names import DURABLE_WRITES
+from harness.checkers.invariant_names import DURABLE_WRITES, writer_name
 
 __all__ = [
     "LINKS_MAX",
@@ -77,6 +77,8 @@ LINKS_MAX: Final = 6
 
 ROLES: Final = {"pre_candidate": "pre-candidate"}
 """Roles whose name in the report differs from that in the trace."""
+
+_WRITER: Final = re.compile(r"(?:\bnode |(?<=belongs to ))([0-9a-f]{16})\b")
 
 _DECISIONS: Final = {
     "noop_entry": "empty entry",
@@ -129,6 +131,9 @@ def compact(value: Any) -> str:
     """Return `value` as JSON, cut to the length of a line; an empty string for None."""
     if value is None:
         return ""
+    if type(value) is dict and type(identity := value.get("full_node_id")) is int:
+        rest = {name: part for name, part in value.items() if name != "full_node_id"}
+        return f"{writer_name(identity)} {compact(rest)}"
     text = msgspec.json.encode(value, enc_hook=repr).decode()
     return text if len(text) <= VALUE_LENGTH_MAX else text[: VALUE_LENGTH_MAX - 1] + "…"
 
@@ -236,9 +241,16 @@ def _applied(event: Applied) -> str:
     words = "replayed" if event.replay else "applied"
     words += f" entry {event.index:,}: {_DECISIONS.get(event.decision, event.decision)}"
     if event.epoch_entry >= 0:
-        row = "no row" if event.epoch_row < 0 else f"row epoch {event.epoch_row}"
-        words += f" (entry epoch {event.epoch_entry}, {row}, {event.row_writes} row writes)"
+        row = "no row" if event.epoch_row < 0 else f"a row at epoch {event.epoch_row}"
+        words += f" ({writer_name(event.full_node_id)}, key {event.dek_id}: epoch {event.epoch_entry} over {row})"
+        if event.row_writes and event.decision not in ("insert", "advance"):
+            words += f", but {counted(event.row_writes, 'write')} to the row"
     return words + (f", {event.error_class}" if event.error_class else "")
+
+
+def _halted(event: Halted) -> str:
+    message = _WRITER.sub(lambda identity: writer_name(int(identity[1], 16)), event.message)
+    return f"halted at entry {event.index:,}: {event.error_class}: {message}"
 
 
 def _appended(event: Appended) -> str:
@@ -351,7 +363,7 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     Appended: _appended,
     Committed: _committed,
     Applied: _applied,
-    Halted: lambda event: f"halted at entry {event.index:,}: {event.error_class}: {event.message}",
+    Halted: _halted,
     SnapshotTaken: lambda event: f"snapshot at {event.index:,} ({event.size_bytes:,} bytes)",
     Reconfigured: _reconfigured,
     Transferred: lambda event: f"took over leadership at the leader's request, term {event.term:,}",

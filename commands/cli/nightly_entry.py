@@ -13,7 +13,6 @@ import signal
 import sys
 import traceback
 from functools import partial
-from importlib.util import find_spec
 from pathlib import Path
 
 import click
@@ -83,13 +82,8 @@ def run_entry(
 
 
 def shrink_run(run: Path, budget_s: float, log: Path) -> None:
-    """Draw the failing run in the folder `run`, shrink it, and write the page of the result."""
+    """Shrink the failing run in the folder `run`, and write the page of the result."""
     _lead_session(log)
-    if find_spec("pandas") and find_spec("matplotlib"):
-        from reports.results.plots import write_plots
-        from reports.results.run_data import load
-
-        write_plots(load(run))
     folder = open_run(run)
     # The entry has prepared the world.
     job = Job(

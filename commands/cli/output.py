@@ -36,6 +36,7 @@ __all__ = [
     "finding_lines",
     "finish",
     "guarantee_lines",
+    "print_finding",
     "print_json",
     "print_notice",
     "print_reproduction",
@@ -87,7 +88,8 @@ def print_reproduction(summary: Mapping[str, Any]) -> None:
 def print_summary(summary: Mapping[str, Any], *, verbose: bool = False) -> None:
     """Print the verdict of a run or search, what it proved or found, and what to do next."""
     summary = Summary.of(summary)
-    lines = [_headline(summary), *finding_lines(summary), *guarantee_lines([summary])]
+    print_finding(summary)
+    lines = []
     if files := [path for found in summary.evidence for path in found.get(UNSYNCED, ())]:
         lines += _not_fsynced(
             {path: summary.facts.get(NOT_FSYNCED, {}).get(path, 1) for path in files}
@@ -98,12 +100,20 @@ def print_summary(summary: Mapping[str, Any], *, verbose: bool = False) -> None:
         lines.append(f"  reproduce: {as_called(summary.command)}")
     if summary.valid is False and shlex.split(summary.command)[1:2] == ["replay"]:
         lines.append(f"  shrink:    {CALLED} shrink {shlex.quote(summary.run)}")
-    if summary.valid is True:
+    if summary.valid is True or verbose:
         lines += _wrapped("  faults:    ", faults_phrase([summary]))
     lines += _promise(summary, verbose=verbose)
     if verbose:
         lines += _counters(summary)
     click.echo("\n".join([*lines, f"  report:    {summary.report}"]))
+
+
+def print_finding(results: Mapping[str, Any]) -> None:
+    """Print the verdict of a run or search with its findings, or with what it proved."""
+    summary = Summary.of(results)
+    click.echo(
+        "\n".join([_headline(summary), *finding_lines(summary), *guarantee_lines([summary])])
+    )
 
 
 def print_worlds(summaries: Sequence[Summary], places: Sequence[str]) -> None:

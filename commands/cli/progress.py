@@ -1,4 +1,4 @@
-"""Progress on standard error: a bar on a terminal, otherwise a line every few seconds.
+"""Progress on standard error: a bar on a terminal, otherwise a line now and then.
 
 Standard output holds results only, so that ``--json`` and pipes work.
 """
@@ -30,7 +30,7 @@ class Progress(Protocol):
 
 
 class PlainProgress:
-    """Progress as lines: ``searching 40/100  3 failed``."""
+    """Progress as lines, ``searching 40/100  3 failed``: less and less often, and for each phase of a step."""
 
     def __init__(
         self, what: str, total: int, stream: TextIO, now_ns: Callable[[], int] = time.monotonic_ns
@@ -40,13 +40,18 @@ class PlainProgress:
         self._stream = stream
         self._now_ns = now_ns
         self._next_ns = 0
+        self._interval_ns = PLAIN_LINE_INTERVAL_NS
+        self._last = (-1, "")
 
     def at(self, done: int, note: str = "") -> None:
         """See `Progress`."""
         now_ns = self._now_ns()
-        if now_ns < self._next_ns and done != self._total:
+        next_phase = self._last[0] == done and self._last[1] != note
+        self._last = (done, note)
+        if now_ns < self._next_ns and done != self._total and not next_phase:
             return
-        self._next_ns = now_ns + PLAIN_LINE_INTERVAL_NS
+        self._next_ns = now_ns + self._interval_ns
+        self._interval_ns = min(2 * self._interval_ns, 12 * PLAIN_LINE_INTERVAL_NS)
         of_total = f"/{self._total}" if self._total else ""
         self.say(f"{self._what} {done}{of_total}" + (f"  {note}" if note else ""))
 

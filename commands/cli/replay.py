@@ -52,13 +52,16 @@ def command(
     """
     from commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
     from commands.campaign.subjects.catalogue import subject_of_run
-    from commands.cli.output import print_notice
+    from commands.cli.output import print_finding, print_notice
     from commands.cli.stored_run import conclude, conclude_reproduction, job_for
     from harness.store import Store, open_run
 
     job = job_for(open_run(run), values, quiet=quiet)
     if world is None:
-        return conclude(subject_of_run(job.run).replay(job, times), json=json, quiet=quiet)
+        conclusion = subject_of_run(job.run).replay(job, times)
+        if conclusion.summary.get("identical") and not (json and quiet):
+            print_finding(job.run.read_results())
+        return conclude(conclusion, json=json, quiet=quiet)
     if times is not None:
         raise UserMistake("give --times or --world, not both")
     check_store(values["store"])

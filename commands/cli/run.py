@@ -1,10 +1,9 @@
-"""``reprise run``: run a workload in one or several worlds, check and store each run, and compare
-the worlds.
-"""
+"""``reprise run``: run a workload in one or several worlds, check and store each run."""
 
 from __future__ import annotations
 
 import os
+from threading import Timer
 from typing import Any
 
 import click
@@ -46,7 +45,7 @@ SEEDS = 100
     type=LIST,
     metavar="LIST",
     default=(),
-    help="Worlds to run in, one after the other: sim,local,docker,ssh. Results are compared.",
+    help="Worlds to run in, one after the other: sim,local,docker,ssh.",
 )
 @system_option
 @scenario_options
@@ -85,10 +84,9 @@ def _run(request: Request) -> int:
     valid = merge_valid([summary.valid for summary in summaries])
     result: dict[str, Any] = summaries[0]
     if len(scenarios) > 1:
-        rows = compare(summaries)
+        result = {"valid": valid, "runs": summaries, "comparison": compare(summaries)}
         if request.verbose and not (request.json and request.quiet):
-            print_comparison(rows)
-        result = {"valid": valid, "runs": summaries, "comparison": rows}
+            print_comparison(result["comparison"])
     if request.json:
         print_json(result)
     if any("failed" in summary for summary in summaries):
@@ -135,8 +133,18 @@ def _in_one_world(scenario: Scenario, request: Request, store: Store, start_time
     what = f"{scenario.workload} on {request.subject.describe_nodes(scenario)}"
     if not scenario.simulated:
         with progress(what, 1, quiet=request.quiet) as bar:
-            bar.at(0, f"{scenario.time_limit_s:g} s of load")
-            summary = run_seed(scenario, store, start_time, request.reach)
+            load_s = scenario.time_limit_s
+            ending = Timer(load_s, bar.at, (0, "waiting for recovery, last reads and checkers"))
+
+            def begin() -> None:
+                bar.at(0, f"{load_s:g} s of load and faults")
+                ending.start()
+
+            bar.at(0, "waiting for the nodes to start")
+            try:
+                summary = run_seed(scenario, store, start_time, request.reach, begin)
+            finally:
+                ending.cancel()
             bar.at(1, "checked")
             return summary
     if request.seed is not None:

@@ -9,7 +9,15 @@ from __future__ import annotations
 import re
 from typing import Final
 
-__all__ = ["CODES", "DURABLE_WRITES", "NAMES", "name_of", "named_cause", "named_finding"]
+__all__ = [
+    "CODES",
+    "DURABLE_WRITES",
+    "NAMES",
+    "name_of",
+    "named_cause",
+    "named_finding",
+    "writer_name",
+]
 
 NAMES: Final = {
     "I1": "replay-changes-nothing",
@@ -73,3 +81,8 @@ def named_cause(cause: str) -> str:
 def named_finding(what: str) -> str:
     """Return the stored text of a finding with words for the durable write that it names."""
     return _IN_FINDING.sub(lambda code: DURABLE_WRITES.get(code[0], code[0]), what)
+
+
+def writer_name(identity: int) -> str:
+    """Return how findings and pages name a writer: by the last six hex digits of its identity."""
+    return f"writer {identity & 0xFFFFFF:06x}"

@@ -15,6 +15,7 @@ import msgspec
 
 from harness.checkers.checker import Valid, verdict_word
 from harness.checkers.finding_order import summary as summary_of
+from harness.records.failure_cause import Cause, main_cause
 from harness.records.night_plan import Step
 from harness.run_result import Summary
 
@@ -70,6 +71,9 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     """Whether a search was stopped before its end. If the nightly run continues, so does the search."""
     not_exercised: tuple[str, ...] = ()
     """The guarantees that a valid run says nothing about."""
+    system: str = ""
+    cause: str = ""
+    """The checker and the invariant of an invalid run, which tell one failure from another."""
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True):
@@ -177,6 +181,8 @@ def run_line(summary: dict[str, Any], latencies_ns: Sequence[int] = ()) -> RunLi
         command=summary.command,
         interrupted=summary.interrupted,
         not_exercised=tuple(summary.not_exercised),
+        system=summary.system,
+        cause=Cause(cause.checker, cause.anomaly).words if (cause := main_cause(summary)) else "",
         operations=count,
         latency_ms=(
             latencies_ns[(count - 1) // 2] / 1e6,

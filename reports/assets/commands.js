@@ -4,9 +4,9 @@
 
 function nameRuns() {
   const folder = decodeURIComponent(location.pathname).replace(/[^/]*$/, "");
-  const store = document.querySelector(".nights") ? `${folder}runs` : folder.match(/^(.*)\/(?:latest|[^/]+\/\d{8}T\d{6}[^/]*)\//)?.[1];
+  const store = document.querySelector(".night") ? `${folder}runs` : folder.match(/^(.*)\/(?:latest|[^/]+\/\d{8}T\d{6}[^/]*)\//)?.[1];
   if (location.protocol !== "file:" || !store) return;
-  for (const command of document.querySelectorAll(".command code, td.why code, #reproduce pre:first-of-type")) {
+  for (const command of document.querySelectorAll(".command code")) {
     command.textContent = command.textContent.replace(/(^| )([^\s/'=]+\/\d{8}T\d{6}\S*)/g, (_, before, run) => {
       const path = `${store}/${run}`;
       return before + (/^[\w@%+=:,./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'"'"'`)}'`);
@@ -14,4 +14,18 @@ function nameRuns() {
   }
 }
 
+// Without the clipboard, which a page from plain HTTP lacks, the command is selected.
+async function copyCommand(button) {
+  const command = button.previousElementSibling;
+  try {
+    await navigator.clipboard.writeText(command.textContent);
+    button.textContent = "Copied";
+  } catch {
+    getSelection().selectAllChildren(command);
+    button.textContent = "Selected";
+  }
+  setTimeout(() => { button.textContent = "Copy"; }, 1500);
+}
+
 nameRuns();
+for (const button of document.querySelectorAll(".copy")) button.addEventListener("click", () => copyCommand(button));

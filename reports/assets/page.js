@@ -33,7 +33,13 @@ function addPanel(stage, view, title, legend, parts) {
   canvas.setAttribute("aria-label", title);
   section.append(header, canvas);
   stage.append(section);
-  return new Panel(view, { canvas, ...parts });
+  const draw = (pen) => {
+    parts.draw(pen);
+    if (!(view.finding >= pen.left && view.finding <= pen.right)) return;
+    pen.context.fillStyle = pen.colour.invalid;
+    for (let y = 0; y < parts.height; y += 7) pen.context.fillRect(pen.x(view.finding) - 0.5, y, 1, 4);
+  };
+  return new Panel(view, { canvas, ...parts, draw });
 }
 
 function addOverlay(stage, id) {
@@ -54,19 +60,12 @@ function countWords(counts) {
   return words.join(" · ");
 }
 
-function copyCommand(button) {
-  const command = document.getElementById("command");
-  navigator.clipboard.writeText(command.textContent).then(
-    () => { button.textContent = "Copied"; },
-    () => { getSelection().selectAllChildren(command); button.textContent = "Selected"; },
-  ).then(() => setTimeout(() => { button.textContent = "Copy"; }, 1500));
-}
-
 async function main() {
   const raw = JSON.parse(document.getElementById("data").textContent);
   const operations = await loadOperations(raw.operations);
   const stage = document.getElementById("stage");
   const view = new View(raw.end_us);
+  view.finding = document.querySelector(".verdict.invalid") ? raw.findings[0]?.at_us : undefined;
   const counts = {
     operations: operations.count, total: operations.total, threads: 0, threadsTotal: 0, boxes: 0,
     bands: raw.bands.length, clocks: raw.clocks.length, lanes: raw.lanes.length, isRaft: raw.lanes.some((lane) => lane.applied.length), findings: raw.findings.length,
@@ -77,7 +76,8 @@ async function main() {
   ruler.setAttribute("aria-hidden", "true");
   document.getElementById("ruler").append(ruler);
   const panels = [new Panel(view, { canvas: ruler, height: 26, draw: drawRuler })];
-  if (raw.bands.length) panels.push(addPanel(stage, view, "Faults", [], faultsPanel(raw.bands, raw.band_kinds)));
+  const faults = PROCESS_FAULTS.filter((name) => raw.bands.some((band) => band.label === name)).map((name) => [name, name]);
+  if (raw.bands.length) panels.push(addPanel(stage, view, "Faults", faults, faultsPanel(raw.bands, raw.band_kinds)));
   if (raw.lanes.length) {
     const ends = [["hit", "crash point", "▼"], ["soft", "process exited", "▮"], ["valid", "start", "▲"], ["hit", "false durability claim", "●"]];
     const isLed = raw.lanes.some((lane) => lane.spans.some((span) => span.includes("leader")));
@@ -103,8 +103,6 @@ async function main() {
   const words = document.getElementById("window");
   view.followers.push(() => { words.textContent = `${seconds(view.left, view.span / 1000)} to ${seconds(view.right, view.span / 1000)}`; });
   document.getElementById("whole").addEventListener("click", () => view.whole());
-  const copy = document.getElementById("copy");
-  if (copy) copy.addEventListener("click", () => copyCommand(copy));
   for (const button of document.querySelectorAll(".jump")) {
     button.addEventListener("click", () => {
       view.focus(Number(button.dataset.at));

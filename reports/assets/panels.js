@@ -5,6 +5,7 @@ const TYPE_COLOURS = ["ok", "fail", "info"];
 const THREADS_MAX = 60;
 const DENSE = 20000;
 const STACK_MAX = 6;
+const PROCESS_FAULTS = ["kill", "power", "pause"];
 
 // ---- faults: one row per kind, a box per fault -----------------------------------------------------------------
 
@@ -59,8 +60,9 @@ function stackedRows(bands, kinds) {
 function drawBand(pen, { x, width, y }, band, kind) {
   const { context, colour } = pen;
   const struck = kind === "crash points";
-  context.globalAlpha = struck ? 1 : 0.28;
-  context.fillStyle = struck ? colour.hit : colour["band-ink"];
+  const own = kind === "processes" && PROCESS_FAULTS.includes(band.label);
+  context.globalAlpha = struck ? 1 : own ? 0.6 : 0.28;
+  context.fillStyle = struck ? colour.hit : own ? colour[band.label] : colour["band-ink"];
   context.beginPath();
   context.roundRect(x, y, width, 16, 3);
   context.fill();

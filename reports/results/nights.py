@@ -98,19 +98,19 @@ def write_trends(store: Path, plan: str, file: Path) -> bool:
     place = {night: number for number, night in enumerate(nights)}
     shown = [name for name in _PICTURES if frame[name].notna().any()]
     entries = list(dict.fromkeys(frame["entry"]))[:ENTRIES_MAX]
-    figure = Figure(figsize=(12, 0.8 + 1.8 * max(1, len(shown))), dpi=110, layout="constrained")
-    rows = figure.subplots(max(1, len(shown)), 1, sharex=True, squeeze=False)[:, 0]
+    figure = Figure(figsize=(12, 2.6), dpi=110, layout="constrained")
+    rows = figure.subplots(1, max(1, len(shown)), sharex=True, squeeze=False)[0]
     for axes, name in zip(rows, shown, strict=False):
         for number, entry in enumerate(entries):
             chosen = frame[(frame["entry"] == entry) & frame[name].notna()]
             if not chosen.empty:
                 at = [place[night] for night in chosen["started"]]
                 label = entry.replace("$", r"\$").lstrip("_")
-                axes.plot(at, chosen[name].astype(float), "o-", color=f"C{number}", label=label)
+                axes.plot(at, chosen[name].astype(float), ".-", color=f"C{number}", label=label)
         axes.set_ylim(bottom=0)
-        axes.set_title(_PICTURES[name], loc="left", fontsize=10)
+        axes.set_title(_PICTURES[name], loc="left", fontsize=9)
         axes.grid(visible=True, color="#dddddd", linewidth=0.5)
-    step = max(1, len(nights) // 10)
+    step = max(1, len(nights) // 2)
     labels = [f"{night:%b %d}" for night in nights[::step]]
     rows[-1].set_xticks(range(0, len(nights), step), labels)
     found = {

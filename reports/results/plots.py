@@ -9,13 +9,17 @@ the completion for rates. To add a picture, write a function that draws one row 
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import product
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
 import numpy.typing as npt
 
+from harness.run_result import RunResult
+from reports.findings import Context, cards
 from reports.results.run_data import Result, needs_analysis
+from reports.totals import shown_kinds
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -36,8 +40,11 @@ TYPE_COLOURS: Final = {"ok": "#2f7ed8", "info": "#e69500", "fail": "#d0397b"}
 QUANTILES: Final = {0.5: "#2f7ed8", 0.95: "#e69500", 0.99: "#d0397b", 1.0: "#777777"}
 FAULT_COLOURS: Final = {
     "crash points": "#c62828",
-    "processes": "#ef6c00",
-    "network": "#6a1b9a",
+    "kill": "#ef6c00",
+    "power": "#8e24aa",
+    "pause": "#039be5",
+    "processes": "#795548",
+    "network": "#c0a800",
     "disk": "#2e7d32",
     "clock": "#00838f",
     "membership": "#4e342e",
@@ -58,9 +65,13 @@ def write_plots(run: Result, folder: Path | None = None) -> list[Path]:
     if operations.empty:
         return []
     end_s = max(run.end_ns / 1e9, 1e-6)
+    violations_s = _violations_s(run)
     files = []
     for name, (title, unit, draw_row) in PICTURES.items():
         figure = _figure(operations, run.faults, end_s, unit, draw_row)
+        for axes, at_s in product(figure.axes, violations_s):
+            axes.axvline(at_s, color="black", linestyle="--", label="violation")
+        _legend(figure, figure.axes)
         label = f"{run.folder.parent.name}/{run.folder.name}: {title}"
         figure.suptitle(label.replace("$", r"\$"), x=0.01, ha="left", fontsize=11)
         path = (folder or run.folder) / name
@@ -72,6 +83,14 @@ def write_plots(run: Result, folder: Path | None = None) -> list[Path]:
             temporary.unlink(missing_ok=True)
         files.append(path)
     return files
+
+
+def _violations_s(run: Result) -> list[float]:
+    """Return the time of the first finding of an invalid run, as its page has it."""
+    kinds = shown_kinds(RunResult.of(run.data)) if run.valid is False else []
+    context = Context(history=run.history if kinds else (), trace=())
+    found = cards([kind.first for kind in kinds[:1]], context)
+    return [card.at_us / 1e6 for card in found if card.at_us >= 0]
 
 
 def _figure(
@@ -97,21 +116,21 @@ def _figure(
         axes.set_xlim(0, end_s)
     more = f"; {left_out} less frequent kinds of operations are not shown" if left_out else ""
     rows[-1].set_xlabel(f"time since the start of the run (s){more}")
-    _legend(figure, rows)
     return figure
 
 
 def _draw_faults(axes: Axes, faults: pd.DataFrame) -> None:
     """Draw a band for each fault, or a line for one at a moment."""
     longest = faults.sort_values("duration", ascending=False, kind="stable").head(FAULTS_MAX)
-    columns = [longest[name] for name in ("kind", "started", "ended")]
-    for kind, start, end in zip(*columns, strict=True):
+    columns = [longest[name] for name in ("fault", "kind", "started", "ended")]
+    for fault, family, start, end in zip(*columns, strict=True):
+        kind = fault if fault in FAULT_COLOURS else family
         colour = FAULT_COLOURS[kind]
         if start == end:
             axes.axvline(start.total_seconds(), color=colour, linewidth=0.8, alpha=0.5, label=kind)
         else:
             begin_s, end_s = start.total_seconds(), end.total_seconds()
-            axes.axvspan(begin_s, end_s, color=colour, alpha=0.1, linewidth=0, label=kind)
+            axes.axvspan(begin_s, end_s, color=colour, alpha=0.18, linewidth=0, label=kind)
 
 
 def _legend(figure: Any, rows: Any) -> None:

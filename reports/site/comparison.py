@@ -50,7 +50,7 @@ def compare(left: Result, right: Result) -> Comparison:
     """Compare two runs. Raise NotARunFolder or HistoryDamaged if one cannot be read."""
     parts_at, near = _first_difference(left.history, right.history)
     return Comparison(
-        scenario=_lines(left.scenario, right.scenario),
+        scenario=_lines(_options(left), _options(right)),
         verdicts=_lines(_verdicts(left), _verdicts(right)),
         facts=_lines(_facts(left), _facts(right)),
         latencies=_lines(_operations(left), _operations(right)),
@@ -67,6 +67,17 @@ def _lines(left: Mapping[str, Any], right: Mapping[str, Any]) -> list[Line]:
 
 def _text(value: Any) -> str:
     return value if isinstance(value, str) else compact(value)
+
+
+def _options(run: Result) -> dict[str, Any]:
+    """Return the keys of the scenario, each of its options as one, and the version of the program."""
+    scenario = dict(run.scenario)
+    options = {f"-o {name}": value for name, value in scenario.pop("options", {}).items()}
+    return {
+        **options,
+        **scenario,
+        **({"program": run.data["program"]} if "program" in run.data else {}),
+    }
 
 
 def _facts(run: Result) -> dict[str, str]:

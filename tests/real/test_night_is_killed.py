@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import select
 import signal
 import subprocess
@@ -44,7 +45,7 @@ scenario = { time_limit_s = 5.0, nodes = 3, nemesis = ["none"] }
 name = "made to fail"
 run = "{examples}/a1-equal-epoch-replay.toml"
 budget = "10m"
-scenario = { bug = "B-S1" }
+scenario = { bug = "B-S1", seed = 0 }
 """
 EXAMPLES = Path(__file__).parents[2] / "examples"
 MAIN = EXAMPLES.parent / "commands" / "cli" / "__main__.py"
@@ -106,9 +107,10 @@ def test_a_night_killed_twice_and_interrupted_once_goes_on_where_it_stopped(tmp_
     reports = [folder / link for link in links if link.endswith("report.html")]
     assert len(reports) == 4
     assert all(report.resolve().exists() for report in reports)
-    failure = page.partition("made to fail")[2].partition("</tr>")[0]
-    assert "<code>./reprise replay " in failure
-    for name in ("latency-raw.png", "shrunk/shrink.html"):
+    failure = page.partition("<article")[2].partition("</article>")[0]
+    assert re.search(r"<code>./reprise replay \S+/shrunk</code>", failure)
+    assert 'class="timeline"' in failure
+    for name in ("shrunk/test_shrunk.py", "shrunk/shrink.html"):
         [link] = [link for link in links if link.endswith(name)]
         assert link in failure
         assert (folder / link).resolve().exists()

@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 import pytest
-from browser import Browser, Page
+from browser import CUT_OFF, Browser, Page
 from synthetic_runs import synthetic_run
 
 from cluster.trace import Started, Stopped
@@ -90,6 +90,12 @@ def test_commands_work_in_every_folder(browser: Browser, tmp_path: Path) -> None
         ["./reprise", "replay", str(file.parent)],
         ["./reprise", "shrink", str(file.parent)],
     ]
+
+
+@pytest.mark.parametrize("width", [390, 1400])
+def test_nothing_of_a_failure_is_cut_off(opened: Callable[..., Page], width: int) -> None:
+    """Commands and findings wrap."""
+    assert opened(render(synthetic_run(False)), width=width).evaluate(CUT_OFF) == []
 
 
 def test_clocks_are_drawn(opened: Callable[..., Page]) -> None:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
-from browser import Browser
+from browser import CUT_OFF, Browser
 from msgspec import structs
 from synthetic_runs import synthetic_run
 
@@ -93,7 +93,7 @@ def test_every_view_is_shown_without_a_problem(
     assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
 
 
-@pytest.mark.parametrize("width", [1280, 390])
+@pytest.mark.parametrize("width", [1400, 390])
 def test_the_page_of_a_night_fits_desktop_and_phone(
     browser: Browser, tmp_path: Path, width: int
 ) -> None:
@@ -116,6 +116,9 @@ def test_the_page_of_a_night_fits_desktop_and_phone(
     assert page.problems == []
     assert len(page.requests) == 1
     assert HOSTILE in text
-    assert "new" in page.evaluate("document.querySelector('td.name').innerText")
+    assert "new" in page.evaluate("document.querySelector('.glance .mark').innerText")
     assert f"/reprise replay {night.path}/runs/set/20260101T000000.000Z" in text
     assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+    assert page.evaluate(CUT_OFF) == []
+    page.evaluate("navigator.clipboard.writeText = async (text) => { window.COPIED = text; }; 0")
+    assert page.evaluate("document.querySelector('.copy').click(), COPIED") in text

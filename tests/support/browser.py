@@ -21,6 +21,12 @@ from typing import Any, Self
 
 ANSWER_S = 120.0
 
+CUT_OFF = (
+    "[...document.querySelectorAll('body, main *')]"
+    ".filter((one) => one.clientWidth && one.scrollWidth > one.clientWidth + 1).map((one) => one.outerHTML)"
+)
+"""An expression for the elements of a page whose content is wider than they are."""
+
 _FLAGS = (
     "--headless=new",
     "--no-sandbox",

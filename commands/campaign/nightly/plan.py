@@ -149,13 +149,14 @@ def _step(entry: Entry, about: PlanContext) -> Step:
         raise UserMistake(
             f"search: {what} runs on {scenarios[0].world}; a search runs in simulation"
         )
+    in_file = parse_toml(about.read(what)) if what.endswith(".toml") else {}
     return Step(
         name=entry.name,
         kind="search" if entry.search else "run",
         budget_s=_seconds(entry.budget),
         expect=entry.expect,
         keep_going=entry.keep_going,
-        fresh=not what.endswith(".toml") and "seed" not in entry.scenario,
+        fresh="seed" not in entry.scenario and not (entry.run and "seed" in in_file),
         scenarios=tuple(scenarios),
         chosen=None if what.endswith(".toml") else frozenset(entry.scenario),
     )

@@ -14,6 +14,7 @@ from pathlib import Path
 import msgspec
 
 from cluster.worlds.ssh.addresses import SshAccess
+from commands.campaign.run.guarantees import GUARANTEES
 from commands.campaign.run.places import Say, ignore, prepare_place
 from commands.campaign.run.storing import command_of, store_finished
 from commands.campaign.search.attempt import Attempt, finish
@@ -57,11 +58,15 @@ def prepare(scenario: Scenario, say: Say = ignore, reach: SshAccess | None = Non
 
 
 def run_seed(
-    scenario: Scenario, store: Store, start_time: str, reach: SshAccess | None = None
+    scenario: Scenario,
+    store: Store,
+    start_time: str,
+    reach: SshAccess | None = None,
+    on_begin: Callable[[], None] = ignore,
 ) -> Summary:
     """Run the scenario with its own seed, after `prepare`, and store the run. Raises RunFailed."""
     subject = subject_of(scenario.system)
-    with store.new_run(subject.run_name(scenario), start_time) as folder:
+    with store.new_run(subject.run_name(scenario), start_time, on_begin) as folder:
         return store_finished(subject.execute(scenario, folder, reach), folder, reach)
 
 
@@ -123,10 +128,15 @@ def run_seeds(
 
 
 def _most_replayed(scenario: Scenario, found: Search, mode: SearchMode) -> Attempt:
-    """Return the fresh attempt with the most replayed registrations, a valid one if there is any."""
+    """Return a valid fresh attempt that exercised most guarantees, and of those replayed most."""
     fresh = [brief for brief in found.briefs if brief.how == "fresh"]
     best = max(
-        fresh, key=lambda one: (one.valid is True, one.facts.get("replayed_registrations", 0))
+        fresh,
+        key=lambda one: (
+            one.valid is True,
+            sum(bool(one.facts.get(fact)) for fact in GUARANTEES),
+            one.facts.get("replayed_registrations", 0),
+        ),
     )
     return fresh_attempt(scenario, found.briefs.index(best), mode)
 

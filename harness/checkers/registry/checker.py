@@ -19,11 +19,12 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any
 
-from cluster.reference.encryption.identity import full_node_id, node16
+from cluster.reference.encryption.identity import node16
 from cluster.reference.machine.entries import ENCRYPTION_OPCODES, OPCODE_REGISTRATION
 from cluster.trace import Applied, Event, Fault, Halted, HitPoint, Installed, Started, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import LastCrash, finding, prioritise_findings
+from harness.checkers.invariant_names import writer_name
 from harness.checkers.raft.memberships import members_at
 from harness.checkers.raft.replica_state import ReplicaState, corrupt_replicas
 from harness.checkers.registry.reference_model import (
@@ -88,8 +89,6 @@ class _RunCheck:
         self._evidence: list[dict[str, Any]] = []
         self._crashes = LastCrash()
         self._replicas: dict[tuple[str, int], ReplicaState] = {}
-        names = (*run.nodes, *run.options.get("writers", ()))
-        self._writers = {full_node_id(name): name for name in names}
         self._without_key = {
             node
             for operation in run.history
@@ -449,8 +448,7 @@ class _RunCheck:
     # -- findings ----------------------------------------------------------------------------------
 
     def _writer_text(self, event: Applied) -> str:
-        name = self._writers.get(event.full_node_id, f"{event.full_node_id:016x}")
-        return f"{name} under key {event.dek_id}"
+        return f"{writer_name(event.full_node_id)} under key {event.dek_id}"
 
     def _violation(
         self, invariant: str, what: str, event: Event | None = None, **fields: Any

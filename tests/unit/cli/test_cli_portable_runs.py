@@ -41,7 +41,7 @@ def test_the_command_of_a_page_works_after_the_store_was_moved(
     monkeypatch.chdir(laptop)
     [page] = Path("store").glob("set/*/report.html")
     text = page.read_text(encoding="utf-8")
-    [command] = re.findall(r'<code id="command">(.*?)</code>', text)
+    [command] = re.findall(r"Reproduce</span><code>(.*?)</code>", text)
 
     assert str(first) not in text
     assert main(shlex.split(html.unescape(command))[1:]) == 0

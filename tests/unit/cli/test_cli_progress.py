@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import re
 
 import pytest
 
@@ -20,6 +21,20 @@ def test_plain_lines_come_now_and_then() -> None:
         now_ns[0] += PLAIN_LINE_INTERVAL_NS // 2
 
     assert stream.getvalue() == "searching 1/5\nsearching 3/5\nsearching 5/5  2 failed\n"
+
+
+def test_a_long_wait_has_few_lines_and_one_for_each_phase() -> None:
+    """The intervals grow, but a step that waits for something else says so at once."""
+    now_ns = [0]
+    stream = io.StringIO()
+    plain = PlainProgress("running", 99, stream, lambda: now_ns[0])
+
+    for done in range(10):
+        plain.at(done, "load")
+        now_ns[0] += PLAIN_LINE_INTERVAL_NS
+    plain.at(9, "recovery")
+
+    assert re.findall(r"(\d)/99  (.)", stream.getvalue()) == [*zip("01379", "llllr", strict=True)]
 
 
 def test_an_unknown_total_is_not_shown() -> None:

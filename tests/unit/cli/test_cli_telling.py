@@ -10,7 +10,6 @@ from commands.cli.output import print_summary
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.run.stats import Stats
 from harness.verdict import judge, results
-from reports.totals import USER_FACTS_MAX
 
 
 @pytest.mark.parametrize(
@@ -60,19 +59,17 @@ class Ids:
     name = "ids"
 
     def check(self, _run: Run) -> Verdict:
-        """Count more than fits on a screen."""
-        many = {f"kind_{number}": number for number in range(USER_FACTS_MAX)}
-        return Verdict(valid=True, facts={"ids_seen": 1234, "gapless": True, "share": 0.5, **many})
+        """Count something."""
+        facts = {"ids_seen": 1234, "gapless": True, "share": 0.5, "ids_lost": 0}
+        return Verdict(valid=True, facts=facts)
 
 
 def test_the_numbers_of_a_users_checker_are_listed(capsys: pytest.CaptureFixture[str]) -> None:
-    """Their names are the labels; of many, the first are shown, and how many more there are."""
+    """With ``--verbose``, unless they are zero. Their names are the labels."""
     run = Run(nodes=("n1",), history=[], trace=[], options={}, final_state={})
     judged = judge([Stats(), Ids()], run, stimuli={}, harness_facts={"harness_errors": 0})
     about = {"workload": "ids.py", "world": "sim", "seed": 0, "report": "", "command": ""}
     print_summary(results(judged, **about), verbose=True)
 
     lines = [line for line in capsys.readouterr().out.splitlines() if line.startswith("   ")]
-    assert lines[:3] == ["     1,234  ids seen", "       0.5  share", "         0  kind 0"]
-    assert lines[-1] == "            and 2 more facts in the report"
-    assert len(lines) == USER_FACTS_MAX + 1
+    assert lines == ["     1,234  ids seen", "       0.5  share"]

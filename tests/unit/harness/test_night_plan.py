@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from commands.campaign.nightly.plan import PlanContext, load_plan
@@ -49,13 +50,28 @@ def test_a_workload_gets_the_usual_size_and_the_changes() -> None:
     assert step.fresh
 
 
-def test_a_scenario_file_keeps_its_seed_and_goes_through_its_worlds() -> None:
-    """The same file in each world of the list; no fresh seed where the file has one."""
+def test_a_scenario_file_goes_through_its_worlds() -> None:
+    """The same file in each world of the list."""
     text = entry('run = "a2-rollback-halts.toml"\nworlds = ["sim", "local"]')
     [step] = load_plan(text, ABOUT).steps
 
     assert [scenario.world for scenario in step.scenarios] == ["sim", "local"]
-    assert not step.fresh
+
+
+@pytest.mark.parametrize(
+    ("keys", "in_file", "fresh"),
+    [
+        ('run = "a.toml"', "", True),
+        ('run = "a.toml"', "seed = 3", False),
+        ('search = "a.toml"', "seed = 3", True),
+        ('search = "a.toml"\nscenario = { seed = 3 }', "", False),
+    ],
+)
+def test_an_entry_gets_new_seeds_unless_one_is_named(keys: str, in_file: str, fresh: bool) -> None:
+    """A stored scenario always has a seed: a run repeats it, a search does not."""
+    about = msgspec.structs.replace(ABOUT, read=lambda _: f'workload = "set"\n{in_file}')
+
+    assert load_plan(entry(keys), about).steps[0].fresh is fresh
 
 
 @pytest.mark.parametrize(

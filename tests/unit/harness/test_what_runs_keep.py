@@ -61,7 +61,7 @@ def test_a_run_that_passed_keeps_logs_and_says_how_to_keep_disks(
 def test_a_run_that_is_interrupted_before_its_load_leaves_nothing(
     tmp_path: Path, begins: bool
 ) -> None:
-    """The run before stays `latest`. After the load began, the history may be worth a look."""
+    """The run before is `latest` in any case. After the load began, the history may be worth a look."""
     store = Store(tmp_path)
     before = stored(store)
 
@@ -77,7 +77,7 @@ def test_a_run_that_is_interrupted_before_its_load_leaves_nothing(
         run()
 
     assert (tmp_path / "queue").exists() is begins
-    assert store.latest().test_name == ("queue" if begins else "set")
+    assert store.latest().test_name == "set"
 
 
 def test_holes_stay_holes_in_copies_and_archives(tmp_path: Path) -> None:

@@ -9,12 +9,16 @@ import xml.etree.ElementTree as ET
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
+from commands.cli import main
 from commands.cli.find_run import find_run_path
 from harness.checkers.checker import Valid
 from harness.records.night_folder import NightFolder, open_night
 from harness.records.night_plan import NightPlan, Step
 from harness.records.night_progress import Done, Ended, Outcome, RunLine
+from harness.store import Store
+from reports.index_page import index_rows
 from reports.night_page import write_pages
 
 
@@ -54,7 +58,7 @@ def test_the_index_lists_failures_first_and_links_every_report(tmp_path: Path) -
     """Errors, then failures, then what is left, then what passed; names are escaped, links relative."""
     page = pages(tmp_path).index.read_text(encoding="utf-8")
 
-    places = [page.index(name) for name in ("broken", "&lt;bad&gt;", ">left<", ">fine<")]
+    places = [page.index(name) for name in ("broken", "&lt;bad&gt;", ">left ", ">fine ")]
     assert places == sorted(places)
     assert page.count('href="../../../set/t/report.html"') == 2
     assert "http" not in page.replace("http-equiv", "")
@@ -73,14 +77,16 @@ def test_junit_counts_what_its_readers_count(tmp_path: Path) -> None:
 
 
 def test_the_summary_names_what_failed_and_where_its_report_is(tmp_path: Path) -> None:
-    """One line an entry, the report below where something is wrong, the index at the end."""
+    """One line an entry, finding, command and report below where something is wrong, the index at the end."""
     night = pages(tmp_path)
     lines = night.summary.read_text(encoding="utf-8").splitlines()
 
     assert lines[0].endswith("1 error, 1 failed, 1 unfinished, 1 passed")
     assert "no containers here" in lines[1]
     assert "invalid on sim, expected valid" in lines[2]
-    assert lines[3].strip() == "report: set/t/report.html"
+    assert "element 3 & more" in lines[3]
+    assert lines[4].strip() == "reproduce: ./reprise replay store/set/t"
+    assert lines[5].strip() == "report: set/t/report.html"
     assert lines[-1].strip() == "index: nights/night/20260101T000000Z/index.html"
 
 
@@ -100,9 +106,10 @@ def test_a_night_that_was_copied_alone_has_its_runs(
     store, copy = tmp_path / "store", tmp_path / "laptop" / "night"
     run = store / "set" / "t"
     (run / "nodes" / "n1").mkdir(parents=True)
-    for name in ("report.html", "scenario.toml", "latency-raw.png", "nodes/n1/data"):
+    for name in ("report.html", "scenario.toml", "nodes/n1/data"):
         (run / name).write_text(name)
     night = pages(store)
+    (night.step(2) / "log.txt").touch()
     (run / "report.html").unlink()
     (run / "report.html").write_text("changed since")
     write_pages(PLAN, night)
@@ -111,8 +118,8 @@ def test_a_night_that_was_copied_alone_has_its_runs(
     monkeypatch.chdir(copy.parent)
 
     page = (copy / "index.html").read_text(encoding="utf-8")
-    links = set(re.findall(r'(?:href|src)="([^":]*)"', page))
-    assert links == {"runs/set/t/report.html", "runs/set/t/latency-raw.png"}
+    links = set(re.findall(r'(?:href|src)="([^":#]*)"', page))
+    assert links == {"runs/set/t/report.html", "steps/2/log.txt"}
     assert all((copy / link).is_file() for link in links)
     assert (copy / "runs/set/t/report.html").read_text() == "changed since"
     assert not (copy / "runs/set/t/nodes").exists()
@@ -131,3 +138,46 @@ def test_later_nights_show_how_each_entry_did_before(tmp_path: Path) -> None:
     assert 'href="../20260101T000000Z/index.html"' in page
     assert '<i class="invalid" title="failed">f</i>' in page
     assert json.loads(night.results.read_bytes())["counts"] == {"unfinished": 4}
+
+
+@pytest.mark.parametrize(("cause", "new"), [("set: lost", False), ("set: stale", True)])
+def test_a_failure_with_another_cause_is_new(tmp_path: Path, cause: str, new: bool) -> None:
+    """A known failure does not hide a second one in the same entry."""
+    plan = NightPlan(name="night", text="", steps=(step("one"),))
+    for day, its_cause in enumerate(("set: lost", cause), 1):
+        night = open_night(tmp_path, "night", str(day), 100, f"2026010{day}T000000Z")
+        outcome = done(tmp_path, False)
+        with night.writing() as journal:
+            journal.write(
+                Done(0, replace(outcome, runs=(replace(outcome.runs[0], cause=its_cause),)))
+            )
+        write_pages(plan, night)
+
+    assert ("[new]" in night.summary.read_text()) is new
+    assert (">not new<" in night.index.read_text()) is not new
+
+
+@pytest.mark.slow
+def test_a_failure_is_told_from_the_entry_that_caused_it_to_the_command(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """Its writer has one name, its bug is marked as planted, and its command prints the finding again."""
+    plan = tmp_path / "plan.toml"
+    entry = (
+        '[[entries]]\nname = "{}"\nrun = "registry"\nbudget = "9m"\nscenario = {{ seed = 1{} }}\n'
+    )
+    entries = entry.format("bad", ', compat = "original"') + entry.format("good", "")
+    plan.write_text(f'name = "night"\nshrink = "0s"\n{entries}')
+    store = ["--store", str(tmp_path)]
+
+    assert main(["nightly", str(plan), *store, "--quiet"]) == 1
+    failure, passed = next(tmp_path.glob("nights/*/*/index.html")).read_text().split("<article")[1:]
+    steps = failure.partition('class="steps"')[2].partition("</ol>")[0]
+    assert re.search(r"row advanced.*crash point.*killed.*halted at entry", steps, re.DOTALL)
+    assert len(set(re.findall(r"writer \w+", failure))) == 1
+    assert not re.search(r"n498|[0-9a-f]{16}", failure)
+    assert "synced writes survived" in passed
+    assert [bool(row.planted) for row in index_rows(Store(tmp_path))].count(True) == 2
+    capsys.readouterr()
+    assert main([*re.findall(r"<code>./reprise (.*?)</code>", failure)[0].split(), *store]) == 0
+    assert "  ! registry: n4 halted at entry" in capsys.readouterr().out

@@ -36,7 +36,7 @@ def test_invalid_run_says_what_broke_first() -> None:
     page = words(render(synthetic_run(False)))
     wanted = ["Invalid", "n3 halted while replaying its own registration at entry 66, after a crash at eng.after_apply_before_set_applied", "./reprise run crash-replay --world sim",
               "--seed 4711 --bug B-S1", "What went wrong",
-              "equal: a replay, no change", "What led to it", "Facts behind the verdict"]  # fmt: skip
+              "equal: a replay, no change", "What led to it", "What a pass needs"]  # fmt: skip
     places = [page.find(sentence) for sentence in wanted]
 
     assert -1 not in places
@@ -61,10 +61,11 @@ def test_a_failing_run_that_can_be_replayed_can_be_shrunk(
 
 
 def test_valid_run_says_what_the_pass_rests_on() -> None:
-    """A pass names its stimuli, and has no section of findings."""
+    """A pass names its guarantees and what it needed, and has no section of findings."""
     page = render(synthetic_run(True))
 
-    assert "7 checkers found no violation, and 3 required stimuli occurred." in words(page)
+    assert "7 checkers found no violation." in words(page)
+    assert "✓ replays of an equal epoch changed nothing" in words(page)
     assert "met, 1 needed" in words(page)
     assert 'id="findings"' not in page
 
@@ -74,7 +75,7 @@ def test_unknown_run_says_what_is_missing() -> None:
     page = words(render(synthetic_run("unknown")))
 
     assert (
-        "Inconclusive: required stimuli did not occur (replayed noops, crash points hit, restarts)."
+        "Inconclusive: too little happened for a pass (too few replayed noops, crash points hit, restarts)."
         in page
     )
     assert page.count("missing, 1 needed") == 3

@@ -478,7 +478,7 @@ class TestPhrases:
 
         assert (
             event_phrase(event)
-            == "replayed entry 66: equal epoch, no change (entry epoch 3, row epoch 3, 0 row writes)"
+            == "replayed entry 66: equal epoch, no change (writer 000000, key 0: epoch 3 over a row at epoch 3)"
         )
 
 

@@ -1,0 +1,63 @@
+"""The timeline of a failure in a few steps, with the state of each node at each of them.
+
+The pages of a night and of a shrunk run draw it (``assets/parts.html``). Its steps are the most telling
+lines of the finding's card.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+
+from reports.findings import Card, Context, Line, cards
+from reports.page import ReportData
+from reports.replica_lanes import Lane, lanes
+
+__all__ = ["STEPS_MAX", "KeySteps", "key_steps"]
+
+STEPS_MAX: Final = 9
+
+_ROUTINE: Final = ("started", "applied", "vote", "role", "snapshot", "committed", "appended")
+"""Signs of lines that are left out when there are too many, the last of these first."""
+
+
+class KeySteps(msgspec.Struct, frozen=True):
+    """The `steps` up to a finding, which the last one shows. `states` has a row for each node and client."""
+
+    card: Card
+    steps: list[Line]
+    states: dict[str, list[str]]
+
+
+def key_steps(found: Mapping[str, Any], data: ReportData) -> KeySteps:
+    """Return the timeline of a finding. One without a time is about the end of the run."""
+    context = Context(history=data.history, trace=data.trace)
+    [card] = cards([found], context)
+    if card.at_us < 0 and data.history:
+        [card] = cards([{**found, "time_ns": data.history[-1].time_ns}], context)
+    lines = [line for line in card.lines if line.at_us <= card.at_us]
+    lines = [line for line in lines if line.here or line.text != "started (start 1)"]
+    while len(lines) > STEPS_MAX:
+        lines.remove(max(lines[:-1], key=_routine))
+    replicas = lanes(data.trace, data.results.nodes, card.at_us * 1000 + 1_000_000)
+    states = {
+        lane.node: [_state(lane, line) for line in lines]
+        for lane in replicas
+        if lane.group == card.group
+    }
+    others = {line.who: [""] * len(lines) for line in lines if line.who not in states}
+    return KeySteps(card, lines, states | others)
+
+
+def _routine(line: Line) -> int:
+    return _ROUTINE.index(line.sign) if line.sign in _ROUTINE and not line.here else -1
+
+
+def _state(lane: Lane, line: Line) -> str:
+    """Return the state of a node at a step. One that it took may share its instant with its end."""
+    before = [span.state for span in lane.spans if span.start_us <= line.at_us][-2:] or ["down"]
+    if line.who == lane.node and line.sign in _ROUTINE:
+        return next((one for one in before[::-1] if one not in ("down", "halted")), "running")
+    return before[-1]

@@ -1,0 +1,63 @@
+"""What the pages of a night read from the folder of a run: the finding and timeline of its shrunk run, or
+what it proved. Of a run that is gone or damaged they show what the night's journal has.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import lru_cache
+from pathlib import Path
+
+import msgspec
+
+from harness.errors import HarnessError
+from harness.records.night_progress import RunLine
+from harness.run_result import RunResult
+from harness.store import RunFolder
+from reports.guarantees import faults_phrase, of_all_seeds
+from reports.key_steps import KeySteps, key_steps
+from reports.loading import read_run
+from reports.totals import shown_kinds
+from reports.verdicts import headline, portable_command, reproduce_command
+
+__all__ = ["RunDetails", "details", "shrunk_page"]
+
+
+class RunDetails(msgspec.Struct, frozen=True, kw_only=True):
+    """`finding`, `command` and `key` are those of the `shrunk` run, if there is one."""
+
+    finding: str
+    command: str
+    results: RunResult
+    faults: str = ""
+    shrunk: bool = False
+    key: KeySteps | None = None
+
+
+def shrunk_page(run: RunLine) -> Path:
+    """Return the page of the shrunk run, which exists once the run was shrunk."""
+    page = "shrink.html" if run.world == "sim" else "report.html"
+    return Path(run.report).parent / "shrunk" / page
+
+
+def details(run: RunLine) -> RunDetails:
+    """Return the details of a run."""
+    with suppress(HarnessError, OSError):
+        return _read(run, shrunk=shrunk_page(run).exists())
+    return RunDetails(finding=run.words, command=portable_command(run.command), results=RunResult())
+
+
+@lru_cache(maxsize=1024)  # the pages are written again after every entry
+def _read(run: RunLine, *, shrunk: bool) -> RunDetails:
+    folder = RunFolder((shrunk_page(run) if shrunk else Path(run.report)).parent)
+    results = of_all_seeds(folder.read_results())
+    kinds = shown_kinds(results) if run.valid is False else []
+    key = key_steps(kinds[0].first, read_run(folder)) if kinds else None
+    return RunDetails(
+        finding=headline(results, [key.card], 1, []) if key else run.words,
+        command=reproduce_command(results),
+        results=results,
+        faults=faults_phrase([results]),
+        shrunk=shrunk,
+        key=key,
+    )
