@@ -68,6 +68,7 @@ EDGES = {
     "cluster/worlds/host/power_disk/sparse_file.py": "real files",
     "cluster/worlds/host/power_disk/volume.py": "real files, and the numbers of errors and flags in os",
     "cluster/worlds/isolated/": "real processes in namespaces of their own",
+    "cluster/worlds/lockstep/": "traces real processes, to which it gives time, network and randomness",
     "cluster/worlds/local/": "real processes, ports and time",
     "cluster/worlds/process/": "what worlds of real processes share: real time, signals, lines",
     "cluster/systems/": "clients of other programs",

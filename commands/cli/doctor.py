@@ -151,6 +151,16 @@ def _isolated_hosts() -> str:
     return f"databases of others run in namespaces of their own ({how})"
 
 
+def _simulator() -> str:
+    from cluster.worlds.lockstep.simulator import try_simulator
+
+    try:
+        try_simulator()
+    except WorldMissing as missing:
+        raise WorldMissing(f"{missing}; use {missing.remedy}") from None
+    return "databases of others run in simulation (--system NAME --world sim)"
+
+
 def _systems() -> str:
     from cluster.systems.catalogue import SHIPPED
     from cluster.worlds.system.programs import which
@@ -196,6 +206,7 @@ _OPTIONAL: Final[dict[str, Callable[[], str]]] = {
     "node image": _node_image,
     "mounted disks": _mounted_disks,
     "isolated hosts": _isolated_hosts,
+    "simulator": _simulator,
     "systems": _systems,
     "kernel disks": _kernel_disks,
     "ssh": _ssh,

@@ -105,7 +105,14 @@ class SystemUnderTest(Subject):
         return scenario.system
 
     def execute(self, scenario: Scenario, folder: RunFolder, reach: SshAccess | None) -> Finished:
+        if scenario.simulated:
+            return self.simulate(scenario, folder=folder)
         return execute_system(scenario, folder, reach)
+
+    def simulate(self, scenario: Scenario, **more: Any) -> Finished:
+        from commands.campaign.systems.simulation import simulate_system  # noqa: PLC0415 - needs Linux
+
+        return simulate_system(scenario, **more)
 
     def replay(self, job: Job, times: int | None) -> Conclusion:
         failure = _prepared_failure(job)

@@ -2,37 +2,33 @@
 
 from __future__ import annotations
 
-import asyncio
 import inspect
 import re
 import shutil
-import time
 import typing
-from collections.abc import Callable, Coroutine
 from difflib import get_close_matches
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
 from cluster.systems.system import System
-from cluster.worlds.errors import SystemMistake
+from cluster.worlds.platforms import require_simulator
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.extensions import keep_files
 from commands.campaign.run.outcome import Finished, judge_run
-from commands.campaign.run.places import PLACES, make_hosts
+from commands.campaign.run.places import make_hosts
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.catalogue import changed_options, is_file, load_system, name_of
 from commands.campaign.systems.faults import check_faults
-from commands.campaign.systems.plan import NAME_RULE, SystemPlan, plan_system, system_with_options
+from commands.campaign.systems.observation import Beside, Observed, observe
+from commands.campaign.systems.plan import NAME_RULE, SystemPlan, system_with_options
 from commands.campaign.systems.versions import first_versions, running_versions
-from harness.checkers.run.unused_disks import FILES
 from harness.errors import UserMistake
-from harness.history.journal import Journal
-from harness.runner.interpreter import run as interpret
 from harness.runner.test import triggers_of
 from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
@@ -41,11 +37,18 @@ from harness.user_files import missing_file
 from workloads.catalogue import WORKLOADS
 from workloads.on_systems import ON_SYSTEMS, variant_for
 
-__all__ = ["check_system", "client_class", "execute_system", "found_system", "unknown_placeholders"]
+__all__ = [
+    "check_system",
+    "client_class",
+    "execute_system",
+    "found_system",
+    "judge_system",
+    "name_rule",
+    "store_scenario",
+    "unknown_placeholders",
+]
 
 _FILES_OF_A_RUN = ("scenario.toml", "results.json", "nodes", "hosts")
-
-Beside = Callable[[SystemWorld], Coroutine[Any, Any, None]]
 
 
 def found_system(system: str, folder: Path) -> str:
@@ -69,10 +72,9 @@ def _name_of_copy(system: str) -> str:
 def check_system(scenario: Scenario) -> None:
     """Raise UserMistake if the scenario cannot run as written, as far as that shows before a start."""
     kind = load_system(scenario.system)
-    if scenario.world not in PLACES:
-        raise UserMistake(
-            f"--system {scenario.system} runs in the worlds {', '.join(PLACES)}, not in {scenario.world}"
-        )
+    if scenario.simulated:
+        with world_errors():
+            require_simulator()
     if scenario.bug or scenario.compat:
         raise UserMistake("--bug and --compat are for the reference cluster, not for systems")
     if scenario.groups > 1:
@@ -147,62 +149,41 @@ def execute_system(
 
     `beside` begins with the load, and the nodes run until it has ended.
     """
-    kind = load_system(scenario.system)
-    system = system_with_options(kind, scenario)
-    scenario = _store_scenario(scenario, folder)
-    tape = Tape(scenario.seed)
+    system = system_with_options(load_system(scenario.system), scenario)
+    scenario = store_scenario(scenario, folder)
     plans: list[SystemPlan] = []
-
-    async def main() -> None:
-        try:
-            await world.up()
-            methods = await world.client_methods()
-            if missing := [name for name in system.maintenance if name not in methods]:
-                raise SystemMistake(f"maintenance: the client has no method {missing[0]}")
-            plans.append(plan_system(scenario, tape, system, methods, world.first_start_ns))
-            folder.begin()
-            world.begin()
-            watching = asyncio.create_task(beside(world)) if beside is not None else None
-            await interpret(plans[0].test, world, journal, tape.stream("generator"))
-            if watching is not None:
-                await watching
-        finally:
-            await world.down()
-
-    with folder.open_history() as file, world_errors(f"{scenario.system} cannot run here: "):
-        journal = Journal(file, time.monotonic_ns)
-        try:
-            world = _world(scenario, system, folder.path, reach)
-            world.run(main())
-        except SystemMistake as mistake:
-            folder.began = False  # a system that is refused has no run
-            raise UserMistake(f"{scenario.system}: {mistake}") from None
-    [plan] = plans
-    finished = judge_run(
-        plan=plan,
-        journal=journal,
-        trace=world.trace(),
-        state={
-            name: {"0": {FILES: _has_files(folder.path / "nodes" / name / "data")}}
-            for name in world.nodes
-        },
-        raft=None,
-        draws=tape.draws(),
-        fingerprint="",
-        duration_ns=world.now_ns(),
-        system=name_of(kind),
-        system_options=changed_options(kind, scenario.options),
-        program=world.program,
-        versions=running_versions(world.trace()),
-        promise=plan.promise,
-        promise_source=system.source,
-        disk_rule=_name_rule(scenario),
-        stepped_aside=list(plan.aside),
-    )
+    world = partial(_world, scenario, system, folder.path, reach)
+    tape = Tape(scenario.seed)
+    observed = observe(scenario, world, folder, tape, planned=plans.append, beside=beside)
+    finished = judge_system(plans[0], system, observed)
     return msgspec.structs.replace(finished, replayable=finished.results.valid is False)
 
 
-def _store_scenario(scenario: Scenario, folder: RunFolder) -> Scenario:
+def judge_system(
+    plan: SystemPlan, system: System, observed: Observed, fingerprint: str = ""
+) -> Finished:
+    """Judge a run of `system`; a simulated one has a `fingerprint`."""
+    return judge_run(
+        plan=plan,
+        journal=observed.journal,
+        trace=observed.trace,
+        state=observed.state,
+        raft=None,
+        draws=observed.draws,
+        fingerprint=fingerprint,
+        duration_ns=observed.duration_ns,
+        system=name_of(type(system)),
+        system_options=changed_options(type(system), plan.scenario.options),
+        program=observed.program,
+        versions=running_versions(observed.trace),
+        promise=plan.promise,
+        promise_source=system.source,
+        disk_rule=name_rule(plan.scenario),
+        stepped_aside=list(plan.aside),
+    )
+
+
+def store_scenario(scenario: Scenario, folder: RunFolder) -> Scenario:
     """Write `scenario` and the files that it names to `folder`, and return it as written."""
     if dockerfile := scenario.options.get("dockerfile"):  # the scenario runs again from elsewhere
         options = {**scenario.options, "dockerfile": str(Path(dockerfile).absolute())}
@@ -215,7 +196,7 @@ def _store_scenario(scenario: Scenario, folder: RunFolder) -> Scenario:
 
 
 def _world(scenario: Scenario, system: System, path: Path, reach: SshAccess | None) -> SystemWorld:
-    rule = _name_rule(scenario)
+    rule = name_rule(scenario)
     return SystemWorld(
         system,
         node_names(scenario.nodes),
@@ -226,10 +207,6 @@ def _world(scenario: Scenario, system: System, path: Path, reach: SshAccess | No
     )
 
 
-def _name_rule(scenario: Scenario) -> str:
+def name_rule(scenario: Scenario) -> str:
     """Return how disks keep file names, see `PowerDisk`."""
     return str(scenario.options.get(NAME_RULE, "ext4"))
-
-
-def _has_files(disk: Path) -> bool:
-    return any(path.is_file() and path.lstat().st_size for path in disk.rglob("*"))

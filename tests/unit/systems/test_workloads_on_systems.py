@@ -276,15 +276,14 @@ def test_a_logged_error_is_a_finding_unless_the_disk_was_broken(broken: str, val
 
 
 def test_the_worlds_of_a_system_are_checked_before_the_start() -> None:
-    """There is no simulation of a foreign program, and only containers have an image."""
+    """A system runs in every world, and only containers have an image."""
     redis = Scenario(
         workload="set", system="redis", nodes=1, world="docker", options={"image": "redis:7"}
     )
     check_system(redis)
     with pytest.raises(UserMistake, match="option image needs --world docker"):
         check_system(msgspec.structs.replace(redis, world="local"))
-    with pytest.raises(UserMistake, match=r"local, docker.*, not in sim"):
-        check_system(msgspec.structs.replace(redis, world="sim", options={}))
+    check_system(msgspec.structs.replace(redis, world="sim", options={}))
 
 
 @pytest.mark.parametrize(

@@ -25,7 +25,6 @@ from cluster.worlds.host.power_disk.messages import (
     Heal,
     Ledger,
     Limit,
-    LostWork,
     PowerLoss,
     PowerOn,
     Release,
@@ -34,9 +33,9 @@ from cluster.worlds.host.power_disk.messages import (
     Settle,
     Status,
     StatusReply,
+    lost_work,
 )
 from cluster.worlds.host.power_disk.operations import Operations
-from cluster.worlds.host.power_disk.recorder import legible
 from cluster.worlds.host.power_disk.socket_name import short_name
 
 __all__ = ["Control"]
@@ -121,16 +120,12 @@ class Control:
                 case Ledger(since):
                     return volume.recorder.since(since)
                 case Status():
-                    files, names = volume.lost
                     return StatusReply(
                         volume.off,
                         volume.losses,
                         volume.written_back,
                         volume.recorder.newest,
-                        LostWork(
-                            [(legible(path), first, end) for path, first, end in files],
-                            [legible(f"{folder}/{name}".lstrip("/")) for folder, name in names],
-                        ),
+                        lost_work(*volume.lost),
                     )
         return None
 

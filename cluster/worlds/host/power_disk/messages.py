@@ -8,6 +8,7 @@ from __future__ import annotations
 import msgspec
 
 from cluster.worlds.host.power_disk.device import DeviceFault
+from cluster.worlds.host.power_disk.recorder import legible
 from cluster.worlds.world import DiskCrash
 
 __all__ = [
@@ -26,6 +27,7 @@ __all__ = [
     "Status",
     "StatusReply",
     "Strike",
+    "lost_work",
 ]
 
 
@@ -98,6 +100,14 @@ class LostWork(msgspec.Struct, frozen=True):
 
     files: list[tuple[str, int, int]] = []
     names: list[str] = []
+
+
+def lost_work(files: list[tuple[str, int, int]], names: list[tuple[str, str]]) -> LostWork:
+    """Return what `Volume.unsynced` has listed, with names that JSON can encode."""
+    return LostWork(
+        [(legible(path), first, end) for path, first, end in files],
+        [legible(f"{folder}/{name}".lstrip("/")) for folder, name in names],
+    )
 
 
 class StatusReply(msgspec.Struct, frozen=True):

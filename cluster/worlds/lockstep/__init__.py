@@ -1,0 +1,29 @@
+"""Unmodified Linux programs in deterministic simulation: the world `sim` of systems.
+
+A supervisor traces all programs of a run, its *guests*. One thread runs at a time. A call that would
+wait is parked, the next thread is drawn from the seed, and the clock jumps when all threads wait.
+The first guest is the *runner*, which has the clients and gives orders (`hosts`).
+
+===============  ===================================================================================
+`simulator`      outside: starts simulations and returns what they left
+`server`         makes the namespaces of each simulation, and forks its supervisor and its runner
+`supervisor`     puts the parts together, and carries out the orders of the runner
+`hosts`          in the runner: `SystemHosts` that give these orders
+`system_calls`   pure: the table of system calls, and the filter that stops guests at them
+`clocks`         pure: the clocks of a node
+`scheduler`      pure: which thread runs next, and when timers fire
+`links`          pure: how long packets travel, and the faults of links
+`guests`         nodes, processes and threads; their registers, memory and descriptors
+`tracer`         runs one thread to its next stop; forks, executions and exits
+`programs`       starts programs
+`clock_page`     the code by which guests read the clock; instructions that would read the real one
+`waits`          futexes, sleeps, polls, locks and children
+`signals`        signals, and timers that send them
+`streams`        reads and writes
+`sockets`        the system calls of sockets; `network` carries TCP, and `datagrams` UDP
+`files`, `names` the system calls of open files and of paths; `disk` and `mapped_files` keep a disk
+`fixed_world`    folders, /proc and randomness, as guests see them
+`call_log`       the system calls of a run as text, and the first that differs between two runs
+`linux`          calls that Python lacks
+===============  ===================================================================================
+"""

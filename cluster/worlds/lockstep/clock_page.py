@@ -1,0 +1,159 @@
+"""How guests read the simulated clock without a system call, and instructions that would read the real one.
+
+The functions of each guest's vDSO jump to code in a page that all guests share with the supervisor.
+``rdtsc`` and ``cpuid`` are made to fault, and are answered here.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import mmap
+import os
+from functools import cache
+from struct import iter_unpack, pack
+
+from cluster.worlds.lockstep.clocks import EPOCH_NS, START_NS
+from cluster.worlds.lockstep.fixed_world import HIDDEN
+from cluster.worlds.lockstep.guests import ARGUMENTS, POINTER, RESULT, STACK, Registers, Thread
+from cluster.worlds.lockstep.linux import (
+    ALL_THREADS,
+    CONTINUE,
+    GET_REGISTERS,
+    SET_REGISTERS,
+    ptrace,
+    read_file,
+)
+from cluster.worlds.lockstep.scheduler import MONOTONIC, NOW, WALL
+from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled
+
+__all__ = ["ClockPage"]
+
+_FILE = f"{HIDDEN}/clock"
+_ADDRESS, _PAGE_BYTES = 0x70000000, 4096
+"""Where guests have the page of code; that of the clock follows it."""
+_SCRATCH = _PAGE_BYTES + 64
+_RAX, _RBX, _RCX, _RDX = RESULT, 5, 11, 12
+_AT_RANDOM, _AT_VDSO, _TRAPPED, _FIXED, _SET_CPUID = 25, 33, 0x57F, 0x10, 0x1012
+
+_READ = (
+    "48ff042508100070"  # count the reading
+    "48f7042508100070ff030000 7507 b818000000 0f05"  # at every 1024th, call sched_yield
+    "488304250010007032"  # add 50 ns to NOW
+    "488b042500100070 4a0304c510100070"  # rax = NOW + MONOTONIC, or with r8 = 1 NOW + WALL
+    "31d2 b900ca9a3b 48f7f1"  # rax = seconds, rdx = nanoseconds
+)
+_FUNCTIONS = {
+    "clock_gettime": f"4531c0 85ff 7405 83ff05 7503 41ffc0 {_READ} 488906 48895608 31c0 c3",
+    "gettimeofday": f"41b801000000 {_READ} 4885ff 7414 488907 4889d0 31d2 b9e8030000 48f7f1 48894708 31c0 c3",
+    "time": f"41b801000000 {_READ} 4885ff 7403 488907 c3",
+    "getrandom": "48c7c0daffffff c3",  # ENOSYS
+    "getcpu": "b835010000 0f05 c3",  # the system call
+}
+"""Machine code; ``objdump -D -b binary -m i386:x86-64`` shows it."""
+_CPUID = "53 4989d0 89f8 89f1 0fa2 418900 41895804 41894808 4189500c 5b c3"
+"""``void cpuid(leaf, subleaf, unsigned registers[4])``"""
+
+
+class ClockPage:
+    """The shared pages. `clock` has the places of `scheduler`."""
+
+    def __init__(self) -> None:
+        descriptor = os.open(_FILE, os.O_RDWR | os.O_CREAT)
+        os.fchmod(descriptor, 0o666)
+        os.ftruncate(descriptor, 3 * _PAGE_BYTES)
+        self._pages = mmap.mmap(descriptor, 3 * _PAGE_BYTES)
+        own = ctypes.CDLL("linux-vdso.so.1", os.RTLD_LAZY | os.RTLD_NOLOAD)
+        start = _auxiliary("self")[_AT_VDSO]
+        self._jumps: dict[int, bytes] = {}
+        """Offset in the vDSO -> ``mov eax, address; jmp rax``."""
+        for name, code in _FUNCTIONS.items():
+            if function := getattr(own, f"__vdso_{name}", None):
+                offset = (ctypes.cast(function, ctypes.c_void_p).value or 0) - start
+                self._jumps[offset] = pack("<BIH", 0xB8, _ADDRESS + self._pages.tell(), 0xE0FF)
+            self._pages.write(bytes.fromhex(code))
+        self.clock = memoryview(self._pages)[_PAGE_BYTES:_SCRATCH].cast("q")
+        self.clock[NOW], self.clock[WALL] = START_NS, EPOCH_NS
+
+    def show(self, data: bytes) -> int:
+        """Return an address at which guests find `data`, until the next call of this method."""
+        self._pages[_SCRATCH : _SCRATCH + len(data)] = data
+        return _ADDRESS + _SCRATCH
+
+    def install(self, thread: Thread) -> None:
+        """Give the pages to a process that is stopped outside a system call and has only this thread."""
+        ptrace(GET_REGISTERS, thread.tid, None, thread.pointer)
+        auxiliary = _auxiliary(str(thread.tid))
+        if thread.registers[POINTER + 1] != 0x33 or _AT_VDSO not in auxiliary:
+            raise NotModelled(f"{thread}: a program of 32 bits, or one without a vDSO")
+        thread.poke(auxiliary[_AT_RANDOM], thread.node.entropy.randbytes(16))
+        start, name = thread.registers[POINTER], thread.registers[STACK] - 256
+        original = thread.peek(start, 3)
+        thread.poke(start, b"\x0f\x05\xcc")  # syscall; int3
+        thread.poke(name, f"{_FILE}\0".encode())
+        file = _inject(thread, "open", name, os.O_RDWR)
+        flags = mmap.MAP_SHARED | _FIXED
+        if _inject(thread, "mmap", _ADDRESS, 3 * _PAGE_BYTES, 7, flags, file, 0) != _ADDRESS:
+            raise NotModelled(f"{thread}: the program cannot map the simulated clock")
+        _inject(thread, "close", file)
+        _inject(thread, "arch_prctl", _SET_CPUID, 0)
+        thread.poke(start, original)
+        thread.set({})
+        for offset, jump in self._jumps.items():
+            thread.poke(auxiliary[_AT_VDSO] + offset, jump)
+
+    def answer_instruction(self, thread: Thread) -> bool:
+        """Carry out the instruction at which `thread` has faulted; False if it is none of ours."""
+        ptrace(GET_REGISTERS, thread.tid, None, thread.pointer)
+        registers = thread.registers
+        code = thread.peek(registers[POINTER], 3)
+        if code[:2] == b"\x0f\xa2":
+            values = _cpuid(registers[_RAX] & 0xFFFFFFFF, registers[_RCX] & 0xFFFFFFFF)
+            changes = dict(zip((_RAX, _RBX, _RCX, _RDX), values, strict=True))
+        elif code[:2] == b"\x0f\x31" or code == b"\x0f\x01\xf9":  # rdtsc, rdtscp
+            self.clock[NOW] += 500
+            high, low = divmod(self.clock[NOW] + self.clock[MONOTONIC], 1 << 32)
+            changes = {_RDX: high, _RAX: low, **({_RCX: 0} if code[1] == 1 else {})}
+        else:
+            return False
+        thread.set({**changes, POINTER: registers[POINTER] + (3 if code[1] == 1 else 2)})
+        return True
+
+
+def _auxiliary(process: str) -> dict[int, int]:
+    return dict(iter_unpack("QQ", read_file(f"/proc/{process}/auxv")))
+
+
+def _inject(thread: Thread, name: str, *arguments: int) -> int:
+    """Let the thread make a call through the ``syscall; int3`` at its instruction pointer."""
+    registers = Registers.from_buffer_copy(thread.registers)
+    for place, value in zip((RESULT, *ARGUMENTS), (NUMBERS[name], *arguments), strict=False):
+        registers[place] = value
+    ptrace(SET_REGISTERS, thread.tid, None, registers)
+    while True:
+        ptrace(CONTINUE, thread.tid, None, None)
+        status = os.waitpid(thread.tid, ALL_THREADS)[1]
+        if status == _TRAPPED:
+            ptrace(GET_REGISTERS, thread.tid, None, registers)
+            return int(registers[RESULT])
+        if not status >> 16:
+            raise NotModelled(f"{thread}: the program got a signal while it was loaded")
+
+
+@cache
+def _cpuid(leaf: int, subleaf: int) -> tuple[int, int, int, int]:
+    """Return the answer of this processor without RDRAND, RDSEED, RDPID and the number of the core."""
+    code = mmap.mmap(-1, _PAGE_BYTES, flags=mmap.MAP_PRIVATE, prot=7)
+    code.write(bytes.fromhex(_CPUID))
+    function = ctypes.CFUNCTYPE(None, ctypes.c_uint, ctypes.c_uint, ctypes.c_void_p)
+    answer = (ctypes.c_uint * 4)()
+    function(ctypes.addressof(ctypes.c_char.from_buffer(code)))(leaf, subleaf, answer)
+    a, b, c, d = answer
+    if leaf == 1:
+        b, c = b & 0xFFFFFF, c & ~(1 << 30)
+    elif leaf == 7:
+        b, c = b & ~(1 << 18), c & ~(1 << 22)
+    elif leaf in (11, 31, 0x80000026):
+        d = 0
+    elif leaf == 0x8000001E:
+        a = b = 0
+    return a, b, c, d

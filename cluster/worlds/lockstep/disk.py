@@ -1,0 +1,174 @@
+"""The disk of a simulated node: real files in memory, under the rules of the mounted disk (`Volume`).
+
+Guests read the files directly. The supervisor carries out whatever changes them.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from random import Random
+from typing import Any
+
+from cluster.ledger import LedgerRecord
+from cluster.worlds.host.power_disk.backing import Backing
+from cluster.worlds.host.power_disk.crash_gate import CrashGate
+from cluster.worlds.host.power_disk.device import Device, DeviceFault
+from cluster.worlds.host.power_disk.messages import StatusReply, Strike, lost_work
+from cluster.worlds.host.power_disk.recorder import Recorder
+from cluster.worlds.host.power_disk.spans import Span
+from cluster.worlds.host.power_disk.volume import Handle, Volume
+from cluster.worlds.lockstep.fixed_world import HIDDEN, RUN, memory_folder
+from cluster.worlds.lockstep.guests import Node
+from cluster.worlds.lockstep.linux import BIND, mount
+from cluster.worlds.lockstep.mapped_files import MappedFile
+from cluster.worlds.world import DiskCrash
+
+__all__ = ["Crashed", "Disk"]
+
+_RECORDS_MAX = 20_000
+
+
+class Crashed(Exception):
+    """A guest has reached the armed crash of a disk."""
+
+    def __init__(self, node: Node, crash: DiskCrash, strike: Strike) -> None:
+        super().__init__(strike)
+        self.node, self.crash, self.strike = node, crash, strike
+
+
+class _Ledger(Recorder):
+    """A ledger without the written data."""
+
+    def record(self, operation: str, path: str, **more: Any) -> None:
+        more.pop("data", None)
+        super().record(operation, path, **more)
+
+
+class _Volume(Volume):
+    """A volume whose files the kernel also opens, creates and maps."""
+
+    def adopt(self, descriptor: int) -> int:
+        """Take over a descriptor of a real file that can read and write; return the handle."""
+        return self._open(Handle(descriptor, 0))
+
+    def resize(self, path: str, handle: int, size: int) -> None:
+        """Set the length of an open file."""
+        self._truncate(path, self._handle(handle), size)
+
+    def hidden_links(self, inode: int) -> int:
+        """Return how many names of a file were removed, but not durably."""
+        return self._kept.get(inode, 0)
+
+    def created(self, operation: str, path: str) -> None:
+        """Record a new file or directory."""
+        self._record_new(operation, path, self.attributes(path).st_ino, None)
+
+    def overwritten(self, path: str, handle: int, span: Span, old: bytes) -> None:
+        """Record that `span` was changed in the real file, where it had the content `old`."""
+        file, (first, end) = self._handle(handle), span
+        self._journal.touched(file.inode)
+        self._bytes.changing(file.inode, (first, end, os.fstat(file.descriptor).st_size, old))
+        self.recorder.record("write", path, inode=file.inode, offset=first, length=end - first)
+
+
+class Disk:
+    """One disk, mounted at `data`. The methods without a descriptor are orders of the runner."""
+
+    def __init__(self, node: Node, name_rule: str) -> None:
+        self.node = node
+        self.data = f"{RUN}/nodes/{node.name}/data"
+        source = f"{HIDDEN}/disks/{node.name}"
+        self.number = memory_folder(source)
+        """That of its device."""
+        backing = Backing(Path(source))
+        os.makedirs(self.data)
+        mount(backing.files, self.data, flags=BIND)
+        ledger, ext4 = _Ledger(_RECORDS_MAX), name_rule == "ext4"
+        self.volume = _Volume(backing, ledger, Device(), any_sync_stores_names=ext4)
+        self.gate = CrashGate(print)
+        self.mapped: dict[int, MappedFile] = {}
+        self.modified_ns: dict[int, int] = {}
+        """Both by inode."""
+
+    def path_of(self, descriptor: int) -> str:
+        """Return the path of an open file, relative to `data`; ``""`` if it has none."""
+        path = os.readlink(f"/proc/self/fd/{descriptor}")
+        return path[len(self.data) + 1 :] if path.startswith(self.data) else ""
+
+    def begin(self, by: Node, operation: str, *paths: str) -> Callable[[], None]:
+        """Count an operation, and return what to call after it. Both raise Crashed at the armed one."""
+        crash = self.gate.meet(operation, *paths) if by is self.node else None
+
+        def end() -> None:
+            if crash is not None:
+                raise Crashed(self.node, crash, Strike(operation, paths[-1]))
+
+        if crash is not None and not crash.after:
+            end()
+        return end
+
+    @contextmanager
+    def opened(self, descriptor: int) -> Iterator[int]:
+        """Yield a handle of `volume` for the file behind a descriptor."""
+        handle = self.volume.adopt(os.open(f"/proc/self/fd/{descriptor}", os.O_RDWR))
+        try:
+            yield handle
+        finally:
+            self.volume.release(handle)
+
+    def catch_up(self, inode: int, *span: Span) -> MappedFile | None:
+        """Record what was written to a file through memory, in `span` or anywhere; return it if mapped."""
+        file = self.mapped.get(inode)
+        if file is not None and file.writable and os.fstat(file.descriptor).st_nlink:
+            with self.opened(file.descriptor) as handle:
+                path = self.path_of(file.descriptor)
+                file.compare(partial(self.volume.overwritten, path, handle), *span)
+        return file
+
+    def forget_mappings(self, *, deleted_only: bool = False) -> None:
+        """Stop watching files that were deleted, or all: then the processes that mapped them have ended."""
+        for inode, file in [*self.mapped.items()]:
+            if not deleted_only or not os.fstat(file.descriptor).st_nlink:
+                self.catch_up(inode)
+                os.close(self.mapped.pop(inode).descriptor)
+
+    def settle(self) -> None:
+        """Make everything durable."""
+        for inode in self.mapped:
+            self.catch_up(inode)
+        self.volume.settle()
+
+    def power_loss(self, seed: int | None) -> None:
+        """Drop what was not synced, but for a part drawn from `seed`; the node must be down."""
+        self.forget_mappings()
+        below = None if seed is None else Random(seed).randrange  # noqa: S311 - it must repeat
+        self.volume.power_loss(below, in_order=True)
+
+    def arm(self, crash: DiskCrash | None) -> None:
+        """Replace the armed crash."""
+        self.gate.arm(crash)
+
+    def fault(self, fault: DeviceFault) -> None:
+        """Add a fault of the device."""
+        self.volume.device.faults.append(fault)
+
+    def heal(self) -> None:
+        """Remove all faults of the device, and its limit."""
+        self.volume.device = Device()
+
+    def limit(self, room_bytes: int) -> None:
+        """Limit the size of all files; 0: no limit."""
+        self.volume.device.room_bytes = room_bytes
+
+    def ledger(self, since: int = 0) -> list[LedgerRecord]:
+        """Return the records after number `since`."""
+        return self.volume.recorder.since(since)
+
+    def status(self) -> StatusReply:
+        """Return the state of the disk."""
+        volume, lost = self.volume, lost_work(*self.volume.lost)
+        return StatusReply(False, volume.losses, volume.written_back, volume.recorder.newest, lost)

@@ -1,0 +1,226 @@
+"""The system calls that change or sync the files of a disk. On other files the kernel makes them."""
+
+from __future__ import annotations
+
+import errno
+import os
+import stat
+from collections.abc import Callable
+from fcntl import F_GETFL, fcntl
+from mmap import MAP_ANONYMOUS, PROT_WRITE
+
+from cluster.worlds.host.power_disk.spans import Span
+from cluster.worlds.lockstep.clocks import MILLISECOND_NS
+from cluster.worlds.lockstep.disk import Disk
+from cluster.worlds.lockstep.guests import Thread
+from cluster.worlds.lockstep.linux import read_file
+from cluster.worlds.lockstep.mapped_files import MappedFile
+from cluster.worlds.lockstep.scheduler import NOW, WALL, Scheduler
+from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled, handles
+
+__all__ = ["Files"]
+
+_SYNC_MIN_NS, _SYNC_SPREAD_NS = 500_000, 2 * MILLISECOND_NS
+_SLOW_CHECK_NS = 20 * MILLISECOND_NS
+"""How soon a sync on a slow disk notices that this was healed."""
+_MS_SYNC = 4
+
+
+class Files:
+    """The handlers of calls on open files; `names` has those with paths."""
+
+    def __init__(self, scheduler: Scheduler, disks: list[Disk]) -> None:
+        self.disks = {disk.number: disk for disk in disks}
+        self._scheduler = scheduler
+
+    def on_disk(self, found: os.stat_result) -> bool:
+        """Return whether a file is on a disk, or may be there again after a power loss."""
+        return found.st_dev in self.disks and found.st_nlink > 0
+
+    def touch(self, disk: Disk, inode: int) -> None:
+        """Note that a file or directory is modified now."""
+        disk.modified_ns[inode] = self._scheduler.clock[NOW] + self._scheduler.clock[WALL]
+
+    def carry_out(
+        self, thread: Thread, end: Callable[[], None], operation: Callable[[], int | None]
+    ) -> None:
+        """Answer the call with the result of `operation`, or its error; `end` is that of `Disk.begin`."""
+        try:
+            result = operation() or 0
+        except OSError as error:
+            result = -(error.errno or errno.EIO)
+        end()
+        thread.answer(result)
+
+    def write(self, thread: Thread, copy: int, data: bytes, offset: int, flags: int) -> None:
+        """Write to a file `on_disk`; an `offset` of -1 is the position of the descriptor."""
+        if not data:
+            return
+        found = os.fstat(copy)
+        disk, moves = self.disks[found.st_dev], offset < 0
+        if flags & os.O_APPEND:
+            offset = found.st_size
+        elif moves:
+            offset = os.lseek(copy, 0, os.SEEK_CUR)
+        path, span = disk.path_of(copy), (offset, offset + len(data))
+
+        def write() -> int:
+            mapped = disk.catch_up(found.st_ino, span)
+            with disk.opened(copy) as handle:
+                count = disk.volume.write(path, handle, data, offset)
+            if mapped is not None:
+                mapped.copy(span)
+            if moves:
+                os.lseek(copy, offset + count, os.SEEK_SET)
+            self.touch(disk, found.st_ino)
+            return count
+
+        self.carry_out(thread, disk.begin(thread.node, "write", path), write)
+        if flags & os.O_DSYNC and (count := thread.result) > 0:
+            data_only, span = flags & os.O_SYNC != os.O_SYNC, (offset, offset + count)
+            self._sync(thread, copy, data_only=data_only, span=span, result=count)
+
+    @handles("ftruncate", "fallocate")
+    def _resize(self, thread: Thread, descriptor: int, *arguments: int) -> None:
+        copy = thread.borrow(descriptor)
+        if copy < 0 or not self.on_disk(found := os.fstat(copy)):
+            return
+        if not stat.S_ISREG(found.st_mode) or not fcntl(copy, F_GETFL) & os.O_ACCMODE:
+            return
+        disk = self.disks[found.st_dev]
+        path = disk.path_of(copy)
+        change: tuple[int, ...] | None
+        if thread.number == NUMBERS["fallocate"]:
+            mode, offset, length = arguments[:3]
+            change = None if offset < 0 or length <= 0 else (mode & 0xFFFF, offset, length)
+        else:
+            change = None if arguments[0] < 0 else (arguments[0],)
+        if change is not None:
+            end = disk.begin(thread.node, "truncate", path)
+            self.carry_out(thread, end, lambda: self.resize(disk, copy, *change))
+
+    def resize(self, disk: Disk, descriptor: int, *change: int) -> None:
+        """Give a file a length, or with the three arguments of fallocate other blocks. Raises OSError."""
+        inode, path = os.fstat(descriptor).st_ino, disk.path_of(descriptor)
+        mapped = disk.catch_up(inode)
+        with disk.opened(descriptor) as handle:
+            if len(change) == 1:
+                disk.volume.resize(path, handle, *change)
+            else:
+                disk.volume.allocate(path, handle, *change)
+        if mapped is not None:
+            mapped.copy()
+        self.touch(disk, inode)
+
+    @handles("fsync", "fdatasync")
+    def _fsync(self, thread: Thread, descriptor: int, *_: int) -> None:
+        copy = thread.borrow(descriptor)
+        if copy < 0 or fcntl(copy, F_GETFL) & os.O_PATH:
+            return
+        found = os.fstat(copy)
+        if stat.S_IFMT(found.st_mode) not in (stat.S_IFREG, stat.S_IFDIR):
+            return
+        if self.on_disk(found):
+            self._sync(thread, copy, data_only=thread.number == NUMBERS["fdatasync"])
+        else:
+            thread.answer(0)
+
+    @handles("sync", "syncfs")
+    def _sync_all(self, thread: Thread, descriptor: int, *_: int) -> None:
+        copy = thread.borrow(descriptor) if thread.number == NUMBERS["syncfs"] else -1
+        for disk in self.disks.values():
+            if disk.number == os.fstat(copy).st_dev if copy >= 0 else disk.node is thread.node:
+                disk.settle()
+        thread.answer(0)
+
+    def _sync(
+        self,
+        thread: Thread,
+        copy: int,
+        *,
+        data_only: bool,
+        span: Span | None = None,
+        result: int = 0,
+    ) -> None:
+        """Park the thread for as long as the device takes, then sync, and answer with `result`."""
+        found = os.fstat(copy)
+        disk, is_folder = self.disks[found.st_dev], stat.S_ISDIR(found.st_mode)
+        usual_ns = thread.began_ns + _SYNC_MIN_NS + thread.began_ns**2 // 7919 % _SYNC_SPREAD_NS
+
+        def sync(path: str) -> int:
+            if is_folder:
+                disk.volume.fsync_directory(path)
+                return result
+            disk.catch_up(found.st_ino, *([span] if span else []))
+            with disk.opened(copy) as handle:
+                disk.volume.fsync(path, handle, data_only=data_only, span=span)
+            return result
+
+        def go_on(*_: object) -> None:
+            now_ns, path = self._scheduler.clock[NOW], disk.path_of(copy)
+            until_ns = usual_ns + disk.volume.device.fsync_delay_ns(path)
+            if now_ns < until_ns:
+                self._scheduler.park(thread, min(until_ns, now_ns + _SLOW_CHECK_NS))
+                return
+            end = disk.begin(thread.node, "fsync_dir" if is_folder else "fsync", path)
+            self.carry_out(thread, end, lambda: sync(path))
+            if thread.node.watcher:
+                thread.node.watcher(thread, "sync")
+
+        thread.handler, thread.streak = go_on, 0
+        self._scheduler.park(thread, usual_ns)
+
+    @handles("mmap", timed=False)
+    def _map(self, thread: Thread, _: int, __: int, protection: int, *more: int) -> None:
+        copy = -1 if more[0] & MAP_ANONYMOUS else thread.borrow(more[1])
+        if copy < 0 or not self.on_disk(found := os.fstat(copy)):
+            return
+        disk = self.disks[found.st_dev]
+        if fcntl(copy, F_GETFL) & os.O_ACCMODE == os.O_RDWR and found.st_ino not in disk.mapped:
+            disk.forget_mappings(deleted_only=True)
+            disk.mapped[found.st_ino] = MappedFile(os.open(f"/proc/self/fd/{copy}", os.O_RDONLY))
+        if protection & PROT_WRITE:
+            _make_writable(disk, found.st_ino)
+
+    @handles("mprotect", timed=False)
+    def _protect(self, thread: Thread, address: int, length: int, *_: int) -> None:
+        for disk in self.disks.values():
+            if disk.node is thread.node and not all(one.writable for one in disk.mapped.values()):
+                for _disk, inode, _span in self._mappings(thread, address, length):
+                    _make_writable(disk, inode)
+
+    @handles("msync")
+    def _msync(self, thread: Thread, address: int, length: int, flags: int, *_: int) -> None:
+        spans: dict[tuple[Disk, int], Span] = {}
+        for disk, inode, (first, end) in self._mappings(thread, address, length):
+            file = disk.mapped.get(inode)
+            if flags & _MS_SYNC and file is not None and os.fstat(file.descriptor).st_nlink:
+                before = spans.get((disk, inode), (first, end))
+                spans[disk, inode] = min(first, before[0]), max(end, before[1])
+        if len(spans) > 1:
+            raise NotModelled(f"{thread}, over several files, is not modelled")
+        for (disk, inode), span in spans.items():
+            thread.copies[-1] = copy = os.dup(disk.mapped[inode].descriptor)
+            self._sync(thread, copy, data_only=True, span=span)
+
+    def _mappings(self, thread: Thread, address: int, length: int) -> list[tuple[Disk, int, Span]]:
+        """Return disk, inode and bytes of the files that are shared at these addresses."""
+        found = []
+        for line in read_file(f"/proc/{thread.tid}/maps").splitlines():
+            where, access, offset, device, inode = line.split(maxsplit=5)[:5]
+            if not access.endswith(b"s"):
+                continue
+            start, stop = (int(word, 16) for word in where.split(b"-"))
+            first, end = max(start, address), min(stop, address + length)
+            disk = self.disks.get(os.makedev(*(int(word, 16) for word in device.split(b":"))))
+            if first < end and disk is not None:
+                shift = int(offset, 16) - start
+                found.append((disk, int(inode), (first + shift, end + shift)))
+        return found
+
+
+def _make_writable(disk: Disk, inode: int) -> None:
+    file = disk.mapped.get(inode)
+    if file is not None and not file.writable:
+        file.writable = True
+        file.copy()

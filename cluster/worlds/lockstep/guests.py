@@ -1,0 +1,217 @@
+"""The guests of a simulation: nodes, their programs, processes and threads."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import select
+from collections.abc import Callable, Mapping
+from random import Random
+from struct import Struct
+from typing import Any
+
+from cluster.worlds.lockstep.clocks import NodeClock
+from cluster.worlds.lockstep.linux import AT_CWD, SET_REGISTERS, int32, libc, ptrace
+from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, Handler, NotModelled
+
+__all__ = ["ARGUMENTS", "CALL", "POINTER", "RESULT", "Node", "Process", "Program", "Thread"]
+
+RESULT, CALL, POINTER, STACK = 10, 15, 16, 19
+"""Places of the registers rax, orig_rax, rip and rsp."""
+ARGUMENTS = (14, 13, 12, 7, 9, 8)
+"""Places of the registers with the arguments of a system call."""
+Registers = ctypes.c_long * 27
+PAIR = Struct("qq")
+"""A timespec, a timeval or an iovec."""
+
+_syscall, _GET_DESCRIPTOR = libc.syscall, NUMBERS["pidfd_getfd"]
+_PATH_MAX = 4096
+
+
+class Node:
+    """A simulated machine. That of the runner has the clients."""
+
+    def __init__(self, name: str, address: str, seed: int) -> None:
+        self.name, self.address = name, address
+        self.clock = NodeClock()
+        self.entropy = Random(f"{seed}/entropy/{name}")  # noqa: S311 - it must repeat
+        self.network = -1
+        """The descriptor of its network namespace."""
+        self.processes: dict[int, Process] = {}
+        self.pollers: dict[Thread, None] = {}
+        """Threads that wait for descriptors."""
+        self.futexes: dict[int, list[Thread]] = {}
+        """Threads that wait for futexes which processes share."""
+        self.paused = False
+        self.held: list[Thread] = []
+        """Threads that would have run during a pause."""
+        self.cpu_percent = self.open_files = 0
+        self.watcher: Callable[[Thread, str], None] | None = None
+        """Called right after each ``send`` to a peer, ``receive`` from one, and ``sync``."""
+
+    def threads(self) -> list[Thread]:
+        """Return all threads, oldest process first."""
+        return [one for process in self.processes.values() for one in process.threads.values()]
+
+
+class Program:
+    """A command with all its processes; `ended` gets its exit code when the first of them has ended."""
+
+    def __init__(self, node: Node, ended: Callable[[int], None]) -> None:
+        self.node, self.ended = node, ended
+        self.pid = 0
+        self.left_processes = False
+        """Whether others still ran when the first ended."""
+
+
+class Process:
+    """A process. Its first thread is the first of `threads`."""
+
+    def __init__(self, pid: int, program: Program) -> None:
+        self.pid, self.program = pid, program
+        self.threads: dict[int, Thread] = {}
+        self.futexes: dict[int, list[Thread]] = {}
+        self.handle = os.pidfd_open(pid)
+        self.memory = os.open(f"/proc/{pid}/mem", os.O_RDWR)
+        self.signal_descriptor, self.signals_read = -1, 0
+        """Its signalfd, and the mask of the signals that this gets."""
+        self.timers: dict[int, Any] = {}
+        """Its timers that are set, see `signals`."""
+        self.suspends: Thread | None = None
+        """The thread that waits in vfork for this process."""
+        program.node.processes[pid] = self
+
+    def copy(self, descriptor: int) -> int:
+        """Return a new copy of one of its descriptors; -1 if that is not open."""
+        return int(_syscall(_GET_DESCRIPTOR, self.handle, descriptor, 0))
+
+
+class Thread:
+    """A thread, and the system call at which it is stopped."""
+
+    __slots__ = (
+        "again", "arguments", "began_ns", "clears", "copies", "handler", "node", "number", "parked",
+        "pointer", "poller", "process", "registers", "runs", "signal", "signalled", "streak",
+        "suspended", "then", "tid", "timer",
+    )  # fmt: skip
+
+    def __init__(self, tid: int, process: Process) -> None:
+        self.tid, self.process, self.node = tid, process, process.program.node
+        self.registers = Registers()
+        self.pointer = ctypes.byref(self.registers)
+        self.number = -1
+        self.arguments: tuple[int, ...] = ()
+        self.began_ns = 0
+        """When the call began; 0: it has taken no time yet."""
+        self.handler: Handler = print
+        self.again = False
+        """Whether `handler` is called before the thread goes on."""
+        self.then: Callable[[int], None] | None = None
+        """Gets the result when the kernel has made the call."""
+        self.runs = self.parked = False
+        self.suspended = False
+        """Whether nothing that happens to its node wakes it."""
+        self.timer: list[Any] | None = None
+        self.poller: select.poll | None = None
+        self.copies: dict[int, int] = {}
+        self.signal = 0
+        """The signal that it gets when it goes on."""
+        self.signalled = False
+        """Whether a signal may be pending for it."""
+        self.streak = 0
+        """How many calls it has made since it last waited."""
+        self.clears = 0
+        """The address of the futex that is woken when it exits."""
+        process.threads[tid] = self
+
+    def __str__(self) -> str:
+        call = NAMES.get(self.number, f"system call {self.number}")
+        return f"{call} in thread {self.tid} of {self.node.name}"
+
+    @property
+    def result(self) -> int:
+        """The result of the call that was answered or has returned."""
+        return int(self.registers[RESULT])
+
+    def answer(self, result: int) -> None:
+        """Skip the call and give it this result; errors are negative."""
+        self.again = False
+        self.registers[CALL], self.registers[RESULT] = -1, result
+        ptrace(SET_REGISTERS, self.tid, None, self.pointer)
+
+    def set(self, values: Mapping[int, int]) -> None:
+        """Change registers."""
+        for place, value in values.items():
+            self.registers[place] = value
+        ptrace(SET_REGISTERS, self.tid, None, self.pointer)
+
+    def rewrite(
+        self, arguments: Mapping[int, int], then: Callable[[int], None] | None = None
+    ) -> None:
+        """Let the kernel make the call with other `arguments`, by their numbers; the guest sees its own."""
+        own = {ARGUMENTS[at]: self.arguments[at] for at in arguments}
+
+        def restore(result: int) -> None:
+            self.set(own)
+            if then is not None:
+                then(result)
+
+        self.set({ARGUMENTS[at]: value for at, value in arguments.items()})
+        self.then = restore
+
+    def peek(self, address: int, size: int) -> bytes:
+        """Return bytes of its memory; fewer or none where it has no memory."""
+        try:
+            return os.pread(self.process.memory, size, address)
+        except (OSError, OverflowError):
+            return b""
+
+    def poke(self, address: int, data: bytes) -> None:
+        """Write to its memory, unless the address is null or wrong."""
+        try:
+            os.pwrite(self.process.memory, data, address)
+        except OSError:
+            return
+
+    def integer(self, address: int, size: int = 8) -> int:
+        """Return the unsigned number at `address`."""
+        return int.from_bytes(self.peek(address, size), "little")
+
+    def text(self, address: int) -> str:
+        """Return the string at `address`."""
+        start, end, _ = self.peek(address, 256).partition(b"\0")
+        return os.fsdecode(start if end else self.peek(address, _PATH_MAX).partition(b"\0")[0])
+
+    def path(self, folder: int, address: int) -> str:
+        """Return the path at `address`, relative to the descriptor `folder`, as the supervisor finds it."""
+        path = self.text(address)
+        if path.startswith("/"):
+            own = f"/proc/{self.process.pid}/"
+            for prefix, meant in (("/proc/self/", own), ("/dev/fd/", f"{own}fd/")):
+                if path.startswith(prefix):
+                    return meant + path.removeprefix(prefix)
+            return path
+        link = "cwd" if int32(folder) == AT_CWD else f"fd/{int32(folder)}"
+        try:
+            start = os.readlink(f"/proc/{self.tid}/{link}")
+        except FileNotFoundError:
+            return ""
+        return f"{start.rstrip('/')}/{path}" if path else start
+
+    def borrow(self, descriptor: int) -> int:
+        """Return a copy of a descriptor, valid until the thread goes on; -1 if it is not open."""
+        copy = self.copies.get(descriptor, -1)
+        if copy < 0:
+            copy = _syscall(_GET_DESCRIPTOR, self.process.handle, descriptor, 0)
+            if copy >= 0:
+                self.copies[descriptor] = copy
+            elif os.path.lexists(f"/proc/{self.tid}/fd/{int32(descriptor)}"):
+                raise NotModelled(f"{self}: the supervisor cannot get its descriptor")
+        return copy
+
+    def release(self) -> None:
+        """Close the borrowed descriptors."""
+        for copy in self.copies.values():
+            os.close(copy)
+        self.copies.clear()
+        self.poller = None

@@ -1,0 +1,269 @@
+"""Carries the bytes of TCP between guests, late and in order.
+
+A guest's TCP socket is a Unix socket, connected to one of the supervisor. Its abstract name holds the
+address that the guest sees. What the supervisor reads there travels as packets to the other end.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import select
+import socket
+from collections import deque
+from contextlib import suppress
+from struct import Struct
+
+from cluster.worlds.lockstep.clocks import MILLISECOND_NS
+from cluster.worlds.lockstep.guests import Node
+from cluster.worlds.lockstep.links import CLIENTS, Links, retry_ns
+from cluster.worlds.lockstep.linux import NEW_NETWORK, call
+from cluster.worlds.lockstep.scheduler import NOW, Scheduler
+
+__all__ = ["ANY", "Address", "Network", "addresses_in", "name_of"]
+
+Address = tuple[bytes, int]
+"""The four bytes of a host, and a port."""
+ANY, LOOPBACK = bytes(4), bytes([127, 0, 0, 1])
+
+_PREFIX = b"\0tcp"
+_NAME = Struct("!4s4sH4sHI")
+_OPEN, _OPENED, _CLOSE, _RESET = range(4)
+"""Packets without bytes: SYN, its acknowledgement, FIN and RST."""
+_UNDER_WAY_MAX = 4 << 20
+"""With so many bytes under way, the sender's socket fills up."""
+_FULL_NS = 5 * MILLISECOND_NS
+_REFUSALS_MAX = 4096
+_FILLER = bytes(1 << 15)
+
+
+def name_of(address: Address, target: Address = (ANY, 0), serial: int = 0) -> bytes:
+    """Return the abstract name of a socket; the supervisor's also name the `target` of their connection."""
+    return _NAME.pack(_PREFIX, *address, *target, serial)
+
+
+def addresses_in(name: object) -> tuple[Address, Address] | None:
+    """Return address and target in the name of a socket; None if it is no TCP socket."""
+    if not isinstance(name, bytes) or len(name) != _NAME.size or not name.startswith(_PREFIX):
+        return None
+    _, host, port, target_host, target_port, _ = _NAME.unpack(name)
+    return (host, port), (target_host, target_port)
+
+
+class _End:
+    """The supervisor's side of one guest's socket, with the packets that the guest has sent."""
+
+    def __init__(self, serial: int, node: Node, address: Address, peer: Node) -> None:
+        self.serial, self.node, self.address = serial, node, address
+        self.link = (node.name, peer.name)
+        self.socket: socket.socket | None = None
+        self.other = self
+        self.packets: deque[tuple[int, bytes | int]] = deque()
+        self.under_way = self.losses = self.held_until_ns = 0
+        self.reading = self.closing = self.closed = False
+        self.inode = self.filler = 0
+        """Of a client's socket while it connects: its inode, and the bytes that keep it from being writable."""
+
+
+class Network:
+    """All connections."""
+
+    def __init__(self, scheduler: Scheduler, links: Links, nodes: list[Node]) -> None:
+        self.connecting: dict[int, None] = {}
+        self.refused: dict[int, None] = {}
+        """Both have inodes of the guests' sockets."""
+        self.sent = select.epoll()
+        """Ready when `collect` has something to do."""
+        self._scheduler, self._links = scheduler, links
+        self._nodes = {socket.inet_aton(node.address): node for node in nodes}
+        self._ends: dict[int, _End] = {}
+        self._serial = 0
+        self._inside: Node | None = None
+
+    def node_at(self, host: bytes, asking: Node) -> Node | None:
+        """Return the node that `asking` reaches at this address."""
+        return asking if host == ANY or host[0] == LOOPBACK[0] else self._nodes.get(host)
+
+    def is_peer(self, host: bytes, asking: Node) -> bool:
+        """Return whether this is the address of another node of the system."""
+        node = self.node_at(host, asking)
+        return node is not None and node is not asking and node.name != CLIENTS
+
+    def connect(self, node: Node, client: socket.socket, origin: Address, target: Address) -> None:
+        """Begin to connect a guest's socket. It becomes writable when the answer has arrived."""
+        server = self.node_at(target[0], node)
+        assert server is not None, "the caller has checked the address"
+        self._serial += 2
+        near = _End(self._serial, node, origin, server)
+        near.other = _End(self._serial + 1, server, target, node)
+        near.other.other = near
+        with self._socket(node) as listener:
+            listener.bind(name := name_of(target, origin, near.serial))
+            listener.listen()
+            client.connect(name)
+            near.socket = listener.accept()[0]
+        near.socket.setblocking(False)
+        self._ends[near.socket.fileno()] = near
+        while _has_event(client, select.POLLOUT):
+            near.filler += client.send(_FILLER, socket.MSG_DONTWAIT)
+        near.inode = os.fstat(client.fileno()).st_ino
+        self.connecting[near.inode] = None
+        self._send(near, _OPEN)
+
+    def collect(self, events: list[tuple[int, int]]) -> None:
+        """Turn what guests have sent into packets; `events` are those of `sent`."""
+        ends = [self._ends[descriptor] for descriptor, _ in events]
+        if len(ends) > 1:
+            ends.sort(key=lambda end: end.serial)
+        for end in ends:
+            assert end.socket is not None
+            try:
+                data = end.socket.recv(1 << 18)
+            except ConnectionResetError:
+                data = b""
+            end.closing = not data
+            end.under_way += len(data)
+            self._send(end, data or _CLOSE)
+            self._scheduler.changed[end.node] = None
+            if not data or end.under_way > _UNDER_WAY_MAX:
+                self._read(end, on=False)
+
+    def hold(self, node: Node, duration_ns: int) -> int:
+        """Hold what a node sends to its peers on the connections that it has now; return their number."""
+        ends = [end for end in self._ends.values() if end.node is node]
+        ends = [end for end in ends if self.is_peer(end.other.address[0], node)]
+        for end in ends:
+            end.held_until_ns = self._scheduler.clock[NOW] + duration_ns
+        return len(ends)
+
+    def enter(self, node: Node) -> None:
+        """Make the next sockets of the supervisor in the network namespace of `node`."""
+        if node is not self._inside:
+            call("setns", node.network, NEW_NETWORK)
+            self._inside = node
+
+    def _socket(self, node: Node) -> socket.socket:
+        self.enter(node)
+        return socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+
+    def _read(self, end: _End, *, on: bool) -> None:
+        if end.socket is not None and on != end.reading:
+            end.reading = on
+            if on:
+                self.sent.register(end.socket, select.EPOLLIN)
+            else:
+                self.sent.unregister(end.socket)
+
+    def _send(self, end: _End, packet: bytes | int) -> None:
+        size = len(packet) if isinstance(packet, bytes) else 0
+        due_ns = self._links.arrival_ns(end.link, self._scheduler.clock[NOW], size)
+        end.packets.append((max(due_ns, end.held_until_ns), packet))
+        if len(end.packets) == 1:
+            self._scheduler.at(due_ns, self._deliver, end)
+
+    def _deliver(self, end: _End) -> None:
+        """Hand over the packets of `end` that are due, and set a timer for the others."""
+        now_ns = self._scheduler.clock[NOW]
+        while end.packets:
+            due_ns, packet = end.packets[0]
+            if due_ns <= now_ns and self._links.loses(end.link):
+                due_ns = now_ns + retry_ns(end.losses)
+                end.losses += 1
+            elif due_ns <= now_ns:
+                end.losses = 0
+                self._scheduler.changed[end.other.node] = None
+                if (
+                    self._write(end, packet)
+                    if isinstance(packet, bytes)
+                    else self._tell(end, packet)
+                ):
+                    continue
+                due_ns = now_ns + _FULL_NS
+            self._scheduler.at(due_ns, self._deliver, end)
+            return
+
+    def _write(self, end: _End, data: bytes) -> bool:
+        """Deliver the first packet, which has `data`; False if the receiver has no room for all of it."""
+        assert end.other.socket is not None
+        try:
+            count = end.other.socket.send(data, socket.MSG_NOSIGNAL)
+        except BlockingIOError:
+            return False
+        except OSError:
+            end.packets.clear()
+            end.closing = True
+            self._read(end, on=False)
+            self._send(end.other, _RESET)
+            return True
+        end.packets.popleft()
+        end.under_way -= count
+        if count < len(data):
+            end.packets.appendleft((0, data[count:]))
+        if not end.closing and not end.reading and end.under_way <= _UNDER_WAY_MAX:
+            self._read(end, on=True)
+        return count == len(data)
+
+    def _tell(self, end: _End, packet: int) -> bool:
+        """Deliver the first packet, which has no bytes; False if the listener has no room for it."""
+        other = end.other
+        if packet == _OPEN:
+            return self._open(end)
+        end.packets.popleft()
+        assert other.socket is not None
+        if packet == _OPENED:
+            del self.connecting[other.inode]
+            while other.filler:
+                other.filler -= len(other.socket.recv(other.filler))
+            self._read(other, on=True)
+        elif packet == _CLOSE and not other.closed:
+            end.closed = True
+            with suppress(OSError):
+                other.socket.shutdown(socket.SHUT_WR)
+        else:
+            self._close(end)
+        return True
+
+    def _open(self, client: _End) -> bool:
+        server, answer = client.other, _RESET
+        assert client.socket is not None
+        if _has_event(client.socket, select.POLLHUP):  # it has given up
+            self._close(client)
+            return True
+        far = self._socket(server.node)
+        far.bind(name_of(client.address, server.address, server.serial))
+        host, port = server.address
+        error = far.connect_ex(name_of((host, port)))
+        if error == errno.ECONNREFUSED:
+            error = far.connect_ex(name_of((ANY, port)))
+        if error:
+            far.close()
+            if error == errno.EAGAIN:
+                return False
+        else:
+            server.socket, answer = far, _OPENED
+            self._ends[far.fileno()] = server
+            self._read(server, on=True)
+        client.packets.popleft()
+        self._send(server, answer)
+        return True
+
+    def _close(self, one: _End) -> None:
+        """End a connection at both sides."""
+        for end in (one, one.other):
+            end.packets.clear()
+            self._read(end, on=False)
+            self._scheduler.changed[end.node] = None
+            if end.socket is not None:
+                del self._ends[end.socket.fileno()]
+                end.socket.close()
+                end.socket = None
+            if self.connecting.pop(end.inode, False) is None:
+                self.refused[end.inode] = None
+                if len(self.refused) > _REFUSALS_MAX:
+                    del self.refused[next(iter(self.refused))]
+
+
+def _has_event(polled: socket.socket, event: int) -> bool:
+    poller = select.poll()
+    poller.register(polled, event)
+    return any(events & event for _, events in poller.poll(0))

@@ -1,0 +1,114 @@
+"""Makes guests: the network of a node, and children that are traced from their first instruction."""
+
+from __future__ import annotations
+
+import ctypes
+import fcntl
+import os
+import resource
+import signal
+import socket
+from collections.abc import Mapping, Sequence
+from struct import pack
+from typing import NoReturn
+
+import msgspec
+
+from cluster.worlds.lockstep.fixed_world import HIDDEN, RUN
+from cluster.worlds.lockstep.guests import Node
+from cluster.worlds.lockstep.linux import (
+    BIND,
+    NEW_HOST_NAME,
+    NEW_IPC,
+    NEW_MOUNTS,
+    NEW_NETWORK,
+    TRACE_ME,
+    call,
+    libc,
+    mount,
+    stand_for,
+)
+from cluster.worlds.lockstep.system_calls import NUMBERS, seccomp_filter
+
+__all__ = ["Command", "become_guest", "limit_files", "make_network", "shared_memory", "start"]
+
+_FILTERS = [seccomp_filter(everything=everything) for everything in (False, True)]
+_FILES_MAX = 16384
+_SET_ADDRESS, _SET_MASK, _SET_FLAGS, _UP = 0x8916, 0x891C, 0x8914, 0x49
+
+
+class Command(msgspec.Struct, frozen=True):
+    """What to start. `user` has the ids of a user and a group; None: root."""
+
+    words: Sequence[str]
+    environment: Mapping[str, str]
+    user: tuple[int, int] | None
+
+
+def make_network(address: str) -> int:
+    """Enter a new network namespace whose loopback device also has `address`; return its descriptor."""
+    call("unshare", NEW_NETWORK)
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
+        fcntl.ioctl(control, _SET_FLAGS, pack("16sH22x", b"lo", _UP))
+        for request, value in ((_SET_ADDRESS, address), (_SET_MASK, "255.255.255.0")):
+            entry = pack("16sH2x4s16x", b"lo:node", socket.AF_INET, socket.inet_aton(value))
+            fcntl.ioctl(control, request, entry)
+    return os.open("/proc/self/ns/net", os.O_RDONLY)
+
+
+def shared_memory(node: Node) -> str:
+    """Return the folder that the programs of a node see as /dev/shm."""
+    return f"{HIDDEN}/memory/{node.name}"
+
+
+def limit_files(pid: int, open_files: int) -> None:
+    """Limit the open files of a process; 0: to the number that all guests have."""
+    hard = min(_FILES_MAX, resource.getrlimit(resource.RLIMIT_NOFILE)[1])
+    resource.prlimit(pid, resource.RLIMIT_NOFILE, (min(open_files or hard, hard), hard))
+
+
+def become_guest(*, everything: bool) -> None:
+    """Stop until the supervisor has adopted this child; from then on its system calls are simulated."""
+    os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+    call("syscall", NUMBERS["close_range"], 3, -1, 0)
+    call("ptrace", TRACE_ME, 0, None, None)
+    os.kill(os.getpid(), signal.SIGSTOP)
+    call("prctl", 26, 2, 0, 0, 0)  # PR_SET_TSC: rdtsc faults
+    call("prctl", 38, 1, 0, 0, 0)  # PR_SET_NO_NEW_PRIVS
+    lines = ctypes.create_string_buffer(_FILTERS[everything])
+    program = pack("HP", len(lines) // 8, ctypes.addressof(lines))
+    call("syscall", NUMBERS["seccomp"], 1, 4, program)  # SET_MODE_FILTER, SPEC_ALLOW
+
+
+def start(node: Node, command: Command, *, everything: bool) -> int:
+    """Return the id of a child that stops, and then executes `command` on the disk of `node`."""
+    os.makedirs(shared_memory(node), exist_ok=True)
+    pid: int = libc.fork()  # without the hooks of `os.fork`, which would draw randomness
+    if not pid:
+        _execute(node, command, everything=everything)
+    return pid
+
+
+def _execute(node: Node, command: Command, *, everything: bool) -> NoReturn:
+    folder = f"{RUN}/nodes/{node.name}"
+    try:
+        log = os.open(f"{folder}/node.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o666)
+        os.dup2(log, 1)
+        os.dup2(log, 2)
+        os.setsid()
+        call("setns", node.network, NEW_NETWORK)
+        call("unshare", NEW_MOUNTS | NEW_HOST_NAME | NEW_IPC)
+        mount(shared_memory(node), "/dev/shm", flags=BIND)  # noqa: S108 - not a file
+        socket.sethostname(node.name)
+        os.chdir(f"{folder}/data")
+        limit_files(0, node.open_files)
+        for number in (signal.SIGPIPE, signal.SIGXFSZ):  # which Python ignores
+            signal.signal(number, signal.SIG_DFL)
+        if command.user is not None:
+            stand_for(*command.user)
+        become_guest(everything=everything)
+        os.execve(command.words[0], [*command.words], command.environment)  # noqa: S606
+    except OSError as error:
+        os.write(2, f"{command.words[0]}: {error}\n".encode())
+    finally:
+        os._exit(127)

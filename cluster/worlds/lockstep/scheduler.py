@@ -1,0 +1,142 @@
+"""Which thread runs next, and when timers fire. Pure: the clock and the draws are passed in."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from heapq import heapify, heappop, heappush
+from typing import Any
+
+from cluster.worlds.lockstep.clocks import EPOCH_NS, MILLISECOND_NS
+from cluster.worlds.lockstep.guests import Node, Thread
+
+__all__ = ["MONOTONIC", "NEVER", "NOW", "WALL", "Scheduler"]
+
+NOW, MONOTONIC, WALL = 0, 2, 3
+"""Places in the clock: the time of the world, and what the clocks of the running node add to it."""
+NEVER = 1 << 63
+
+_CALL_NS = 2000
+"""How long a system call takes."""
+_PREEMPTION = 1 / 64
+"""The chance that others run before a call."""
+_STREAK_MAX = 5000
+_REST_NS = 5 * MILLISECOND_NS
+"""A thread that has made so many calls without waiting rests when it is preempted: a busy loop would
+otherwise keep the clock from moving.
+"""
+_CANCELLED_MAX = 4096
+
+
+class Scheduler:
+    """The threads that can run, and the timers. `draw` returns a number in [0, 1)."""
+
+    def __init__(self, clock: memoryview, draw: Callable[[], float]) -> None:
+        self.clock = clock
+        self.changed: dict[Node, None] = {}
+        """Nodes whose descriptors may have become ready."""
+        self._draw = draw
+        self._ready: list[Thread] = []
+        self._timers: list[list[Any]] = []
+        """A heap of time, number, action and argument; the action of a cancelled timer is None."""
+        self._set = 0
+        self._timers_max = _CANCELLED_MAX
+        self._skewed: Node | None = None
+
+    def at(self, when_ns: int, action: Callable[[Any], object], argument: object) -> list[Any]:
+        """Call `action` with `argument` at this time of the world; return the timer."""
+        self._set += 1
+        timer = [when_ns, self._set, action, argument]
+        heappush(self._timers, timer)
+        if len(self._timers) > self._timers_max:
+            self._timers[:] = [one for one in self._timers if one[2]]
+            heapify(self._timers)
+            self._timers_max = 2 * len(self._timers) + _CANCELLED_MAX
+        return timer
+
+    def cancel(self, timer: list[Any]) -> None:
+        """Keep a timer from firing."""
+        timer[2] = timer[3] = None
+
+    def step(self, thread: Thread) -> bool:
+        """Let the call of `thread` take its time, once. Return False if others run before it."""
+        if thread.began_ns:
+            return True
+        percent = thread.node.cpu_percent
+        self.clock[NOW] = thread.began_ns = self.clock[NOW] + _CALL_NS
+        thread.streak += 1
+        if self._draw() >= _PREEMPTION:
+            return True
+        thread.release()
+        rest_ns = _REST_NS if thread.streak > _STREAK_MAX else 0
+        if 0 < percent < 100:
+            rest_ns += _REST_NS * (100 - percent) // percent
+        self.park(thread, thread.began_ns + rest_ns)
+        return False
+
+    def park(self, thread: Thread, until_ns: int) -> None:
+        """Stop `thread` until `wake` or this time; then its handler is called again."""
+        thread.runs, thread.parked, thread.again = False, True, True
+        if until_ns < NEVER:
+            thread.timer = self.at(until_ns, self.wake, thread)
+
+    def wake(self, thread: Thread) -> None:
+        """Let a parked thread run when it is drawn."""
+        if thread.parked:
+            self._unpark(thread)
+            self._ready.append(thread)
+
+    def add(self, thread: Thread) -> None:
+        """Let a new thread run when it is drawn."""
+        self._ready.append(thread)
+
+    def remove(self, thread: Thread) -> None:
+        """Forget a thread that has ended."""
+        thread.runs = False
+        self._unpark(thread)
+        for waiting in (self._ready, thread.node.held):
+            if thread in waiting:
+                waiting.remove(thread)
+        self.changed[thread.node] = None
+
+    def resume(self, node: Node) -> None:
+        """End the pause of a node."""
+        node.paused = False
+        self._ready += node.held
+        node.held.clear()
+
+    def next_thread(self) -> Thread:
+        """Return the thread that runs next; the clock jumps while all wait. One timer must be left."""
+        clock, timers, ready, changed = self.clock, self._timers, self._ready, self.changed
+        if self._skewed is not None:
+            self._skewed.clock.latest_ns = clock[NOW] + clock[MONOTONIC]
+            clock[MONOTONIC], clock[WALL], self._skewed = 0, EPOCH_NS, None
+        while True:
+            while timers[0][0] <= clock[NOW]:
+                _, _, action, argument = heappop(timers)
+                if action:
+                    action(argument)
+            for node in changed:
+                for thread in [*node.pollers]:
+                    if thread.poller.poll(0):  # type: ignore[union-attr]  # pollers have one
+                        self.wake(thread)
+            changed.clear()
+            while ready:
+                thread = ready.pop(int(self._draw() * len(ready)) if len(ready) > 1 else 0)
+                node = thread.node
+                if node.paused:
+                    node.held.append(thread)
+                    continue
+                if not node.clock.right:
+                    self._skewed = node
+                    clock[MONOTONIC], clock[WALL] = node.clock.offsets(clock[NOW])
+                changed[node] = None
+                return thread
+            clock[NOW] = timers[0][0]
+
+    def _unpark(self, thread: Thread) -> None:
+        thread.parked = False
+        if thread.timer is not None:
+            thread.timer[2] = thread.timer[3] = None
+            thread.timer = None
+        if thread.poller is not None:
+            thread.node.pollers.pop(thread, None)

@@ -1,0 +1,213 @@
+"""A process that has loaded supervisor and runner, and forks both for each simulation.
+
+Every simulation thus begins with the same memory. Its supervisor is process 1 of new namespaces, so the
+kernel ends all guests with it; it ends with this process, and when the socket to `simulator` closes.
+"""
+
+from __future__ import annotations
+
+import gc
+import os
+import pickle
+import resource
+import select
+import signal
+import socket
+import subprocess
+import traceback
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from hashlib import blake2b
+from pathlib import Path
+from typing import NoReturn
+
+import msgspec
+
+from cluster.worlds.errors import WorldMissing
+from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS
+from cluster.worlds.lockstep import programs
+from cluster.worlds.lockstep.clocks import START_NS
+from cluster.worlds.lockstep.fixed_world import RUN, FixedWorld
+from cluster.worlds.lockstep.linux import (
+    NEW_HOST_NAME,
+    NEW_IPC,
+    NEW_MOUNTS,
+    NEW_PROCESSES,
+    call,
+    libc,
+    stand_for,
+)
+from cluster.worlds.lockstep.scheduler import NOW
+from cluster.worlds.lockstep.supervisor import Simulation, Stopped, Supervisor
+from cluster.worlds.lockstep.system_calls import NotModelled
+
+__all__ = ["Ending", "serve"]
+
+_CHECK_S = 0.5
+_SET_DEATH_SIGNAL = 1
+
+
+class Ending(msgspec.Struct, kw_only=True):
+    """How a simulation has ended. At most one of the first four is set; none at `Simulation.until_ns`."""
+
+    result: bytes | None = None
+    """What the runner has returned."""
+    obstacle: str = ""
+    """Why the run proves nothing."""
+    missing: str = ""
+    """Why this machine cannot simulate."""
+    defect: str = ""
+    """The traceback of an error in the simulator."""
+    fingerprint: str = ""
+    """A hash of the timed system calls and of the logs of the nodes."""
+    executed: list[str] = []
+    """The files that guests have executed, and the words of their commands."""
+    began: bool = False
+    load_ns: int = 0
+    """The time since the load began, or since the start."""
+    simulated_ns: int = 0
+    calls: int = 0
+    cpu_s: float = 0.0
+    memory_bytes: int = 0
+    """The most that the supervisor has used."""
+
+
+def serve(runner: Callable[[], None]) -> None:
+    """Make a simulation for each request on standard input, which is a socket, until that is closed.
+
+    A request is one byte, 1 if calls are logged, and a `Simulation`; the reply is an `Ending`.
+    """
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())
+    for number in signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP, signal.SIGPIPE}:
+        signal.signal(number, signal.SIG_DFL)
+    for limit, value in ((resource.RLIMIT_CORE, 0), (resource.RLIMIT_NOFILE, 1 << 20)):
+        hard = resource.getrlimit(limit)[1]
+        resource.setrlimit(limit, (min(value, hard) if hard >= 0 else value, hard))
+    os.umask(0o022)
+    gc.collect()
+    gc.freeze()
+    while request := os.read(0, 1):
+        if not libc.fork():
+            _isolate(runner, logged=request == b"\1")
+        if os.wait()[1]:
+            return
+
+
+def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
+    """Make the namespaces, and fork the supervisor."""
+    try:
+        call("prctl", _SET_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0)
+        outside = f"/proc/self/fd/{os.open('/', os.O_PATH)}"
+        claim = _choose_processor()
+        if os.geteuid():
+            stand_for(0, 0)
+        call("unshare", NEW_MOUNTS | NEW_PROCESSES | NEW_IPC | NEW_HOST_NAME)
+        if libc.fork():
+            claim.close()
+            os._exit(bool(os.wait()[1]))
+        call("prctl", _SET_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0)
+        socket.sethostname("clients")
+        network, world = programs.make_network(BRIDGE_ADDRESS), FixedWorld()
+    except OSError as error:
+        _reply(Ending(missing=f"it may not make its namespaces ({error.strerror})"), code=1)
+    try:
+        if not (
+            pid := libc.fork()
+        ):  # before the request is read, whose paths would change its memory
+            _be_runner(runner, logged=logged)
+        with open(0, "rb", closefd=False) as requests:
+            simulation = pickle.load(requests)  # noqa: S301 - from the harness
+        ending = _supervise(simulation, world, outside, lambda one: one.run(pid, network))
+    except WorldMissing as missing:
+        ending = Ending(missing=str(missing))
+    except BaseException:  # noqa: BLE001 - this copy of the server must not go on
+        ending = Ending(defect=traceback.format_exc())
+    _reply(ending, code=0)
+
+
+def _choose_processor() -> socket.socket:
+    """Stay on one processor, which halves the cost of a stop; on one that the fewest simulations have.
+
+    The name of the returned socket tells others about the choice.
+    """
+    claim, here = socket.socket(socket.AF_UNIX), libc.sched_getcpu()
+    for sharing in range(64):
+        for number in sorted(os.sched_getaffinity(0), key=lambda one: one != here):
+            with suppress(OSError):
+                claim.bind(f"\0reprise-simulation/{number}/{sharing}")
+                os.sched_setaffinity(0, {number})
+                return claim
+    return claim
+
+
+def _be_runner(runner: Callable[[], None], *, logged: bool) -> NoReturn:
+    try:
+        os.dup2(os.open(f"{RUN}/runner.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644), 1)
+        os.dup2(1, 2)
+        programs.limit_files(0, 0)
+        programs.become_guest(everything=logged)
+        runner()
+    except BaseException:  # noqa: BLE001 - this copy of the server must not go on
+        traceback.print_exc()
+    finally:
+        os._exit(1)
+
+
+def _supervise(
+    simulation: Simulation, world: FixedWorld, outside: str, run: Callable[[Supervisor], None]
+) -> Ending:
+    """Run the simulation, end its guests and copy its files. `outside` leads to the real root folder."""
+    ending = Ending()
+    with ExitStack() as stack:
+        calls = (
+            stack.enter_context(open(outside + simulation.calls, "w")) if simulation.calls else None
+        )
+        supervisor = Supervisor(simulation, world, calls)
+        signal.signal(signal.SIGALRM, lambda *_: _check(supervisor))
+        signal.setitimer(signal.ITIMER_REAL, _CHECK_S, _CHECK_S)
+        gc.set_threshold(100_000)
+        try:
+            run(supervisor)
+        except Stopped as stopped:
+            ending.result = stopped.args[0]
+        except NotModelled as obstacle:
+            ending.obstacle = str(obstacle)
+        finally:
+            signal.setitimer(signal.ITIMER_REAL, 0)
+    supervisor.tracer.kill_all()
+    tracer, now_ns = supervisor.tracer, supervisor.clock[NOW]
+    digest = blake2b(str(tracer.fingerprint).encode(), digest_size=16)
+    for log in sorted(Path(RUN).glob("nodes/*/node.log")):
+        digest.update(log.read_bytes())
+    ending.fingerprint, ending.executed = digest.hexdigest(), [*tracer.executed]
+    ending.began, ending.load_ns = (
+        bool(supervisor.began_ns),
+        now_ns - (supervisor.began_ns or START_NS),
+    )
+    ending.simulated_ns, ending.calls = now_ns - START_NS, tracer.calls
+    own, guests = map(resource.getrusage, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
+    ending.cpu_s, ending.memory_bytes = sum(own[:2]) + sum(guests[:2]), own.ru_maxrss * 1024
+    if simulation.folder:
+        _copy_files(os.open(outside + simulation.folder, os.O_PATH))
+    return ending
+
+
+def _check(supervisor: Supervisor) -> None:
+    hung_up = select.poll()
+    hung_up.register(0, select.POLLRDHUP)
+    if hung_up.poll(0):
+        os._exit(1)
+    supervisor.check_progress()
+
+
+def _copy_files(folder: int) -> None:
+    if not (log := Path(RUN, "runner.log")).stat().st_size:
+        log.unlink()
+    command = ["/bin/cp", "-dR", "--preserve=mode,links", f"{RUN}/.", f"/proc/self/fd/{folder}/"]
+    subprocess.run(command, pass_fds=[folder], check=True, capture_output=True)
+
+
+def _reply(ending: Ending, *, code: int) -> NoReturn:
+    with suppress(OSError), open(0, "wb") as replies:
+        pickle.dump(ending, replies)
+    os._exit(code)

@@ -1,0 +1,121 @@
+"""Starts simulations from outside. Each thread keeps one `server`, which ends with the process."""
+
+from __future__ import annotations
+
+import atexit
+import ctypes
+import os
+import pickle
+import select
+import socket
+import subprocess
+import sys
+import threading
+from collections.abc import Callable
+from pathlib import Path
+
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.lockstep.server import Ending
+from cluster.worlds.lockstep.supervisor import Simulation
+from cluster.worlds.platforms import no_simulator, require_simulator
+
+__all__ = ["simulate", "try_simulator"]
+
+_FIXED_ADDRESSES = 0x40000
+_INTERRUPT_S = 0.1
+_ENVIRONMENT = {
+    "PYTHONHASHSEED": "0",
+    "PYTHONPATH": str(Path(__file__).parents[3]),
+    "OPENBLAS_NUM_THREADS": "1",
+    "GLIBC_TUNABLES": "glibc.pthread.rseq=0",  # the threads of the runner cannot have it
+    "LANG": "C.UTF-8",
+    "TZ": "UTC",
+}
+_own = threading.local()
+
+
+class _Server:
+    """A running server. `module` calls `serve` when it is run."""
+
+    def __init__(self, module: str) -> None:
+        self.module, self.owner = module, os.getpid()
+        self.socket, theirs = socket.socketpair()
+        personality = ctypes.CDLL(None).personality
+        before = personality(_FIXED_ADDRESSES)
+        if before < 0:
+            raise no_simulator(
+                "it may not switch off random addresses; a container needs --privileged"
+            )
+        try:
+            with theirs:
+                self._process = subprocess.Popen(
+                    [sys.executable, "-P", "-m", module],
+                    stdin=theirs.fileno(),
+                    stdout=subprocess.DEVNULL,
+                    env=_ENVIRONMENT
+                    | {k: v for k, v in os.environ.items() if k == "LD_LIBRARY_PATH"},
+                    cwd="/",
+                    start_new_session=True,
+                )
+        finally:
+            personality(before)
+        atexit.register(self.close)
+
+    def close(self, *, at_once: bool = False) -> None:
+        """End the server, and `at_once` also the simulation that it is making."""
+        atexit.unregister(self.close)
+        self.socket.close()
+        if self.owner == os.getpid():
+            if at_once:
+                self._process.kill()
+            self._process.wait()
+
+
+def simulate(
+    module: str, simulation: Simulation, interrupt: Callable[[], None] | None = None
+) -> Ending:
+    """Make a simulation whose runner is that of `module`. Raises WorldMissing and WorldFailed.
+
+    `interrupt` is called now and then, and may raise to end the simulation.
+    """
+    require_simulator()
+    server: _Server | None = vars(_own).pop("server", None)
+    if server is not None and (server.module, server.owner) != (module, os.getpid()):
+        server.close()
+        server = None
+    server = server or _Server(module)
+    try:
+        ending = _ask(server.socket, simulation, interrupt)
+        if ending.missing:
+            raise no_simulator(f"{ending.missing}; a container needs --privileged")  # noqa: TRY301
+    except BaseException:
+        server.close(at_once=True)
+        raise
+    _own.server = server
+    if ending.defect:
+        raise RuntimeError(f"the simulator has failed:\n{ending.defect}")
+    return ending
+
+
+def try_simulator() -> None:
+    """Simulate a small program. Raises WorldMissing and WorldFailed."""
+    path = os.getenv("PATH", os.defpath)
+    simulation = Simulation(
+        task=path.encode(), nodes=("n1",), seed=0, named=f"{path} {__file__} {sys.base_prefix}"
+    )
+    if obstacle := simulate(__package__ or "", simulation).obstacle:
+        raise no_simulator(obstacle)
+
+
+def _ask(
+    server: socket.socket, simulation: Simulation, interrupt: Callable[[], None] | None
+) -> Ending:
+    try:
+        server.sendall(bytes([bool(simulation.calls)]) + pickle.dumps(simulation))
+        while interrupt is not None and not select.select([server], [], [], _INTERRUPT_S)[0]:
+            interrupt()
+        with server.makefile("rb") as replies:
+            ending: Ending = pickle.load(replies)  # noqa: S301 - from our server
+    except (OSError, EOFError, pickle.UnpicklingError) as error:
+        raise WorldFailed(f"the simulator has ended without a result ({error})") from None
+    return ending

@@ -1,0 +1,190 @@
+"""Reads and writes. None may block in the kernel, and each write to a disk goes through its model."""
+
+from __future__ import annotations
+
+import errno
+import os
+import select
+from fcntl import F_GETFL, fcntl, ioctl
+from functools import partial
+from socket import MSG_DONTWAIT, MSG_WAITALL
+from stat import S_IFCHR, S_IFDIR, S_IFMT, S_IFREG
+from termios import FIONREAD
+
+from cluster.worlds.lockstep.clocks import MILLISECOND_NS
+from cluster.worlds.lockstep.files import Files
+from cluster.worlds.lockstep.guests import PAIR, Thread
+from cluster.worlds.lockstep.scheduler import NOW, Scheduler
+from cluster.worlds.lockstep.sockets import Sockets
+from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled, handles
+from cluster.worlds.lockstep.waits import READY, SIGNALLED, TIMED_OUT
+
+__all__ = ["Streams"]
+
+_RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
+_RECVFROM, _SENDTO, _SENDMSG = (NUMBERS[name] for name in ("recvfrom", "sendto", "sendmsg"))
+_VECTORED = frozenset(NUMBERS[name] for name in ("readv", "writev", "pwritev", "pwritev2"))
+_AT_OFFSET = frozenset(NUMBERS[name] for name in ("pwrite64", "pwritev", "pwritev2"))
+_WRITE_FLAGS = {os.RWF_DSYNC: os.O_DSYNC, os.RWF_SYNC: os.O_SYNC, 0x10: os.O_APPEND}
+"""Flag of pwritev2 -> the flag of open that means the same."""
+_BYTES_MAX, _BUFFERED_BYTES = 1 << 28, 1 << 16
+
+
+class Streams:
+    """The handlers."""
+
+    def __init__(self, scheduler: Scheduler, sockets: Sockets, files: Files) -> None:
+        self._scheduler, self._sockets, self._files = scheduler, sockets, files
+        self._step = scheduler.step
+
+    @handles("read", "readv", timed=False)
+    def _read(self, thread: Thread, descriptor: int, address: int, size: int, *_: int) -> None:
+        copy = thread.borrow(descriptor)
+        if copy < 0:
+            return
+        found = os.fstat(copy)
+        kind = S_IFMT(found.st_mode)
+        if kind in (S_IFREG, S_IFDIR) or not self._step(thread):
+            return
+        if kind == S_IFCHR and found.st_rdev in _RANDOM_DEVICES:
+            address, size = _pieces(thread, address, size)[0]
+            thread.poke(address, data := thread.node.entropy.randbytes(min(size, 1 << 20)))
+            thread.answer(len(data))
+        else:
+            self._receive(thread, descriptor, copy, 0)
+
+    @handles("recvfrom", "recvmsg")
+    def _receive_message(self, thread: Thread, descriptor: int, *arguments: int) -> None:
+        flags = arguments[2 if thread.number == _RECVFROM else 1]
+        if (copy := thread.borrow(descriptor)) >= 0:
+            self._receive(thread, descriptor, copy, flags)
+
+    def _receive(self, thread: Thread, descriptor: int, copy: int, flags: int) -> None:
+        if not flags & MSG_DONTWAIT and not fcntl(copy, F_GETFL) & os.O_NONBLOCK:
+            if self._sockets.block(thread, descriptor, select.POLLIN) != READY:
+                return
+            if flags & MSG_WAITALL and thread.number == _RECVFROM and _more_to_come(thread, copy):
+                self._scheduler.park(thread, self._scheduler.clock[NOW] + MILLISECOND_NS)
+                return
+        if thread.node.watcher:
+            self._watch(thread, descriptor, "receive")
+
+    @handles("write", "writev", "pwrite64", "pwritev", "pwritev2", timed=False)
+    def _write(self, thread: Thread, descriptor: int, address: int, size: int, *more: int) -> None:
+        copy = thread.borrow(descriptor)
+        if copy < 0:
+            return
+        found, flags = os.fstat(copy), fcntl(copy, F_GETFL)
+        if S_IFMT(found.st_mode) != S_IFREG:
+            if not self._step(thread):
+                return
+            if self._sockets.connects_datagrams and self._sockets.send_datagram(
+                thread, descriptor, 0, partial(_gathered, thread, address, size)
+            ):
+                return
+            if not flags & os.O_NONBLOCK and S_IFMT(found.st_mode) != S_IFCHR:
+                self._send_all(thread, descriptor, data=_gathered(thread, address, size))
+            elif thread.node.watcher:
+                self._watch(thread, descriptor, "send")
+        elif self._files.on_disk(found) and flags & os.O_ACCMODE and self._step(thread):
+            if thread.number == NUMBERS["pwritev2"]:
+                flags |= sum(same for flag, same in _WRITE_FLAGS.items() if more[2] & flag)
+            offset = more[0] if thread.number in _AT_OFFSET else -1
+            self._files.write(thread, copy, _gathered(thread, address, size), offset, flags)
+
+    @handles("sendto", "sendmsg", "sendmmsg")
+    def _send(self, thread: Thread, descriptor: int, address: int, *more: int) -> None:
+        copy = thread.borrow(descriptor)
+        if copy < 0:
+            return
+        if thread.number == _SENDTO:
+            flags, target, plain = more[1], more[2], True
+        else:
+            flags, target = more[thread.number != _SENDMSG], thread.integer(address)
+            plain = thread.number == _SENDMSG and not thread.integer(address + 40)
+        read = partial(_message, thread, address, more[0])
+        sockets = self._sockets
+        if (target or sockets.connects_datagrams) and sockets.send_datagram(
+            thread, descriptor, target, read
+        ):
+            return
+        if flags & MSG_DONTWAIT or fcntl(copy, F_GETFL) & os.O_NONBLOCK:
+            if thread.node.watcher:
+                self._watch(thread, descriptor, "send")
+        elif target or not plain:
+            sockets.block(thread, descriptor, select.POLLOUT)
+        else:
+            self._send_all(thread, descriptor, data=read())
+
+    def _send_all(
+        self, thread: Thread, descriptor: int, *_: int, data: bytes, sent: int = 0
+    ) -> None:
+        """Write for a guest whose descriptor blocks, and park it while there is no room."""
+        copy = thread.borrow(descriptor)
+        os.set_blocking(copy, False)
+        try:
+            sent += os.write(copy, memoryview(data)[sent:])
+        except BlockingIOError:
+            pass
+        except OSError:
+            if sent:
+                thread.answer(sent)
+            return  # the kernel gives the guest the same error, and the signal
+        finally:
+            os.set_blocking(copy, True)
+        if sent == len(data):
+            thread.answer(sent)
+            if thread.node.watcher and self._sockets.leads_to_peer(thread, descriptor):
+                thread.node.watcher(thread, "send")
+            return
+        thread.handler = partial(self._send_all, data=data, sent=sent)
+        ending = self._sockets.block(thread, descriptor, select.POLLOUT)
+        if ending == READY:
+            thread.handler(thread, descriptor)
+        elif sent and ending in (SIGNALLED, TIMED_OUT):
+            thread.answer(sent)
+
+    @handles("sendfile", "splice", "tee", "vmsplice")
+    def _copy(self, thread: Thread, *_: int) -> None:
+        """Fail as for files that cannot do this; programs then read and write."""
+        thread.answer(-errno.EINVAL)
+
+    def _watch(self, thread: Thread, descriptor: int, moment: str) -> None:
+        def returned(count: int) -> None:
+            if count > 0 and thread.node.watcher:
+                thread.node.watcher(thread, moment)
+
+        if self._sockets.leads_to_peer(thread, descriptor):
+            thread.then = returned
+
+
+def _more_to_come(thread: Thread, copy: int) -> bool:
+    """Return whether a socket is open and has fewer bytes than recvfrom asks for."""
+    closed = select.poll()
+    closed.register(copy, select.POLLRDHUP)
+    there = int.from_bytes(ioctl(copy, FIONREAD, bytes(4)), "little")
+    return there < min(thread.arguments[2], _BUFFERED_BYTES) and not closed.poll(0)
+
+
+def _vector(thread: Thread, address: int, count: int) -> list[tuple[int, int]]:
+    return [*PAIR.iter_unpack(thread.peek(address, 16 * (count & 0xFFF)))]
+
+
+def _pieces(thread: Thread, address: int, size: int) -> list[tuple[int, int]]:
+    """Return address and size of the buffers of a read or a write."""
+    return _vector(thread, address, size) if thread.number in _VECTORED else [(address, size)]
+
+
+def _message(thread: Thread, address: int, size: int) -> bytes:
+    """Return what sendto or sendmsg sends."""
+    if thread.number == _SENDTO:
+        return _gathered(thread, address, size)
+    if thread.number != _SENDMSG:
+        raise NotModelled(f"{thread} is not modelled between nodes")
+    pieces = _vector(thread, thread.integer(address + 16), thread.integer(address + 24))
+    return b"".join(thread.peek(*piece) for piece in pieces)
+
+
+def _gathered(thread: Thread, address: int, size: int) -> bytes:
+    pieces = _pieces(thread, address, size)
+    return b"".join([thread.peek(start, min(length, _BYTES_MAX)) for start, length in pieces])

@@ -1,0 +1,265 @@
+"""The supervisor of one simulation: puts the parts together, runs the guests, obeys the runner."""
+
+from __future__ import annotations
+
+import os
+import pickle
+import shutil
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from random import Random
+from typing import Any, TextIO
+
+import msgspec
+
+from cluster.worlds.isolated.first import LEFT_RUNNING
+from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS, addresses
+from cluster.worlds.lockstep import programs
+from cluster.worlds.lockstep.call_log import CallLog
+from cluster.worlds.lockstep.clock_page import ClockPage
+from cluster.worlds.lockstep.clocks import SECOND_NS
+from cluster.worlds.lockstep.datagrams import Datagrams
+from cluster.worlds.lockstep.disk import Crashed, Disk
+from cluster.worlds.lockstep.files import Files
+from cluster.worlds.lockstep.fixed_world import RUN, Facts, FixedWorld
+from cluster.worlds.lockstep.guests import Node, Program, Thread
+from cluster.worlds.lockstep.links import CLIENTS, Links
+from cluster.worlds.lockstep.linux import read_file
+from cluster.worlds.lockstep.names import Names
+from cluster.worlds.lockstep.network import Network
+from cluster.worlds.lockstep.scheduler import NOW, Scheduler
+from cluster.worlds.lockstep.signals import Signals
+from cluster.worlds.lockstep.sockets import Sockets
+from cluster.worlds.lockstep.streams import Streams
+from cluster.worlds.lockstep.system_calls import NotModelled, handles
+from cluster.worlds.lockstep.tracer import Tracer
+from cluster.worlds.lockstep.waits import Waits, interrupt
+from cluster.worlds.process.node import log_tail
+
+__all__ = ["Simulation", "Stopped", "Supervisor"]
+
+_FIRST_DEADLINE_S = 600
+_BLOCKED_CHECKS = 4
+
+
+class Simulation(msgspec.Struct, frozen=True, kw_only=True):
+    """What to simulate. The runner gets `task`."""
+
+    task: bytes
+    nodes: tuple[str, ...]
+    seed: int
+    name_rule: str = "ext4"
+    named: str = ""
+    """Text with the paths that the runner needs, see `FixedWorld.show_named`."""
+    folder: str = ""
+    """Gets the files of the run: logs and disks."""
+    calls: str = ""
+    """A file for the system calls of `calls_of`, by default of all guests."""
+    calls_of: str = ""
+    until_ns: int | None = None
+    """Stop so long after the load has begun."""
+    spin_s: float = 20.0
+    """How much processor time guests may use while the simulated clock stands still."""
+
+
+class Stopped(Exception):
+    """The simulation has ended, with the result of the runner or at `Simulation.until_ns` (None)."""
+
+
+class Supervisor:
+    """Its public methods but `run` and `check_progress` are the orders of the runner."""
+
+    def __init__(self, simulation: Simulation, world: FixedWorld, calls: TextIO | None) -> None:
+        self._simulation, self._world = simulation, world
+        self._page = page = ClockPage()
+        self.clock = page.clock
+        self._scheduler = scheduler = Scheduler(page.clock, self._draws("schedule"))
+        self._log = CallLog(calls, page.clock, simulation.calls_of) if calls else None
+        self.tracer = Tracer(scheduler, page, self._log)
+        places = addresses(simulation.nodes)
+        world.name_hosts(places)
+        self._nodes = {name: Node(name, ip, simulation.seed) for name, ip in places.items()}
+        self._disks = {name: Disk(node, simulation.name_rule) for name, node in self._nodes.items()}
+        for name, node in self._nodes.items():
+            node.network = programs.make_network(node.address)
+            world.add_device(self._disks[name].number)
+        self._links = Links(self._draws("network"))
+        self._clients = Node(CLIENTS, BRIDGE_ADDRESS, simulation.seed)
+        self._network = Network(scheduler, self._links, [self._clients, *self._nodes.values()])
+        waits, files = Waits(scheduler), Files(scheduler, [*self._disks.values()])
+        sockets = Sockets(self._network, Datagrams(scheduler, self._links, self._network), waits)
+        parts = [Streams(scheduler, sockets, files), Names(files, world, page), Facts(page.clock)]
+        self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
+        self._deadline: list[Any] = []
+        self.set_deadline(_FIRST_DEADLINE_S * SECOND_NS)
+        self.began_ns = 0
+        """When the load began."""
+        self._crashed: Crashed | None = None
+        self._reply = b""
+        self._running: Thread | None = None
+        self._progress = (0, 0.0, 0)
+        """The time at the last check, the processor time since it moves, and checks with a blocked thread."""
+
+    def run(self, runner: int, network: int) -> None:
+        """Run the stopped child `runner`, which is in `network`, and all that it orders.
+
+        Raises Stopped and NotModelled.
+        """
+        self._clients.network = network
+        self._world.show_named(self._simulation.named)
+        self._page.install(self.tracer.adopt(runner, Program(self._clients, _runner_ended)))
+        next_thread, run, sent = (
+            self._scheduler.next_thread,
+            self.tracer.run,
+            self._network.sent.poll,
+        )
+        while True:
+            self._running = next_thread()
+            try:
+                run(self._running)
+            except Crashed as crashed:
+                self._crashed = crashed
+                self.tracer.kill_node(crashed.node)
+                self._crashed = None
+            if events := sent(0, 1024):
+                self._network.collect(events)
+
+    def check_progress(self) -> None:
+        """Raise NotModelled if a thread spins, or waits in the kernel. Call it about once a second.
+
+        Neither depends on how busy this machine is: one is measured in processor time, the other is a state.
+        """
+        thread = self._running
+        if thread is None or not thread.runs:
+            return
+        with suppress(OSError):  # it has just ended
+            status = read_file(f"/proc/{thread.tid}/stat").rpartition(b")")[2].split()
+            used_s = time.process_time() + (int(status[11]) + int(status[12])) / 100
+            seen_ns, since_s, blocked = self._progress
+            blocked = blocked + 1 if status[0] in b"SZ" else 0
+            if seen_ns != self.clock[NOW]:
+                since_s, blocked = used_s, 0
+            self._progress = (self.clock[NOW], since_s, blocked)
+            if blocked >= _BLOCKED_CHECKS:
+                raise NotModelled(f"{thread} waits in a way that is not modelled")
+            if used_s - since_s > self._simulation.spin_s:
+                raise NotModelled(
+                    f"after {thread}, that thread spins: it has run for {self._simulation.spin_s:g} s "
+                    "without waiting or reading the clock, and no other thread can run meanwhile"
+                )
+
+    def _draws(self, purpose: str) -> Callable[[], float]:
+        return Random(f"{self._simulation.seed}/{purpose}").random  # noqa: S311 - it must repeat
+
+    @handles("order", timed=False)
+    def _order(self, thread: Thread, address: int, size: int, *_: int) -> None:
+        """Carry out an order and answer with the size of its reply; without a `size`, hand that over."""
+        if thread.node is not self._clients:
+            raise NotModelled(f"{thread} is not modelled")
+        if size:
+            name, arguments = pickle.loads(thread.peek(address, size))  # noqa: S301 - from the runner
+            self._reply = pickle.dumps(getattr(self, name)(*arguments))
+        else:
+            thread.poke(address, self._reply)
+        thread.answer(len(self._reply))
+
+    # -- orders ------------------------------------------------------------------------------------
+
+    def task(self) -> bytes:
+        """Return what the runner is to do."""
+        return self._simulation.task
+
+    def finish(self, result: bytes) -> None:
+        """End the simulation."""
+        raise Stopped(result)
+
+    def begin(self, began_ns: int) -> None:
+        """Note when the load began."""
+        self.began_ns = began_ns
+        if self._log is not None:
+            self._log.began_ns = began_ns
+        if self._simulation.until_ns is not None:
+            self._scheduler.at(began_ns + self._simulation.until_ns, _raise, Stopped(None))
+
+    def set_deadline(self, duration_ns: int) -> None:
+        """Let the run end as unknown if the runner has not finished after this time."""
+        if self._deadline:
+            self._scheduler.cancel(self._deadline)
+        late = f"the run is stuck: a method of the system or its client has not returned in {duration_ns // SECOND_NS} simulated seconds"
+        self._deadline = self._scheduler.at(
+            self.clock[NOW] + duration_ns, _raise, NotModelled(late)
+        )
+
+    def start(self, name: str, command: programs.Command, report: int) -> int:
+        """Start a program and return its id. At its end the runner's pipe `report` gets the exit code, the
+        time, and the crash of the disk that ended it or None.
+        """
+        node = self._nodes[name]
+        assert self._running is not None
+        pipe = self._running.process.copy(report)
+
+        def ended(code: int) -> None:
+            if not code and program.left_processes:
+                with open(f"{RUN}/nodes/{name}/node.log", "a") as log:
+                    log.write(f"\n{LEFT_RUNNING}\n")
+            if not node.processes:
+                self._disks[name].forget_mappings()
+                shutil.rmtree(programs.shared_memory(node), ignore_errors=True)
+            struck = self._crashed and (self._crashed.crash, self._crashed.strike)
+            with suppress(BrokenPipeError):
+                os.write(pipe, pickle.dumps((code, self.clock[NOW], struck)))
+            os.close(pipe)
+            self._scheduler.changed[self._clients] = None
+
+        self._world.show_named(" ".join([*command.words, *command.environment.values()]))
+        self.tracer.executed |= dict.fromkeys(command.words)
+        program = Program(node, ended)
+        pid = programs.start(node, command, everything=self._log is not None)
+        return self.tracer.adopt(pid, program).tid
+
+    def kill(self, name: str, pid: int) -> None:
+        """Kill a program with all its processes."""
+        node = self._nodes[name]
+        if pid in node.processes:
+            self.tracer.kill(node.processes[pid])
+        self._scheduler.resume(node)
+
+    def pause(self, name: str) -> None:
+        """Let no thread of a node run."""
+        self._nodes[name].paused = True
+
+    def resume(self, name: str) -> None:
+        """End a pause."""
+        self._scheduler.resume(self._nodes[name])
+
+    def set_clock(self, name: str, method: str, *arguments: int) -> None:
+        """Call a method of the node's `NodeClock`; its threads then compute their timeouts again."""
+        node = self._nodes[name]
+        getattr(node.clock, method)(self.clock[NOW], *arguments)
+        interrupt(self._scheduler, node.threads())
+
+    def limit(self, name: str, cpu_percent: int, open_files: int) -> None:
+        """Limit the programs of a node; 0: no limit."""
+        node = self._nodes[name]
+        node.cpu_percent, node.open_files = cpu_percent, open_files
+        for pid in node.processes:
+            programs.limit_files(pid, open_files)
+
+    def on_disk(self, name: str, method: str, *arguments: Any) -> Any:
+        """Call a method of the node's `Disk`."""
+        return getattr(self._disks[name], method)(*arguments)
+
+    def on_links(self, method: str, *arguments: Any) -> None:
+        """Call a method of `Links`."""
+        getattr(self._links, method)(*arguments)
+
+
+def _raise(error: Exception) -> None:
+    raise error
+
+
+def _runner_ended(code: int) -> None:
+    output = " ".join(log_tail(Path(RUN, "runner.log")).splitlines()[-3:])
+    raise NotModelled(f"the process of the clients has ended with exit code {code}: {output}")

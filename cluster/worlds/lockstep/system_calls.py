@@ -1,0 +1,144 @@
+"""The system calls of x86-64 Linux, and the seccomp filter that stops guests at them. Pure.
+
+A call is `HARMLESS`, `ABSENT` or `IGNORED`, or a method `handles` it. Every other call ends the run as
+unknown, so a call that nobody thought of cannot lead to a pass.
+"""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Callable
+from struct import pack
+from typing import TypeVar
+
+__all__ = ["HARMLESS", "NAMES", "NUMBERS", "Handler", "NotModelled", "handles", "seccomp_filter"]
+
+_FROM_0 = """
+read write open close stat fstat lstat poll lseek mmap mprotect munmap brk rt_sigaction
+rt_sigprocmask rt_sigreturn ioctl pread64 pwrite64 readv writev access pipe select sched_yield
+mremap msync mincore madvise shmget shmat shmctl dup dup2 pause nanosleep getitimer alarm setitimer
+getpid sendfile socket connect accept sendto recvfrom sendmsg recvmsg shutdown bind listen
+getsockname getpeername socketpair setsockopt getsockopt clone fork vfork execve exit wait4 kill
+uname semget semop semctl shmdt msgget msgsnd msgrcv msgctl fcntl flock fsync fdatasync truncate
+ftruncate getdents getcwd chdir fchdir rename mkdir rmdir creat link unlink symlink readlink chmod
+fchmod chown fchown lchown umask gettimeofday getrlimit getrusage sysinfo times ptrace getuid syslog
+getgid setuid setgid geteuid getegid setpgid getppid getpgrp setsid setreuid setregid getgroups
+setgroups setresuid getresuid setresgid getresgid getpgid setfsuid setfsgid getsid capget capset
+rt_sigpending rt_sigtimedwait rt_sigqueueinfo rt_sigsuspend sigaltstack utime mknod uselib
+personality ustat statfs fstatfs sysfs getpriority setpriority sched_setparam sched_getparam
+sched_setscheduler sched_getscheduler sched_get_priority_max sched_get_priority_min
+sched_rr_get_interval mlock munlock mlockall munlockall vhangup modify_ldt pivot_root _sysctl prctl
+arch_prctl adjtimex setrlimit chroot sync acct settimeofday mount umount2 swapon swapoff reboot
+sethostname setdomainname iopl ioperm create_module init_module delete_module get_kernel_syms
+query_module quotactl nfsservctl getpmsg putpmsg afs_syscall tuxcall security gettid readahead
+setxattr lsetxattr fsetxattr getxattr lgetxattr fgetxattr listxattr llistxattr flistxattr
+removexattr lremovexattr fremovexattr tkill time futex sched_setaffinity sched_getaffinity
+set_thread_area io_setup io_destroy io_getevents io_submit io_cancel get_thread_area lookup_dcookie
+epoll_create epoll_ctl_old epoll_wait_old remap_file_pages getdents64 set_tid_address
+restart_syscall semtimedop fadvise64 timer_create timer_settime timer_gettime timer_getoverrun
+timer_delete clock_settime clock_gettime clock_getres clock_nanosleep exit_group epoll_wait
+epoll_ctl tgkill utimes vserver mbind set_mempolicy get_mempolicy mq_open mq_unlink mq_timedsend
+mq_timedreceive mq_notify mq_getsetattr kexec_load waitid add_key request_key keyctl ioprio_set
+ioprio_get inotify_init inotify_add_watch inotify_rm_watch migrate_pages openat mkdirat mknodat
+fchownat futimesat newfstatat unlinkat renameat linkat symlinkat readlinkat fchmodat faccessat
+pselect6 ppoll unshare set_robust_list get_robust_list splice tee sync_file_range vmsplice
+move_pages utimensat epoll_pwait signalfd timerfd_create eventfd fallocate timerfd_settime
+timerfd_gettime accept4 signalfd4 eventfd2 epoll_create1 dup3 pipe2 inotify_init1 preadv pwritev
+rt_tgsigqueueinfo perf_event_open recvmmsg fanotify_init fanotify_mark prlimit64 name_to_handle_at
+open_by_handle_at clock_adjtime syncfs sendmmsg setns getcpu process_vm_readv process_vm_writev kcmp
+finit_module sched_setattr sched_getattr renameat2 seccomp getrandom memfd_create kexec_file_load
+bpf execveat userfaultfd membarrier mlock2 copy_file_range preadv2 pwritev2 pkey_mprotect pkey_alloc
+pkey_free statx io_pgetevents rseq
+"""
+_FROM_424 = """
+pidfd_send_signal io_uring_setup io_uring_enter io_uring_register open_tree move_mount fsopen
+fsconfig fsmount fspick pidfd_open clone3 close_range openat2 pidfd_getfd faccessat2 process_madvise
+epoll_pwait2 mount_setattr quotactl_fd landlock_create_ruleset landlock_add_rule
+landlock_restrict_self memfd_secret process_mrelease futex_waitv set_mempolicy_home_node cachestat
+fchmodat2 map_shadow_stack futex_wake futex_wait futex_requeue statmount listmount lsm_get_self_attr
+lsm_set_self_attr lsm_list_modules mseal
+"""
+NAMES = {**dict(enumerate(_FROM_0.split())), **dict(enumerate(_FROM_424.split(), 424))}
+NAMES[1000] = "order"  # invented, for the runner
+NUMBERS = {name: number for number, name in NAMES.items()}
+
+HARMLESS = """
+close lseek munmap brk rt_sigaction rt_sigprocmask rt_sigreturn ioctl pread64 access pipe mremap
+mincore madvise shmget shmat shmctl shmdt dup dup2 getpid shutdown listen socketpair clone fork
+vfork uname semget semctl getdents getcwd chdir fchdir readlink umask getrlimit getuid getgid setuid
+setgid geteuid getegid setpgid getppid getpgrp setsid setreuid setregid getgroups setgroups
+setresuid getresuid setresgid getresgid getpgid setfsuid setfsgid getsid capget capset rt_sigpending
+sigaltstack personality statfs fstatfs sched_getparam sched_getscheduler sched_get_priority_max
+sched_get_priority_min prctl arch_prctl setrlimit gettid readahead getxattr lgetxattr fgetxattr
+listxattr llistxattr flistxattr epoll_create getdents64 set_tid_address fadvise64 clock_getres
+epoll_ctl inotify_init inotify_add_watch inotify_rm_watch readlinkat faccessat set_robust_list
+get_robust_list sync_file_range eventfd eventfd2 epoll_create1 dup3 pipe2 inotify_init1 preadv
+preadv2 prlimit64 seccomp memfd_create membarrier pkey_mprotect pkey_alloc pkey_free close_range
+faccessat2 mseal
+"""
+"""The kernel carries these out: they do not wait, change no disk and tell nothing of this machine."""
+
+ABSENT = """
+rseq clone3 statx openat2 fchmodat2 copy_file_range io_setup io_uring_setup pidfd_open
+pidfd_send_signal futex_waitv perf_event_open bpf userfaultfd ptrace mbind set_mempolicy
+get_mempolicy move_pages migrate_pages ioprio_get sched_getattr sched_setattr name_to_handle_at
+add_key request_key keyctl adjtimex clock_adjtime setxattr lsetxattr fsetxattr removexattr
+lremovexattr fremovexattr landlock_create_ruleset cachestat map_shadow_stack statmount listmount
+"""
+"""These fail with ENOSYS, as on an old kernel; programs then use others."""
+
+IGNORED = """
+sched_setaffinity sched_setparam sched_setscheduler setpriority ioprio_set mlock mlock2 mlockall
+munlock munlockall
+"""
+"""These succeed and do nothing."""
+
+_LOAD, _IF_EQUAL, _IF_SET, _RETURN = 0x20, 0x15, 0x45, 0x06
+_ALLOW, _STOP, _FAIL = 0x7FFF0000, 0x7FF00000, 0x50000
+_X86_64 = 0xC000003E
+_STOP_ONLY_IF = {
+    "epoll_wait": (3, _IF_SET, [0xFFFFFFFF]),  # it has a timeout
+    "epoll_pwait": (3, _IF_SET, [0xFFFFFFFF]),
+    "fcntl": (1, _IF_EQUAL, [7, 38]),  # it waits for a lock
+    "mmap": (3, _IF_SET, [1]),  # MAP_SHARED
+    "mprotect": (2, _IF_SET, [2]),  # PROT_WRITE
+}
+"""Call -> the argument that is tested, the test, and the values for which a guest stops."""
+
+Handler = Callable[..., None]
+_Method = TypeVar("_Method", bound=Handler)
+
+
+class NotModelled(Exception):
+    """A guest did what the simulation cannot follow; the run proves nothing."""
+
+
+def handles(*names: str, timed: bool = True) -> Callable[[_Method], _Method]:
+    """Mark a method as the handler of these calls. It gets the thread and the six arguments.
+
+    It answers the call, or parks the thread and is called again when that wakes, or does nothing: then
+    the kernel makes the call. A call that is not `timed` takes no time and lets no other thread run, so
+    a run does not depend on how many files a program looks at while it loads its libraries.
+    """
+
+    def mark(method: _Method) -> _Method:
+        vars(method).update(calls=[NUMBERS[name] for name in names], timed=timed)
+        return method
+
+    return mark
+
+
+def seccomp_filter(*, everything: bool) -> bytes:
+    """Return the filter as a BPF program; with `everything` guests also stop at harmless calls."""
+    lines = [(_LOAD, 0, 0, 4), (_IF_EQUAL, 1, 0, _X86_64), (_RETURN, 0, 0, _FAIL | errno.ENOSYS)]
+    lines.append((_LOAD, 0, 0, 0))
+    for name, (argument, test, values) in _STOP_ONLY_IF.items():
+        lines += [(_IF_EQUAL, 0, len(values) + 3, NUMBERS[name]), (_LOAD, 0, 0, 16 + 8 * argument)]
+        lines += [(test, len(values) - at, 0, value) for at, value in enumerate(values)]
+        lines += [(_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _STOP)]
+    results = {ABSENT: _FAIL | errno.ENOSYS, IGNORED: _FAIL, "" if everything else HARMLESS: _ALLOW}
+    for names, result in results.items():
+        for name in names.split():
+            lines += [(_IF_EQUAL, 0, 1, NUMBERS[name]), (_RETURN, 0, 0, result)]
+    lines.append((_RETURN, 0, 0, _STOP))
+    return b"".join(pack("HBBI", *line) for line in lines)

@@ -1,0 +1,269 @@
+"""Runs one thread at a time from stop to stop, and follows forks, executions and exits."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import signal
+from collections.abc import Iterable
+from contextlib import suppress
+from struct import Struct
+
+from cluster.worlds.errors import WorldMissing
+from cluster.worlds.lockstep.call_log import CallLog
+from cluster.worlds.lockstep.clock_page import ClockPage
+from cluster.worlds.lockstep.guests import RESULT, Node, Process, Program, Thread
+from cluster.worlds.lockstep.linux import (
+    ALL_THREADS,
+    CONTINUE,
+    GET_EVENT,
+    GET_REGISTERS,
+    SET_OPTIONS,
+    TO_RETURN,
+    ptrace,
+)
+from cluster.worlds.lockstep.scheduler import NEVER, NOW, Scheduler
+from cluster.worlds.lockstep.system_calls import HARMLESS, NUMBERS, Handler, NotModelled, handles
+from cluster.worlds.lockstep.waits import interrupt, wake_futex
+
+__all__ = ["Tracer"]
+
+_OPTIONS = 0x10009F
+"""TRACESYSGOOD, TRACEFORK, TRACEVFORK, TRACECLONE, TRACEEXEC, TRACESECCOMP and EXITKILL."""
+_AT_CALL, _AT_RETURN, _VFORKED, _EXECUTED = 0x7057F, 0x857F, 2, 4
+_FILES, _THREAD, _CLEARS = 0x400, 0x10000, 0x200000
+"""Flags of clone."""
+_NAMESPACES = 0x7E020000
+_STOPPING = (signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
+_EXIT, _CLONE = NUMBERS["exit"], NUMBERS["clone"]
+_read_call = Struct("56x3q16x4q").unpack_from
+"""Returns the arguments 3, 5, 4, 2, 1 and 0, and the number of the call."""
+
+
+class Tracer:
+    """All threads of a simulation."""
+
+    def __init__(self, scheduler: Scheduler, page: ClockPage, log: CallLog | None) -> None:
+        self.calls = self.fingerprint = 0
+        """How many timed calls there were, and a hash of them."""
+        self.executed: dict[str, None] = {}
+        """The files of all programs that were executed."""
+        self._scheduler, self._page, self._log = scheduler, page, log
+        self._threads: dict[int, Thread] = {}
+        self._handlers = {NUMBERS[name]: (_nothing, False) for name in HARMLESS.split()}
+        self._early = 0
+        """A new thread whose first stop was seen before that of its parent."""
+        self._ending: Thread | None = None
+        """The thread whose call ends the other threads of its process."""
+
+    def use(self, parts: Iterable[object]) -> None:
+        """Call the methods of `parts` that `handles` has marked."""
+        for part in (self, *parts):
+            for name, method in vars(type(part)).items():
+                for number in getattr(method, "calls", ()):
+                    self._handlers[number] = (getattr(part, name), method.timed)
+
+    def adopt(self, pid: int, program: Program) -> Thread:
+        """Take over a child that has asked to be traced and stops itself. Raises WorldMissing if it ends."""
+        if not os.WIFSTOPPED(os.waitpid(pid, 0)[1]):
+            raise WorldMissing("it may not trace its programs (ptrace)")
+        ptrace(SET_OPTIONS, pid, None, _OPTIONS)
+        program.pid = pid
+        return self._new_thread(pid, Process(pid, program))
+
+    def run(self, thread: Thread) -> None:
+        """Run `thread` until it is parked or ends."""
+        tid, registers, pointer, log = thread.tid, thread.registers, thread.pointer, self._log
+        handlers, step, waitpid = self._handlers, self._scheduler.step, os.waitpid
+        thread.runs = True
+        if thread.again:
+            thread.again = False
+            thread.handler(thread, *thread.arguments)
+        while thread.runs:
+            if log is not None:
+                log.going_on(thread)
+            if thread.copies:
+                thread.release()
+            ptrace(TO_RETURN if thread.then else CONTINUE, tid, None, thread.signal)
+            if thread.signal or thread is self._ending:
+                status = self._wait_among_deaths(thread)
+            else:
+                status = waitpid(tid, ALL_THREADS)[1]
+            if status != _AT_CALL:
+                self._other_stop(thread, status)
+                continue
+            ptrace(GET_REGISTERS, tid, None, pointer)
+            a3, a5, a4, a2, a1, a0, number = _read_call(registers)
+            thread.number, thread.began_ns = number, 0
+            thread.arguments = (a0, a1, a2, a3, a4, a5)
+            handler, timed = handlers.get(number, _UNKNOWN)
+            thread.handler = handler
+            if log is not None:
+                log.called(thread)
+            if not timed or step(thread):
+                handler(thread, a0, a1, a2, a3, a4, a5)
+            if thread.began_ns:
+                self.calls += 1
+                self.fingerprint = hash((self.fingerprint, thread.began_ns, tid, number))
+
+    def kill(self, process: Process) -> None:
+        """Kill a process, unless it has ended, and wait for its end."""
+        if process.threads:
+            os.kill(process.pid, signal.SIGKILL)
+            self._reap(process)
+
+    def kill_node(self, node: Node) -> None:
+        """Kill all processes of a node, and end its pause."""
+        for process in [*node.processes.values()]:
+            self.kill(process)
+        self._scheduler.resume(node)
+
+    def kill_all(self) -> None:
+        """Kill every guest and wait for its end, without telling anybody."""
+        for process in {thread.process: None for thread in self._threads.values()}:
+            with suppress(ProcessLookupError):
+                os.kill(process.pid, signal.SIGKILL)
+        with suppress(ChildProcessError):
+            while self._threads:
+                tid, status = os.waitpid(-1, ALL_THREADS)
+                if not os.WIFSTOPPED(status):
+                    self._threads.pop(tid, None)
+
+    @handles("exit")
+    def _exit(self, thread: Thread, *_: int) -> None:
+        """The first thread exits last: without it the descriptors of the others cannot be borrowed."""
+        if thread.tid == thread.process.pid and len(thread.process.threads) > 1:
+            self._scheduler.park(thread, NEVER)
+            thread.suspended = True
+
+    @handles("exit_group")
+    def _exit_group(self, thread: Thread, *_: int) -> None:
+        self._ending = thread
+
+    @handles("execve", "execveat", timed=False)
+    def _execute(self, thread: Thread, *_: int) -> None:
+        if thread.tid != thread.process.pid:
+            raise NotModelled(f"{thread}, which is not the first thread of its process")
+        self._ending = thread
+
+    def _wait_among_deaths(self, thread: Thread) -> int:
+        """Wait for a thread whose process may end: the kernel reports its first thread after the others."""
+        thread.signal, self._ending = 0, None
+        while True:
+            tid, status = os.waitpid(-1, ALL_THREADS)
+            if tid == thread.tid:
+                return status
+            if os.WIFSTOPPED(status):
+                self._early = tid
+            elif tid in self._threads:
+                self._forget(self._threads[tid], status)
+
+    def _other_stop(self, thread: Thread, status: int) -> None:
+        if status == _AT_RETURN:
+            ptrace(GET_REGISTERS, thread.tid, None, thread.pointer)
+            then, thread.then = thread.then, None
+            if then is not None:
+                then(thread.registers[RESULT])
+        elif not os.WIFSTOPPED(status):
+            self._ended(thread, status)
+        elif status >> 16 == _EXECUTED:
+            self._executed(thread)
+        elif status >> 16:
+            self._cloned(thread, suspends=status >> 16 == _VFORKED)
+        elif status >> 8 in _STOPPING:
+            raise NotModelled(f"a program of {thread.node.name} is stopped by a signal")
+        elif status >> 8 != signal.SIGSEGV or not self._page.answer_instruction(thread):
+            thread.signal = status >> 8
+
+    def _new_thread(self, tid: int, process: Process) -> Thread:
+        thread = self._threads[tid] = Thread(tid, process)
+        self._scheduler.add(thread)
+        return thread
+
+    def _cloned(self, parent: Thread, *, suspends: bool) -> None:
+        ptrace(GET_REGISTERS, parent.tid, None, parent.pointer)
+        clears, _, _, _, _, flags, number = _read_call(parent.registers)
+        parent.number, flags = number, flags if number == _CLONE else 0
+        if flags & _NAMESPACES or (flags & _THREAD and not flags & _FILES):
+            raise NotModelled(f"{parent}, with the flags {flags:#x}")
+        message = ctypes.c_long()
+        ptrace(GET_EVENT, parent.tid, None, ctypes.byref(message))
+        tid, process = message.value, parent.process
+        if tid != self._early:
+            os.waitpid(tid, ALL_THREADS)
+        if not flags & _THREAD:
+            process = Process(tid, process.program)
+            process.signal_descriptor = parent.process.signal_descriptor
+            process.signals_read = parent.process.signals_read
+        self._new_thread(tid, process).clears = clears if flags & _CLEARS else 0
+        if suspends:
+            self._scheduler.park(parent, NEVER)
+            parent.again, parent.suspended, process.suspends = False, True, parent
+
+    def _executed(self, thread: Thread) -> None:
+        process = thread.process
+        ptrace(TO_RETURN, thread.tid, None, None)
+        self._other_stop(thread, os.waitpid(thread.tid, ALL_THREADS)[1])
+        os.close(process.memory)
+        process.memory = os.open(f"/proc/{thread.tid}/mem", os.O_RDWR)
+        process.futexes.clear()
+        process.signal_descriptor, process.signals_read = -1, 0
+        self.executed[os.readlink(f"/proc/{thread.tid}/exe")] = None
+        self._page.install(thread)
+        self._release_parent(process)
+
+    def _ended(self, thread: Thread, status: int) -> None:
+        process = thread.process
+        self._forget(thread, status)
+        if thread.number != _EXIT or os.WIFSIGNALED(status):
+            self._reap(process)
+        elif process.threads:
+            wake_futex(self._scheduler, thread, thread.clears, 1, shared=True)
+            first = process.threads[process.pid]
+            if len(process.threads) == 1 and first.number == _EXIT:
+                self._scheduler.wake(first)
+
+    def _reap(self, process: Process) -> None:
+        """Wait for the threads of a process that is dying."""
+        for thread in reversed([*process.threads.values()]):
+            while os.WIFSTOPPED(status := os.waitpid(thread.tid, ALL_THREADS)[1]):
+                pass
+            self._forget(thread, status)
+
+    def _forget(self, thread: Thread, status: int) -> None:
+        process, program, node = thread.process, thread.process.program, thread.node
+        self._scheduler.remove(thread)
+        thread.release()
+        thread.again = False
+        del self._threads[thread.tid], process.threads[thread.tid]
+        if process.threads:
+            return
+        os.close(process.handle)
+        os.close(process.memory)
+        del node.processes[process.pid]
+        self._release_parent(process)
+        interrupt(self._scheduler, node.threads())
+        self.fingerprint = hash((self.fingerprint, self._scheduler.clock[NOW], process.pid, status))
+        if process.pid == program.pid:
+            for other in [*node.processes.values()]:
+                if other.program is program:
+                    program.left_processes = True
+                    self.kill(other)
+            program.ended(os.waitstatus_to_exitcode(status))
+
+    def _release_parent(self, process: Process) -> None:
+        parent, process.suspends = process.suspends, None
+        if parent is not None:
+            parent.suspended = False
+            self._scheduler.wake(parent)
+
+
+def _nothing(*_: object) -> None:
+    """Let the kernel make the call."""
+
+
+def _refuse(thread: Thread, *_: int) -> None:
+    raise NotModelled(f"{thread} is not modelled")
+
+
+_UNKNOWN: tuple[Handler, bool] = (_refuse, False)

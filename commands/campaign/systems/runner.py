@@ -1,0 +1,90 @@
+"""The runner of a simulated system: its first guest, with the world, the clients and the faults.
+
+`commands.campaign.systems.simulation` starts this module as a `cluster.worlds.lockstep.server`. It sends
+a `Task`, and gets what was `Observed` or an error back.
+"""
+
+from __future__ import annotations
+
+import os
+import pickle
+import random
+import traceback
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+import msgspec
+
+from cluster.worlds.lockstep.fixed_world import RUN
+from cluster.worlds.lockstep.hosts import SimulatedHosts, order
+from cluster.worlds.lockstep.server import serve
+from cluster.worlds.lockstep.world import SimulatedWorld
+from cluster.worlds.tape import Tape
+from commands.campaign.extensions import reload
+from commands.campaign.run.shared_plan import node_names
+from commands.campaign.systems.catalogue import load_system
+from commands.campaign.systems.observation import Observed, observe
+from commands.campaign.systems.plan import SystemPlan, system_with_options
+from commands.campaign.systems.versions import first_versions
+from harness.errors import HarnessError, UserMistake
+from harness.scenario import Scenario
+from harness.store import RunFolder
+from harness.user_files import mistake_in_file
+
+__all__ = ["Task"]
+
+
+class Task(msgspec.Struct, frozen=True, kw_only=True):
+    """A run, and what the runner needs of the process that wants it."""
+
+    scenario: Scenario
+    recorded: Mapping[str, Sequence[int]]
+    versions: Mapping[str, str]
+    """The output of version commands."""
+    files: tuple[list[str], list[str], dict[str, str]]
+    """See `commands.campaign.extensions.registered_files`."""
+    folder: str
+    environment: Mapping[str, str]
+
+
+def _run() -> None:
+    result: Observed | Exception
+    try:
+        result = _observe(pickle.loads(order("task")))  # noqa: S301 - from the harness
+    except HarnessError as error:
+        result = type(error)(str(error))
+    except Exception as error:  # noqa: BLE001 - raised again outside
+        line = mistake_in_file(error)
+        result = UserMistake(line) if line else RuntimeError(traceback.format_exc())
+    order("finish", pickle.dumps(result))
+
+
+def _observe(task: Task) -> Observed:
+    del os.environ["PYTHONPATH"]
+    os.environ.update(task.environment)
+    os.chdir(task.folder if Path(task.folder).is_dir() else "/")
+    random.seed()  # the server has seeded it from the real machine
+    reload(*task.files)
+    scenario = task.scenario
+    system, nodes = (
+        system_with_options(load_system(scenario.system), scenario),
+        node_names(scenario.nodes),
+    )
+    world = SimulatedWorld(
+        system,
+        nodes,
+        hosts=SimulatedHosts(nodes, scenario.seed, task.versions),
+        folder=Path(RUN),
+        name=scenario.world,
+        first_versions=first_versions(system, scenario),
+    )
+
+    def planned(plan: SystemPlan) -> None:
+        world.expect_end(plan.test.time_limit_ns + plan.test.overtime_ns)
+
+    tape = Tape(scenario.seed, task.recorded)
+    return observe(scenario, lambda: world, RunFolder(Path(RUN)), tape, planned=planned)
+
+
+if __name__ == "__main__":
+    serve(_run)

@@ -1,0 +1,175 @@
+"""Run a system in simulation (`cluster.worlds.lockstep`), and judge the run outside."""
+
+from __future__ import annotations
+
+import os
+import pickle
+import platform
+import sys
+import tempfile
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from functools import cache
+from hashlib import blake2b, file_digest
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from cluster.worlds.lockstep.call_log import first_different_call
+from cluster.worlds.lockstep.hosts import PASSED_ON
+from cluster.worlds.lockstep.server import Ending
+from cluster.worlds.lockstep.simulator import simulate
+from cluster.worlds.lockstep.supervisor import Simulation
+from cluster.worlds.system.programs import program_versions, version_of
+from cluster.worlds.tape import Tape
+from commands.campaign.extensions import registered_files
+from commands.campaign.run.outcome import Finished
+from commands.campaign.run.shared_plan import node_names
+from commands.campaign.run.world_errors import world_errors
+from commands.campaign.systems import runner
+from commands.campaign.systems.catalogue import is_file, load_system
+from commands.campaign.systems.execution import judge_system, name_rule, store_scenario
+from commands.campaign.systems.observation import Observed
+from commands.campaign.systems.plan import plan_system, system_with_options
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.evidence import finding
+from harness.history.journal import Journal
+from harness.scenario import Scenario, dump_scenario
+from harness.store import RunFolder
+from workloads.on_systems import ON_SYSTEMS
+
+__all__ = ["first_difference", "run_simulator", "simulate_system"]
+
+Recorded = Mapping[str, Sequence[int]] | None
+
+
+class _Obstacle:
+    """Returns unknown: the simulation could not follow the programs."""
+
+    name = "simulation"
+
+    def __init__(self, ending: Ending) -> None:
+        self._ending = ending
+
+    def check(self, run: Run) -> Verdict:
+        what = f"{self._ending.obstacle}; use --world local"
+        time_ns = self._ending.load_ns if self._ending.began else 0
+        return Verdict(
+            valid="unknown", evidence=[finding(self.name, "stimulus", what, time_ns=time_ns)]
+        )
+
+
+def run_simulator(
+    scenario: Scenario,
+    recorded: Recorded = None,
+    interrupt: Callable[[], None] | None = None,
+    **wanted: Any,
+) -> Ending:
+    """Simulate `scenario`; `wanted` are fields of `Simulation`. Raises UserMistake and RunFailed."""
+    versions: dict[str, str] = {}
+
+    def ask(command: Sequence[str]) -> str:
+        return versions.setdefault(" ".join(command), _version(tuple(command), os.getenv("PATH")))
+
+    program_versions(system_with_options(load_system(scenario.system), scenario), ask)
+    task = runner.Task(
+        scenario=scenario,
+        recorded=recorded or {},
+        versions=versions,
+        files=registered_files(),
+        folder=str(Path.cwd()),
+        environment={name: os.environ[name] for name in PASSED_ON if name in os.environ},
+    )
+    named = [
+        dump_scenario(scenario),
+        task.folder,
+        *task.environment.values(),
+        *task.files[2].values(),
+    ]
+    named += [sys.executable, sys.base_prefix, __file__, *task.files[0], *task.files[1]]
+    if is_file(scenario.system):
+        named.append(Path(scenario.system).read_text(errors="replace"))
+    simulation = Simulation(
+        task=pickle.dumps(task),
+        nodes=node_names(scenario.nodes),
+        seed=scenario.seed,
+        name_rule=name_rule(scenario),
+        named=" ".join(named),
+        **wanted,
+    )
+    with world_errors():
+        return simulate(runner.__name__, simulation, interrupt)
+
+
+def simulate_system(
+    scenario: Scenario,
+    *,
+    recorded: Recorded = None,
+    interrupt: Callable[[], None] | None = None,
+    folder: RunFolder | None = None,
+) -> Finished:
+    """Simulate `scenario` and judge the run; `folder` gets its files. Raises UserMistake and RunFailed."""
+    if folder is not None:
+        scenario = store_scenario(scenario, folder)
+    ending = run_simulator(scenario, recorded, interrupt, folder=str(folder.path) if folder else "")
+    if ending.result is None:
+        observed = Observed(
+            methods=frozenset(ON_SYSTEMS[scenario.workload][0].methods),
+            journal=Journal(),
+            duration_ns=ending.load_ns if ending.began else 0,
+        )
+        if folder is not None and folder.history.exists():
+            observed.journal.operations = folder.read_history().operations
+    elif isinstance(observed := pickle.loads(ending.result), Exception):  # noqa: S301 - from our runner
+        raise observed
+    if folder is not None:
+        folder.begin()
+    system = system_with_options(load_system(scenario.system), scenario)
+    tape = Tape(scenario.seed, recorded)
+    plan = plan_system(scenario, tape, system, observed.methods, observed.first_start_ns)
+    if ending.result is None:
+        test = msgspec.structs.replace(plan.test, checkers=(_Obstacle(ending),), stimuli={})
+        plan = msgspec.structs.replace(plan, test=test)
+    digest = blake2b(ending.fingerprint.encode(), digest_size=16)
+    digest.update(msgspec.json.encode(observed.journal.operations if ending.result else ()))
+    finished = judge_system(plan, system, observed, digest.hexdigest())
+    environment = finished.results.environment | _environment(ending)
+    results = finished.results.replace(environment=environment, events=ending.calls)
+    return msgspec.structs.replace(finished, results=results)
+
+
+def first_difference(scenario: Scenario, recorded: Recorded = None) -> str:
+    """Simulate `scenario` twice, and return the first system call that differs; ``""``: none does."""
+    with tempfile.TemporaryFile("w+") as first, tempfile.TemporaryFile("w+") as second:
+        for file in (first, second):
+            run_simulator(scenario, recorded, calls=f"/proc/{os.getpid()}/fd/{file.fileno()}")
+        return first_different_call(first, second)
+
+
+@cache
+def _version(command: tuple[str, ...], _path: str | None) -> str:
+    return version_of(command)
+
+
+def _environment(ending: Ending) -> dict[str, str]:
+    """Return what a run depends on besides Reprise: kernel, processor, and the hashes of the programs."""
+    found = {"kernel": platform.release(), "processor": _processor()}
+    for path in sorted(map(Path, ending.executed)):
+        with suppress(OSError, ValueError):
+            if path.is_absolute() and path.is_file():
+                found[path.name] = _hash(path, path.stat().st_mtime_ns)
+    return found
+
+
+@cache
+def _processor() -> str:
+    about = Path("/proc/cpuinfo").read_text().partition("\n\n")[0].splitlines()
+    flags = [line for line in about if line.startswith("flags")]
+    return blake2b("".join(flags).encode(), digest_size=6).hexdigest()
+
+
+@cache
+def _hash(path: Path, _modified_ns: int) -> str:
+    with path.open("rb") as file:
+        return file_digest(file, "sha256").hexdigest()[:12]
