@@ -1,7 +1,8 @@
 """The public API of Reprise: ``import reprise``. Every other module is internal and may change.
 
 * Systems: `System`, `Node`, `Fail`.
-* Runs: `run`, `Result`, `load`, `load_nights`, `check`, `load_history`, `Operation`, `HarnessError`.
+* Runs: `run`, `search`, `replay`, `shrink`, `Result`, `Answer`, `load`, `load_nights`, `check`, `load_history`,
+  `Operation`, `HarnessError`.
 * Workloads: `Workload`, and the generators of operations `any_of`, `cycle`, `delay`, `each_thread`,
   `limit`, `mix`, `phases`, `repeat`, `stagger`, `time_limit`, `until_ok`.
 * Checkers: `Checker`, `Run`, `Verdict`, `finding`.
@@ -12,7 +13,7 @@ docs/python.md has examples.
 
 from cluster.systems.system import Fail, Node, System
 from cluster.worlds.world import World
-from commands.cli.programs import Result, check, load, run
+from commands.cli.programs import Result, check, load, replay, run, search, shrink
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.evidence import finding
 from harness.errors import HarnessError
@@ -33,10 +34,15 @@ from harness.history.journal import load_history
 from harness.history.operation import Operation
 from harness.runner.client import Nemesis
 from harness.runner.test import Workload
+from harness.version import VERSION
 from nemesis.package import Package
 from reports.results.nights import load_nights
+from reprise_child import Answer
+
+__version__ = VERSION
 
 __all__ = [
+    "Answer",
     "Checker",
     "Fail",
     "HarnessError",
@@ -50,6 +56,7 @@ __all__ = [
     "Verdict",
     "Workload",
     "World",
+    "__version__",
     "any_of",
     "check",
     "cycle",
@@ -63,7 +70,10 @@ __all__ = [
     "mix",
     "phases",
     "repeat",
+    "replay",
     "run",
+    "search",
+    "shrink",
     "stagger",
     "time_limit",
     "until_ok",

@@ -6,7 +6,9 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator
+from importlib import import_module
 from pathlib import Path
+from pkgutil import extend_path
 from types import ModuleType, TracebackType
 
 from cluster.systems.missing_library import with_remedy
@@ -24,6 +26,9 @@ def load_module(path: Path) -> ModuleType:
     """Import a Python file of the user, of any name and also in UTF-16. Raises UserMistake with the
     line that failed.
     """
+    for ours in map(import_module, ("cluster", "commands", "harness", "reports", "workloads")):
+        # The user's project may have a package of this name: its modules are found after ours.
+        ours.__path__ = extend_path(ours.__path__, ours.__name__)
     name = f"{_PREFIX}{path.stem}"
     module = ModuleType(name)
     module.__file__ = str(path.resolve())

@@ -36,6 +36,6 @@ def import_packages() -> None:
 def main() -> int:
     """Run the command line with its own packages first on the path."""
     sys.path.insert(0, str(FOLDER))
-    from commands.cli import main as command_line  # noqa: PLC0415 - found only now
+    from commands.cli.__main__ import main as command_line  # noqa: PLC0415 - found only now
 
     return command_line()

@@ -8,7 +8,15 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib.util import find_spec
 
-__all__ = ["with_remedy"]
+__all__ = ["install_command", "with_remedy"]
+
+
+def install_command(requirement: str) -> str:
+    """Return the command that installs `requirement` where Reprise is installed."""
+    pip = [sys.executable, "-m", "pip", "install"]
+    if find_spec("pip") is None:  # uv makes environments without it
+        pip = ["uv", "pip", "install", "--python", sys.executable]
+    return shlex.join([*pip, requirement])
 
 
 @contextmanager
@@ -19,9 +27,5 @@ def with_remedy() -> Iterator[None]:
     except ModuleNotFoundError as error:
         library = (error.name or "").partition(".")[0]
         if library and find_spec(library) is None:
-            pip = [sys.executable, "-m", "pip", "install"]
-            if find_spec("pip") is None:  # uv makes environments without it
-                pip = ["uv", "pip", "install", "--python", sys.executable]
-            command = shlex.join([*pip, library])
-            error.msg = f"{error.msg}; if it is a library, install it: {command}"
+            error.msg = f"{error.msg}; if it is a library, install it: {install_command(library)}"
         raise

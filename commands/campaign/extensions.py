@@ -11,6 +11,7 @@ returns a `nemesis.package.Package`, in a file called ``nemesis``.
 from __future__ import annotations
 
 import shutil
+import sys
 import tomllib
 from collections.abc import Callable, Iterable, Mapping
 from importlib.metadata import entry_points
@@ -30,6 +31,7 @@ from workloads.catalogue import WORKLOADS, entry_of
 from workloads.on_systems import ANY_METHODS, ON_SYSTEMS
 
 __all__ = [
+    "add_project",
     "files_in",
     "is_file",
     "keep_files",
@@ -42,6 +44,16 @@ __all__ = [
 
 _FILES: dict[str, str] = {}
 """Name -> where the file is, if that is not where its name says: beside a scenario, or in a stored run."""
+
+
+_PROJECT: list[str] = []
+_PROJECT_FILE = "python-path.txt"
+
+
+def add_project(folders: Iterable[str]) -> None:
+    """Let the files of the user import from `folders` too; a stored run keeps them for its replays."""
+    _PROJECT[:] = folders
+    sys.path += [one for one in _PROJECT if one not in sys.path]
 
 
 def _file(name: str) -> Path:
@@ -80,6 +92,8 @@ def register_stored(run: RunFolder) -> None:
     """Add the workload and the nemeses that a stored run had from files. Its folder has copies; runs
     without them need the files where they were. Raises UserMistake.
     """
+    if (run.path / _PROJECT_FILE).is_file():
+        add_project((run.path / _PROJECT_FILE).read_text(errors="replace").splitlines())
     for name in _files_of(run):
         copy = run.path / Path(name).name
         found = next((one for one in (copy, Path(name)) if one.is_file()), None)
@@ -97,6 +111,8 @@ def register_stored(run: RunFolder) -> None:
 
 def keep_files(run: RunFolder) -> None:
     """Copy the files that `register_stored` needs to the folder of a run whose scenario is written."""
+    if _PROJECT:
+        (run.path / _PROJECT_FILE).write_text("\n".join(_PROJECT), errors="replace")
     for name in _files_of(run):
         file, copy = _file(name), run.path / Path(name).name
         if file.is_file() and not (copy.exists() and copy.samefile(file)):

@@ -23,9 +23,9 @@ except KeyboardInterrupt:
     sys.exit(130)
 except ImportError as error:
     # Exit code 1 would say that a run was invalid.
-    sys.stderr.write(
-        f"reprise: {error}; the environment is damaged: delete .venv and start again\n"
-    )
+    in_checkout = (Path(__file__).parents[2] / "reprise").is_file()
+    remedy = "delete .venv and start again" if in_checkout else "install Reprise again"
+    sys.stderr.write(f"reprise: {error}; the environment is damaged: {remedy}\n")
     sys.exit(254)
 
 if __name__ == "__main__":  # child processes import this file under another name

@@ -136,9 +136,10 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
     causal-convergence, causal-memory; session-guarantees, read-your-writes, monotonic-reads,
     monotonic-writes, writes-follow-reads, session-versions.
     """
+    from commands.campaign.extras import fetch_compiler
     from commands.cli.check_file import check, model_for, print_check, result_line
     from commands.cli.error_handling import save_traceback
-    from harness.checkers.linearizable.compiled import on_compilation
+    from harness.checkers.linearizable.compiled import on_compilation, provide_compiler
     from harness.history.shown import short_lines
     from harness.history.values import plain
 
@@ -146,6 +147,7 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
     if files.count(STANDARD_INPUT) > 1:
         raise UserMistake("standard input can be read only once: give - one time")
     model_for(options)
+    provide_compiler(fetch_compiler)
     if not quiet:
         on_compilation(_print_compiling)
     all_results: list[CheckResult] = []

@@ -1,9 +1,9 @@
-"""Build ``.venv``, the environment of ``./reprise``.
+"""Build ``.venv``, the environment of ``./reprise``, and add to it.
 
 The script starts this file with the machine's own Python (3.11 or newer) before anything is
-installed, so it may import the standard library only. The environment is built beside its place and
-renamed when it is complete: a start that is killed at any moment leaves the old environment, or
-none. Nothing is ever installed elsewhere.
+installed, so it may import the standard library only. Packages are installed beside the environment,
+into a copy of it made of hard links, which is renamed when it is complete: a start that is killed at
+any moment leaves the old environment, or none. Nothing is removed, and nothing is installed elsewhere.
 """
 
 from __future__ import annotations
@@ -13,8 +13,10 @@ import os
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
+import sysconfig
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 __all__ = ["make"]
@@ -25,6 +27,9 @@ in it.
 """
 
 _PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
+_ALWAYS_IMPORTED = ("click", "jinja2", "msgspec", "numpy/_core", "numpy/lib", "rich")
+_ON_DEMAND = ("aiormq", "distributed", "numba", "pyarrow")  # not in requirements.lock
+_INSTALLERS_MAX = 4
 _IS_OURS = "import sys; sys.exit(sys.prefix == sys.base_prefix or sys.prefix != sys.argv[1])"
 _FOLDER = "import sysconfig; print(sysconfig.get_path('purelib'))"
 
@@ -33,27 +38,36 @@ class _Failed(Exception):
     """The environment cannot be built; the text says why."""
 
 
-def make(root: Path, lock: Path) -> None:
-    """Build the environment that `lock` names, unless another start has just done so."""
-    place = root / ".venv"
+def make(root: Path, lock: Path, libraries: Sequence[str] = ()) -> None:
+    """Install `lock` and `libraries` into the environment, unless another start has just done so."""
+    place, old, new = root / ".venv", root / ".venv.old", root / ".venv.new"
     with _only_one(root):
-        if _is_current(place, lock):
+        if old.exists() and not place.exists():  # killed between the two renames
+            old.rename(place)
+        present = [name for name in _ON_DEMAND if any(place.glob(f"lib/*/site-packages/{name}"))]
+        if _is_current(place, lock) and {*libraries} <= {*present}:
             return
         developing = lock.with_name("requirements-dev.lock")
         if _stamp(place, developing).exists():
             lock = developing
         for left in root.glob(".venv.*"):
             _remove(left)
-        _say(f"installing the packages of {lock.name} into .venv (once)")
-        new = root / ".venv.new"
         try:
-            _build(new, place, lock)
+            if not os.access(place / "bin" / "python", os.X_OK):
+                _say(f"installing the packages of {lock.name} into .venv (once)")
+                _create(new, lock)
+            else:
+                shutil.copytree(place, new, symlinks=True, copy_function=_link)
+                if libraries or not _has_installed(place, lock):
+                    _say(f"adding the packages of {lock.name} to .venv (once)")
+                    _add(new, "-c", str(developing), *present, *libraries, "-r", str(lock))
+            _complete(new, place, lock)
             if place.exists():
-                place.rename(root / ".venv.old")
+                place.rename(old)
             new.rename(place)
         finally:
             _remove(new)
-            _remove(root / ".venv.old")
+        _remove(old)
 
 
 @contextmanager
@@ -81,35 +95,90 @@ def _is_current(place: Path, lock: Path) -> bool:
     return usable and stamp.is_file() and stamp.read_bytes() == lock.read_bytes()
 
 
-def _build(new: Path, place: Path, lock: Path) -> None:
-    """Build an environment in `new` that will work in `place`."""
+def _pins(lock: Path) -> list[str]:
+    return [line for line in lock.read_text().splitlines() if line and not line.startswith("#")]
+
+
+def _has_installed(place: Path, lock: Path) -> bool:
+    """Return whether the locks that made the environment hold every line of `lock`."""
+    had = {pin for stamp in place.glob("made-from-*") for pin in _pins(stamp)}
+    return all(had & {pin, pin.partition(" ;")[0]} for pin in _pins(lock))
+
+
+def _link(source: str, target: str) -> None:
+    with suppress(FileNotFoundError):  # a temporary file of a running Python
+        try:
+            os.link(source, target)
+        except OSError:
+            shutil.copy2(source, target)
+
+
+def _create(new: Path, lock: Path) -> None:
+    """Make an environment with the packages of `lock`."""
     # The file behind links such as python3: when that link means another version one day, this one
     # is still right, or gone, which the script notices.
     base = os.path.realpath(getattr(sys, "_base_executable", sys.executable))
-    python = new / "bin" / "python"
-    uv = shutil.which("uv")
-    if uv:
+    bundled = sysconfig.get_config_var("WHEEL_PKG_DIR") or Path(os.__file__).with_name("ensurepip")
+    wheels = [*map(str, Path(bundled).rglob("pip-*.whl"))]
+    if uv := shutil.which("uv"):
         _run(uv, "venv", "--quiet", "--python", base, str(new))
     else:
-        _run(base, "-I", "-m", "venv", str(new))
-    _run(str(python), "-I", "-c", _IS_OURS, str(new))
-    if uv:
-        _run(uv, "pip", "install", "--quiet", "--python", str(python), "-r", str(lock))
-    else:
-        pip = (str(python), "-m", "pip", "--disable-pip-version-check", "--require-virtualenv")
-        _run(*pip, "install", "--quiet", "--no-compile", "-r", str(lock))
-    packages = Path(_run(str(python), "-I", "-c", _FOLDER).strip())
+        _run(base, "-I", "-m", "venv", *(["--without-pip"] if wheels else []), str(new))
+    if uv or not wheels:
+        _add(new, "-r", str(lock))
+        return
+    # pip runs from its wheel, and on one core. A lock is complete, so its parts are independent.
+    wanted, count = [wheels[0], *_pins(lock)], min(os.cpu_count() or 1, _INSTALLERS_MAX)
+    alone = ("--no-deps", "--ignore-installed")
+    with ThreadPoolExecutor(count) as pool:
+        parts = [wanted[first::count] for first in range(min(count, len(wanted)))]
+        jobs = [pool.submit(_add, new, *alone, *part, pip=[f"{wheels[0]}/pip"]) for part in parts]
+        for job in (*jobs, pool.submit(_compile, new, *(new.parent / one for one in _PACKAGES))):
+            job.result()
+
+
+def _add(new: Path, *wanted: str, pip: Sequence[str] = ("-m", "pip")) -> None:
+    """Install into the environment `new`. Installers replace files and never write into them."""
+    python = str(new / "bin" / "python")
+    _run(python, "-I", "-c", _IS_OURS, str(new))
+    if uv := shutil.which("uv"):
+        _run(uv, "pip", "install", "--quiet", "--python", python, *wanted)
+        return
+    options = ("--disable-pip-version-check", "--require-virtualenv", "--quiet")
+    _run(python, "-I", *pip, *options, "install", "--no-compile", *wanted)
+
+
+def _complete(new: Path, place: Path, lock: Path) -> None:
+    """Connect the environment `new` with the checkout, and make it ready to work in `place`."""
+    python = str(new / "bin" / "python")
+    packages = Path(_run(python, "-I", "-c", _FOLDER).strip())
     # Relative, so that a checkout that is moved or copied takes its environment along.
-    (packages / "reprise.pth").write_text(f"{os.path.relpath(new.parent, packages)}\n")
-    ours = [new.parent / name for name in _PACKAGES]
-    compiling = ("-I", "-m", "compileall", "-qq", "-j", "0", "-x", r"[/\\]tests?[/\\]")
-    _run(str(python), *compiling, "-s", str(new), "-p", str(place), str(packages), check=False)
-    _run(str(python), *compiling, *map(str, ours), check=False)
+    _write(packages / "reprise.pth", f"{os.path.relpath(new.parent, packages)}\n")
+    about = packages / "reprise_checkout-0.dist-info"  # where pytest finds the plug-in
+    _write(about / "METADATA", "Metadata-Version: 2.1\nName: reprise-checkout\nVersion: 0\n")
+    _write(about / "entry_points.txt", "[pytest11]\nreprise_pytest = reprise_pytest\n")
+    for_users = lock.with_name("requirements.lock")  # there Python compiles the rest on import
+    folders = [packages / name for name in _ALWAYS_IMPORTED] if lock == for_users else [packages]
+    _compile(new, *folders, *(new.parent / name for name in _PACKAGES))
     for script in (new / "bin").iterdir():
-        if not script.is_symlink() and (text := script.read_bytes()).startswith((b"#!", b"# ")):
+        text = b"" if script.is_symlink() or script.is_dir() else script.read_bytes()
+        if text.startswith((b"#!", b"# ")) and os.fsencode(new) in text:  # only new files do
             script.write_bytes(text.replace(os.fsencode(new), os.fsencode(place)))
-    for installed in {lock, lock.with_name("requirements.lock")}:
-        shutil.copyfile(installed, _stamp(new, installed))
+    for installed in {lock, for_users}:
+        _write(_stamp(new, installed), installed.read_bytes().decode())
+
+
+def _compile(new: Path, *folders: Path) -> None:
+    """Write the bytecode that is missing. Python corrects the paths in it when the folder has moved."""
+    options = ("-qq", "-j", "0", "-x", r"[/\\]tests?[/\\]", *map(str, folders))
+    _run(str(new / "bin" / "python"), "-I", "-m", "compileall", *options, check=False)
+
+
+def _write(path: Path, text: str) -> None:
+    """Write a new file: the old one may be a hard link."""
+    path.parent.mkdir(exist_ok=True)
+    path.unlink(missing_ok=True)
+    path.write_bytes(text.encode())
 
 
 def _run(*command: str, check: bool = True) -> str:
@@ -132,9 +201,9 @@ def _say(text: str) -> None:
     print(f"reprise: {text}", file=sys.stderr, flush=True)  # noqa: T201 - rich is not installed yet
 
 
-def _main(root: Path, lock: Path) -> int:
+def _main(root: Path, lock: Path, libraries: Sequence[str]) -> int:
     try:
-        make(root, lock)
+        make(root, lock, libraries)
     except _Failed:
         _say(f"could not install {lock.name}; the reason stands above")
         return 254
@@ -147,4 +216,4 @@ def _main(root: Path, lock: Path) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(_main(Path(sys.argv[1]), Path(sys.argv[2])))
+    sys.exit(_main(Path(sys.argv[1]), Path(sys.argv[2]), sys.argv[3:]))

@@ -13,7 +13,8 @@ import os
 import sys
 import tempfile
 import traceback
-from typing import Final
+from collections.abc import Callable
+from typing import Any, Final
 
 import click
 
@@ -37,7 +38,7 @@ COMMANDS: Final[dict[str, str]] = {
     "convert": "Convert a history to the format of another tool.",
     "nightly": "Run a plan of searches and runs, each with a time budget.",
     "lint": "Check that the client of a system treats unknown outcomes as unknown.",
-    "new": "Write a file to start from: a system or a workload of your own.",
+    "new": "Write a file to start from: a system, workload, scenario or plan.",
     "report": "Render the HTML report of a run, or the index of a store.",
     "serve": "Browse the runs of a store in a web browser on this machine.",
     "export": "Write operations, faults and events of a run as Parquet or CSV.",
@@ -46,6 +47,7 @@ COMMANDS: Final[dict[str, str]] = {
     "repair": "Make a stopped node of the reference cluster start again.",
     "image": "Build the Docker image for nodes.",
     "doctor": "Show which worlds work on this machine, and what to install for the others.",
+    "fetch": "Install in advance what other commands would fetch when they need it.",
     "test": "Run the project's own tests.",
 }
 """Command -> summary. The module `commands.cli.<name>` defines it as `command`."""
@@ -83,15 +85,20 @@ def _reprise() -> None:
     """Inject faults into a distributed database, and check from the history whether it keeps its guarantees."""
 
 
-def run_command(arguments: list[str]) -> int:
-    """Run one command and return its exit code; never raises."""
+def run_command(arguments: list[str], values: Callable[[], dict[str, Any]] = dict) -> int:
+    """Run one command and return its exit code; never raises.
+
+    `values` returns, by command, the values of the parameters that `arguments` leave out.
+    """
     with guarded_streams():
-        return _run_command(arguments)
+        return _run_command(arguments, values)
 
 
-def _run_command(arguments: list[str]) -> int:
+def _run_command(arguments: list[str], values: Callable[[], dict[str, Any]]) -> int:
     try:
-        status = _reprise.main(arguments, prog_name="reprise", standalone_mode=False)
+        status = _reprise.main(
+            arguments, prog_name="reprise", standalone_mode=False, default_map=values()
+        )
         if sys.stdout is not None:
             sys.stdout.flush()
     except UserMistake as mistake:

@@ -6,7 +6,9 @@ from pathlib import Path
 
 import click
 
+from commands.campaign.extras import require
 from commands.cli.find_run import find_run_path
+from harness.errors import UserMistake
 
 __all__ = ["command"]
 
@@ -17,9 +19,7 @@ __all__ = ["command"]
     "--to",
     "kind",
     type=click.Choice(["parquet", "csv"]),
-    default="parquet",
-    show_default=True,
-    help="Type of the files.",
+    help="Type of the files (default: parquet, or csv if pyarrow cannot be had).",
 )
 @click.option(
     "--out",
@@ -27,7 +27,7 @@ __all__ = ["command"]
     metavar="DIR",
     help="Folder for the files (default: RUN/frames).",
 )
-def command(run: Path, kind: str, out: Path | None) -> int:
+def command(run: Path, kind: str | None, out: Path | None) -> int:
     """Write the frames of the run in the folder RUN (default: store/latest) and print their paths.
 
     operations has one row per client operation, faults one per injected fault, events one per trace
@@ -38,6 +38,14 @@ def command(run: Path, kind: str, out: Path | None) -> int:
 
     needs_analysis()
     loaded = load(find_run_path(run))
-    for path in export(loaded, kind, out or loaded.folder / "frames"):
+    try:
+        if kind != "csv":
+            require("pyarrow", "analysis", "Parquet")
+    except UserMistake as lacking:
+        if kind:
+            raise
+        click.echo(f"reprise: writing CSV: {lacking}", err=True)
+        kind = "csv"
+    for path in export(loaded, kind or "parquet", out or loaded.folder / "frames"):
         click.echo(str(path))
     return 0

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import re
+import shutil
 from pathlib import Path
 
 import click
 
-from cluster.command_name import CALLED
+from cluster.command_name import CALLED, REPRISE
 from harness.errors import UserMistake
 
 __all__ = ["command"]
 
 TEMPLATES = Path(__file__).parents[1] / "templates"
+EXAMPLES = TEMPLATES.parents[1 if REPRISE == "./reprise" else 2] / "examples"  # checkout, package
 
 
 @click.group(name="new")
@@ -40,6 +42,31 @@ def workload(name: str) -> None:
     """
     _write(name, {"workload.py": "{}.py"})
     click.echo(f"try: {CALLED} run ./{name}.py --system ./mydb.py")
+
+
+@command.command()
+@click.argument("name")
+def scenario(name: str) -> None:
+    """Write NAME.toml, a scenario: workload, system and faults of a run."""
+    _write(name, {"scenario.toml": "{}.toml"})
+    click.echo(f"try: {CALLED} run --scenario {name}.toml")
+
+
+@command.command()
+@click.argument("name")
+def plan(name: str) -> None:
+    """Write NAME.toml, a plan of searches and runs for a night."""
+    _write(name, {"plan.toml": "{}.toml"})
+    click.echo(f"try: {CALLED} nightly {name}.toml")
+
+
+@command.command()
+def examples() -> None:
+    """Write the folder examples, with the files that the documentation uses."""
+    if Path("examples").exists():
+        raise UserMistake("examples exists already")
+    shutil.copytree(EXAMPLES, "examples", ignore=shutil.ignore_patterns("__pycache__"))
+    click.echo("wrote examples")
 
 
 def _write(name: str, files: dict[str, str]) -> None:

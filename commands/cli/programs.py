@@ -1,22 +1,29 @@
-"""What programs call instead of the command line: `run`, `load` and `check` of ``import reprise``."""
+"""What programs call instead of the command line: the functions of ``import reprise``."""
 
 from __future__ import annotations
 
+import json
 import os
 import re
 from collections.abc import Mapping
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
+from commands.campaign.extras import fetch_compiler
+from commands.cli.exit_codes import Exit
 from commands.cli.options import WORLDS, known
 from commands.cli.timestamps import start_time_now
 from harness.checkers.checker import Verdict
-from harness.errors import UserMistake, allowed_names
-from harness.scenario import load_scenario
-from harness.store import Store
+from harness.errors import RunFailed, UserMistake, allowed_names
+from harness.scenario import Scenario, dump_scenario, load_scenario
+from harness.store import Store, open_run
 from reports.results.run_data import Result, load
+from reprise_child import Answer, call
 
-__all__ = ["Result", "check", "load", "run"]
+__all__ = ["Result", "check", "command_values", "load", "replay", "run", "search", "shrink"]
+
+_PARAMETERS = {"budget": "budget_s", "options": "option"}
 
 
 def run(
@@ -27,15 +34,85 @@ def run(
     store: str | Path = "store",
     **settings: Any,
 ) -> Result:
-    """Run `workload`, or a `scenario`, and return its result.
+    """Run `workload`, or a `scenario`, write its report and return its result.
 
     `system` is a name or a file, as for ``--system``; without it the reference cluster runs in simulation.
     `scenario` is the path of a scenario file, or its text. `settings` are those of a scenario, and
     override it: `nodes`, `concurrency`, `rate`, `time_limit_s`, `seed`, `nemesis`, `options`,
     `world` ... Raises a `HarnessError` for anything unknown, and if the system does not start.
     """
-    from commands.campaign.extensions import register
     from commands.campaign.run.jobs import prepare, run_seed
+    from commands.campaign.subjects.catalogue import subject_of
+    from reports.loading import write_report
+
+    given = {"workload": workload, "system": system, "scenario": scenario, **settings}
+    checked = _checked_scenario(**given)
+    if subject_of(checked.system).needs_namespaces(checked.world) and os.geteuid() != 0:
+        return load(_in_child("run", store=store, **given).data["run"])  # in a user namespace
+    prepare(checked)
+    folder = Path(run_seed(checked, Store(Path(store)), start_time_now()).run)
+    write_report(open_run(folder))
+    return load(folder)
+
+
+def search(workload: str = "", **given: Any) -> Result:
+    """Run `seeds`, or for a `budget` such as ``"10m"``, as ``reprise search`` does; also takes what `run`
+    takes. Return the most interesting run, with the verdict and the totals of all.
+    """
+    found = _in_child("search", workload=workload, **given).data
+    result = load(found["run"])
+    result.data = {**result.data, **found}
+    return result
+
+
+def replay(run: Result | str | Path, **given: Any) -> Answer:
+    """Repeat a stored run, as ``reprise replay`` does. The answer is true if it was reproduced."""
+    return _in_child("replay", run=getattr(run, "folder", run), **given)
+
+
+def shrink(run: Result | str | Path, **given: Any) -> Answer:
+    """Reduce a failing run, as ``reprise shrink`` does. The answer is true if the result fails reliably."""
+    return _in_child("shrink", run=getattr(run, "folder", run), **given)
+
+
+def _in_child(command: str, **given: Any) -> Answer:
+    answer = call(command, given)
+    if not answer.data:
+        raise (UserMistake if answer.exit_code == Exit.MISTAKE else RunFailed)(answer.text)
+    return answer
+
+
+def command_values(command: str, request: Path) -> dict[str, Any]:
+    """Return the values of the parameters of `command` for the `request` of `reprise_child.call`.
+
+    What its options cannot say goes into a scenario file beside the request. Raises UserMistake.
+    """
+    from commands.campaign.extensions import add_project
+
+    given, folders = json.loads(request.read_text())
+    add_project(folders)
+    names = {one.name for one in import_module(f"commands.cli.{command}").command.params}
+    given = {name: value for name, value in given.items() if value not in (None, "")}
+    others = [name for name in given if _PARAMETERS.get(name, name) not in names]
+    if others and "scenario" not in names:
+        raise UserMistake(f"{command} has no argument {others[0]!r}")
+    if command == "run" or others or "scenario" in given:
+        keys = {*Scenario.__struct_encode_fields__, *others, "scenario"}
+        checked = _checked_scenario(**{name: given.pop(name) for name in keys & given.keys()})
+        given["scenario"] = request.with_name("scenario.toml")
+        given["scenario"].write_text(dump_scenario(checked), encoding="utf-8")
+    _check_types(options=given.setdefault("options", {}))
+    given["options"] = list(given["options"].items())
+    if isinstance(given.get("nemesis"), list):
+        given["nemesis"] = tuple(given["nemesis"])
+    return {**{_PARAMETERS.get(name, name): value for name, value in given.items()}, "json": True}
+
+
+def _checked_scenario(
+    workload: str = "", system: str = "", scenario: str | Path | None = None, **settings: Any
+) -> Scenario:
+    """Return the scenario that the arguments of `run` describe. Raises UserMistake."""
+    from commands.campaign.extensions import register
     from commands.campaign.subjects.catalogue import subject_of
     from commands.campaign.systems.catalogue import full_name
     from harness.toml_writer import dumps
@@ -49,11 +126,6 @@ def run(
         system = system or named
     subject = subject_of(system or None)
     world = settings.get("world", subject.default_world)
-    if subject.needs_namespaces(world) and os.geteuid() != 0:
-        raise UserMistake(
-            "a system needs root here; without it, start the program with: "
-            "unshare --user --map-root-user --net --mount python ..."
-        )
     if world not in WORLDS:
         raise UserMistake(f"world: {world!r} is unknown; allowed: {', '.join(WORLDS)}")
     register([workload], settings.get("nemesis", []))
@@ -62,6 +134,7 @@ def run(
         **size,
         **settings,
         "world": world,
+        "options": subject.with_whole_paths(dict(settings.get("options", {})), Path.cwd()),
         **({"system": full_name(system)} if system else {}),
     }
     try:
@@ -70,8 +143,7 @@ def run(
         raise UserMistake(f"a setting has a value that no scenario can have: {error}") from None
     checked = load_scenario(text, known())
     subject.check(checked)
-    prepare(checked)
-    return load(run_seed(checked, Store(Path(store)), start_time_now()).run)
+    return checked
 
 
 def _check_types(**given: object) -> None:
@@ -113,6 +185,7 @@ def check(history: str | Path, model: str, **options: Any) -> Verdict:
     """
     from commands.cli.check_file import SETTINGS, CheckOptions
     from commands.cli.check_file import check as check_file
+    from harness.checkers.linearizable.compiled import provide_compiler
 
     if not isinstance(history, str | os.PathLike):
         raise UserMistake(f"history: give the path of a file, not {type(history).__name__}")
@@ -120,6 +193,7 @@ def check(history: str | Path, model: str, **options: Any) -> Verdict:
     for name in options:
         if name not in allowed:
             raise UserMistake(f"check has no option {name!r}; {allowed_names(name, allowed)}")
+    provide_compiler(fetch_compiler)
     given = {setting: options.pop(name) for name, setting in SETTINGS.items() if name in options}
     options["settings"] = {**options.get("settings", {}), **given}
     results = check_file(Path(history), CheckOptions(model=model, **options)).results

@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import click
+from click.core import ParameterSource
 
 from commands.cli.exit_codes import exit_for
 from commands.cli.isolation import prepare_worlds
@@ -104,7 +105,8 @@ def command(
     from commands.campaign.run.jobs import run_seeds, runner_of
     from commands.campaign.search.many_seeds import SearchMode
 
-    if seeds is not None and budget_s is not None:
+    typed = click.get_current_context().get_parameter_source("seeds") is ParameterSource.COMMANDLINE
+    if typed and budget_s is not None:  # `reprise.search` may give both
         raise UserMistake("give --seeds or --budget, not both")
     request = request_from({"worlds": (), **values})
     varied = steered or wide or mixed

@@ -28,12 +28,9 @@ def command(store: Path, port: int) -> int:
 
     Nothing is changed, and other machines cannot connect.
     """
-    from importlib.util import find_spec
+    from commands.campaign.extras import require
 
-    if find_spec("flask") is None:
-        raise UserMistake(
-            "flask is not installed; install the extra: pip install 'reprise-harness[analysis]'"
-        )
+    require("flask", "analysis", "serve")
     if not store.is_dir():
         raise UserMistake(f"{store}: there is no such store")
     from reports.site.server import make_server

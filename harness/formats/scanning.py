@@ -9,7 +9,6 @@ scanned.
 from __future__ import annotations
 
 from collections.abc import Callable
-from importlib.util import find_spec
 from typing import Any
 
 from harness.formats.line_shape import (
@@ -49,8 +48,10 @@ _BLOCK_BYTES_MAX = 1 << 23
 
 
 def scanning_pays(source: Source, bytes_min: int) -> bool:
-    """Return whether numba is installed and the file is large enough to justify importing it."""
-    return source.size() >= bytes_min and find_spec("numba") is not None
+    """Return whether numba can be had and the file is large enough to justify importing it."""
+    from harness.checkers.linearizable.compiled import is_usable  # noqa: PLC0415 - as below
+
+    return source.size() >= bytes_min and is_usable()
 
 
 def scan_events(

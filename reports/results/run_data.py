@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from cluster.systems.missing_library import install_command
 from cluster.trace import Event
 from harness.checkers.checker import UNKNOWN, Valid
 from harness.errors import UserMistake
@@ -170,8 +171,8 @@ def needs_analysis() -> None:
     """Raise UserMistake if the extra ``analysis`` is not installed."""
     from importlib.util import find_spec  # noqa: PLC0415 - only needed here
 
-    missing = [name for name in ("pandas", "matplotlib", "pyarrow") if find_spec(name) is None]
+    missing = [name for name in ("pandas", "matplotlib") if find_spec(name) is None]
     if missing:
         raise UserMistake(
-            f"{', '.join(missing)} is not installed; install the extra: pip install 'reprise-harness[analysis]'"
+            f"{', '.join(missing)} is not installed; install the extra: {install_command('reprise-harness[analysis]')}"
         )

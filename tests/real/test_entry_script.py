@@ -56,7 +56,7 @@ class Checkout:
         shutil.copy(SCRIPT.parent / "commands" / "cli" / "environment.py", cli)
         shutil.copy(SCRIPT, self.root / "reprise")
         for lock in ("requirements.lock", "requirements-dev.lock"):
-            (self.root / lock).write_text(f"# {lock}\n")
+            (self.root / lock).write_text(f"# {lock}\n{lock.removesuffix('.lock')}==1\n")
         self.programs.mkdir()
         for name in ("readlink", "cmp", "sleep"):
             (self.programs / name).symlink_to(shutil.which(name) or "/bin/false")
@@ -126,12 +126,13 @@ def test_first_start_installs_and_the_next_does_not(checkout: Checkout) -> None:
 
 
 def test_changed_lock_installs_again(checkout: Checkout) -> None:
-    """A new lock makes a new environment, with the development tools where they were before."""
+    """A new lock is installed, with the development tools where they were before."""
     checkout.run()
     (checkout.root / "requirements.lock").write_text("click==9\n")
     checkout.run()
     checkout.run("test")
-    (checkout.root / "requirements.lock").write_text("click==10\n")
+    for lock in ("requirements.lock", "requirements-dev.lock"):
+        (checkout.root / lock).write_text("click==10\n")
     checkout.run()
     locks = [line.split("/")[-1] for line in checkout.installed() if line.startswith("pip")]
 
@@ -147,6 +148,92 @@ def test_tests_have_tools_of_their_own(checkout: Checkout) -> None:
         "requirements.lock",
         "requirements-dev.lock",
     ]
+
+
+def test_help_installs_nothing_more(checkout: Checkout) -> None:
+    """Not even that of the commands which add to the environment."""
+    checkout.run("--version")
+    asked = checkout.installed()
+
+    assert [checkout.run(name, "--help").returncode for name in ("test", "fetch")] == [0, 0]
+    assert checkout.installed() == asked
+
+
+def test_an_environment_is_added_to_and_its_copies_stay_as_they_are(checkout: Checkout) -> None:
+    """A library of the user survives, and no file that a copy shares by a hard link is written to."""
+    checkout.run()
+    environment, copy = checkout.root / ".venv", checkout.root.parent / "copy"
+    (environment / "library.py").write_text("of the user")
+    shutil.copytree(environment, copy, symlinks=True, copy_function=os.link)
+    before = {path: path.stat().st_mtime_ns for path in copy.rglob("*")}
+
+    assert checkout.run("fetch").returncode == 0
+    assert [line.split()[0] for line in checkout.installed()] == ["venv", "pip", "pip"]
+    assert (environment / "library.py").read_text() == "of the user"
+    assert {path: path.stat().st_mtime_ns for path in copy.rglob("*")} == before
+
+
+def test_a_fuller_environment_needs_no_installer(checkout: Checkout) -> None:
+    """A lock that has lost lines is satisfied, also without a network."""
+    lock = checkout.root / "requirements.lock"
+    lock.write_text("click==9\nnumba==1\n")
+    checkout.run()
+    lock.write_text("click==9 ; python_version < '4'\n")
+    again = checkout.run(INSTALLER_FAILS="yes")
+
+    assert (again.returncode, again.stderr) == (0, "")
+
+
+def test_an_addition_that_fails_leaves_the_environment(checkout: Checkout) -> None:
+    """The other commands go on working."""
+    checkout.run()
+
+    assert checkout.run("test", INSTALLER_FAILS="yes").returncode == 254
+    assert checkout.run("run", INSTALLER_FAILS="yes").returncode == 0
+    assert [path.name for path in checkout.root.glob(".venv*")] == [".venv"]
+
+
+def test_without_uv_the_pip_of_python_installs_itself(checkout: Checkout) -> None:
+    """Users add their own libraries with it."""
+    (checkout.programs / "uv").unlink()
+    (checkout.root / "requirements.lock").write_text("# nothing else\n")
+
+    assert checkout.run(PIP_NO_INDEX="1").returncode == 0
+    assert (checkout.root / ".venv" / "bin" / "pip").exists()
+
+
+NEEDS_NUMBA = """
+import sys
+from commands.campaign.extras import require
+from harness.errors import UserMistake
+try:
+    require("numba", "speed", "this")
+except UserMistake as lacking:
+    sys.exit(str(lacking))
+import numba
+"""
+INSTALLS_NUMBA = """case "$*" in *" numba "*)
+    for packages in "${5%/bin/python}"/lib/*/site-packages; do : >"$packages/numba.py"; done
+esac
+"""
+FETCHING = ("commands/campaign/extras", "cluster/command_name", "cluster/systems/missing_library")
+
+
+def test_a_library_is_fetched_when_it_is_first_needed(checkout: Checkout) -> None:
+    """One line says so; without a network, another says what to do."""
+    checkout.run()
+    for module in (*FETCHING, "harness/errors"):
+        (checkout.root / module).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(SCRIPT.parent / f"{module}.py", checkout.root / f"{module}.py")
+    (checkout.root / "commands" / "cli" / "__main__.py").write_text(NEEDS_NUMBA)
+    checkout.program("uv", UV + INSTALLS_NUMBA)
+    fetching = "reprise: fetching numba for this (once)\n"
+
+    offline, first, second = checkout.run(INSTALLER_FAILS="yes"), checkout.run(), checkout.run()
+
+    assert offline.stderr.startswith(f"{fetching}this needs numba, which could not be fetched;")
+    assert offline.stderr.endswith("reprise' fetch\n")
+    assert [(one.returncode, one.stderr) for one in (first, second)] == [(0, fetching), (0, "")]
 
 
 def test_link_from_elsewhere_finds_its_checkout(checkout: Checkout, tmp_path: Path) -> None:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import re
+import shlex
 import subprocess
 import sys
 import sysconfig
@@ -114,6 +116,47 @@ def test_an_ordinary_user_finds_lost_writes_outside_a_checkout(
     assert done.returncode == 1, done.stderr
     assert "INVALID  set on redis" in done.stdout
     assert f"reproduce: {program} replay" in done.stdout
+
+
+TESTS = """
+import sys
+import harness
+
+def test_passes(chaos):
+    assert chaos.run("set", seed=1)
+    assert [name for name in sys.modules if name.startswith(("cluster", "commands", "harness."))] == []
+
+def test_fails(chaos):
+    chaos.search("registry", compat="original", seeds=20, jobs=1)
+"""
+
+
+def test_pytest_finds_the_fixture_in_a_project_with_its_own_harness(
+    installation: Path, tmp_path: Path
+) -> None:
+    """Under xdist one test passes, and the other fails with a command that replays its run."""
+    (tmp_path / "harness").mkdir()
+    (tmp_path / "harness" / "__init__.py").touch()
+    (tmp_path / "test_project.py").write_text(TESTS)
+    programs = installation / "venv" / "bin"
+    words = [programs / "python", "-m", "pytest", "-n", "2"]
+    shown = subprocess.run(words, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
+    [replay] = set(re.findall(r"^E +reproduce: (.*)", shown, re.MULTILINE))
+
+    assert "1 failed, 1 passed" in shown
+    assert replay.startswith(f"{programs / 'reprise'} replay {tmp_path / 'store'}")
+    run(*shlex.split(replay), folder=tmp_path)
+
+
+def test_the_examples_come_with_the_package(installation: Path, tmp_path: Path) -> None:
+    """``reprise new examples`` writes every file of the checkout's folder."""
+    run(installation / "venv" / "bin" / "reprise", "new", "examples", folder=tmp_path)
+    written, ours = (
+        {path.relative_to(top) for path in top.glob("examples/**/*.*") if path.suffix != ".pyc"}
+        for top in (tmp_path, ROOT)
+    )
+
+    assert written == ours != set()
 
 
 def test_the_api_is_imported_from_the_package(installation: Path) -> None:

@@ -82,4 +82,5 @@ def test_each_chapter_of_the_tutorial_does_what_it_says(
     carry_out(tmp_path, CHAPTERS[number], runs=True)
 
     for program in re.findall(r"^```python (test_\w+\.py)$", CHAPTERS[number], re.MULTILINE):
-        assert "events, see" in run(tmp_path, [sys.executable, program])
+        words = [sys.executable, "-m", "pytest", "-p", "reprise_pytest", program]
+        assert " 1 passed in " in run(tmp_path, words)

@@ -33,7 +33,7 @@ class Guard:
         """With `containers` it also removes those, and their networks."""
         options = [_CONTAINERS] if containers else []
         self._process = subprocess.Popen(
-            [sys.executable, "-m", "cluster.worlds.host.guard", *options],
+            [sys.executable, "-P", "-m", "cluster.worlds.host.guard", *options],
             stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,

@@ -99,6 +99,7 @@ class PacketQueue:
             "env",
             f"PYTHONPATH={module_path()}",
             sys.executable,
+            "-P",
             "-m",
             "cluster.worlds.host.packet_queue_daemon",
             str(self._number),

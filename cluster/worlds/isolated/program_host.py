@@ -85,6 +85,8 @@ class ProgramHost(ABC):
         self._signals = asyncio.Lock()
         """Held while processes are stopped for a moment."""
         self._program: RunningProgram | None = None
+        self._steps: list[RunningProgram] = []
+        """The programs that `run` waits for."""
         self._starting = threading.Lock()
         """Held until `_program` is the program that was started."""
         self._paused = False
@@ -130,6 +132,7 @@ class ProgramHost(ABC):
         """
         begin = self.log.stat().st_size if self.log.exists() else 0
         program = self._launch(command, user, environment)
+        self._steps.append(program)
         try:
             code = program.wait(timeout_s)
             reason = f"exit code {code}"
@@ -137,6 +140,7 @@ class ProgramHost(ABC):
             program.kill()
             code = program.wait()
             reason = f"still running after {timeout_s:g} s"
+        self._steps.remove(program)
         if code != 0:
             raise WorldFailed(f"{self.name}: {' '.join(command)}: {reason}\n{self._tail(begin)}")
 
@@ -305,6 +309,8 @@ class ProgramHost(ABC):
 
     def close(self) -> None:
         """Kill the program, unmount the disk and leave its files in `data`."""
+        for step in self._steps[:]:  # else Ctrl-C would wait for their threads
+            step.kill()
         program = self._program
         if program is not None:
             program.kill()

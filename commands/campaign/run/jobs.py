@@ -14,6 +14,7 @@ from pathlib import Path
 import msgspec
 
 from cluster.worlds.ssh.addresses import SshAccess
+from commands.campaign.extras import fetch_compiler
 from commands.campaign.run.guarantees import GUARANTEES
 from commands.campaign.run.places import Say, ignore, prepare_place
 from commands.campaign.run.storing import command_of, store_finished
@@ -32,6 +33,7 @@ from commands.campaign.search.many_seeds import (
 from commands.campaign.search.parallel_runs import SIMULATED, SeedRunner
 from commands.campaign.search.real_time_runs import RealTimeRuns
 from commands.campaign.subjects.catalogue import subject_of
+from harness.checkers.linearizable.compiled import provide_compiler
 from harness.records.coverage_files import Coverage, coverage_file, page_file
 from harness.run_result import Summary
 from harness.scenario import Scenario
@@ -54,6 +56,7 @@ _OF_ALL_SEEDS = (
 def prepare(scenario: Scenario, say: Say = ignore, reach: SshAccess | None = None) -> None:
     """Make the world of `scenario` ready, see `prepare_place`. A simulation needs nothing."""
     if not scenario.simulated:
+        provide_compiler(fetch_compiler)
         prepare_place(scenario.world, subject_of(scenario.system).needs(scenario, say), say, reach)
 
 

@@ -51,13 +51,19 @@ drawn.
 """
 
 
-def check_options(given: Mapping[str, Any], workload: str, own: Mapping[str, Any]) -> None:
+def check_options(
+    given: Mapping[str, Any],
+    workload: str,
+    own: Mapping[str, Any],
+    *,
+    shared: Mapping[str, Any] = CLUSTER_OPTIONS,
+) -> None:
     """Raise ScenarioError for the first option in `given` that does not exist or has an invalid
     value.
 
-    `own` are the options of `workload`: name -> type.
+    `own` are the options of `workload`: name -> type. `shared` are those of every workload.
     """
-    allowed = {**CLUSTER_OPTIONS, **own}
+    allowed = {**shared, **own}
     for name, value in given.items():
         if name not in allowed:
             raise ScenarioError(

@@ -9,6 +9,7 @@ import msgspec
 
 from cluster.worlds.host.power_disk.power_disk import require_mount
 from cluster.worlds.tape import Tape
+from commands.campaign.extras import require
 from commands.campaign.run.options import check_options
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.world_abilities import CAPABILITIES, ON_THIS_MACHINE, supported_faults
@@ -31,6 +32,8 @@ def check_requirements(scenario: Scenario) -> None:
     """
     check_options(scenario.options, scenario.workload, WORKLOADS[scenario.workload].options)
     check_listed_values(scenario.workload, scenario.options)
+    if WORKLOADS[scenario.workload].encryption:
+        require("cryptography", "encryption", f"the workload {scenario.workload}")
     plan = make_plan(scenario, Tape(scenario.seed))
     # Simulated disks need nothing; remote hosts are checked when they are reached.
     if scenario.options.get("disk") == "mounted" and scenario.world in ON_THIS_MACHINE:

@@ -19,11 +19,11 @@ from concurrent.futures.process import BrokenProcessPool
 from contextlib import ExitStack, contextmanager, suppress
 from hashlib import blake2b
 from importlib import import_module
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from commands.campaign.extensions import registered_files, reload
+from commands.campaign.extras import require
 from harness.code_version import environment
 from harness.errors import RunFailed, UserMistake
 
@@ -261,11 +261,7 @@ def dask_pool(scheduler: str, jobs: int, say: Callable[[str], None]) -> Iterator
     if not scheduler:
         yield None
         return
-    if find_spec("distributed") is None:
-        raise UserMistake(
-            "dask.distributed is not installed; install the extra: "
-            "pip install 'reprise-harness[distributed]'"
-        )
+    require("distributed", "distributed", "--scheduler")
     distributed: Any = import_module("distributed")  # slow, and brings no types
 
     if scheduler != LOCAL:

@@ -21,6 +21,7 @@ from cluster.systems.catalogue import GROUP, registered_systems
 from cluster.systems.described import Description, described
 from cluster.systems.missing_library import with_remedy
 from cluster.systems.system import System
+from commands.campaign.extras import require_client
 from harness.errors import UserMistake, allowed_names
 from harness.scenario import REFERENCE
 from harness.text_files import read_bytes
@@ -107,6 +108,7 @@ def load_system(name: str, instead: str = "name another system") -> type[System]
 
 def with_options(kind: type[System], given: Mapping[str, Any]) -> System:
     """Return the system with these options. Raises UserMistake for an unknown one or a wrong value."""
+    require_client(kind, name_of(kind))
     checked = {name: _option(kind, name, value) for name, value in given.items()}
     for name, declared in kind.options.items():
         if isinstance(declared, type) and not given.get(name):

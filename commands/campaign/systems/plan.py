@@ -13,7 +13,7 @@ from cluster.worlds.tape import Tape
 from commands.campaign.run.options import CLUSTER_OPTIONS, check_options
 from commands.campaign.run.plan import EXACT
 from commands.campaign.run.shared_plan import Planned, make_test, node_names
-from commands.campaign.systems.catalogue import with_options
+from commands.campaign.systems.catalogue import name_of, with_options
 from commands.campaign.systems.faults import system_faults
 from commands.campaign.systems.images import IMAGE_OPTIONS
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS, set_versions
@@ -87,7 +87,8 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
         FIRST_VERSIONS: Any,
         **dict.fromkeys(kind.options, Any),
     }
-    check_options(rest, scenario.workload, allowed)
+    shared = {name: CLUSTER_OPTIONS[name] for name in OPTIONS}
+    check_options(rest, f"{scenario.workload} on {name_of(kind)}", allowed, shared=shared)
     system = with_options(kind, own)
     for name in TIMES.keys() & rest.keys():
         setattr(system, name, rest[name])

@@ -45,6 +45,7 @@ __all__ = [
     "kernel",
     "on_compilation",
     "plain_steps_max",
+    "provide_compiler",
 ]
 
 Function = TypeVar("Function", bound=Callable[..., Any])
@@ -88,6 +89,7 @@ class _State:
     def __init__(self) -> None:
         self.compiles = False
         self.is_broken = not COMPILED
+        self.fetch: Callable[[], None] | None = None
         self.plain_steps = 0
         self.parts: list[Callable[..., Any]] = []
         """All functions that kernels call."""
@@ -129,6 +131,8 @@ def compile_now() -> bool:
     """Use compiled code from now on. Return False if there is no compiler, or it cannot be loaded."""
     if can_compile():
         try:
+            if _state.fetch:
+                _state.fetch()
             _compiler()
             for function in _state.parts:
                 _register(function)
@@ -138,8 +142,14 @@ def compile_now() -> bool:
     return _state.compiles
 
 
+def provide_compiler(fetch: Callable[[], None]) -> None:
+    """Without numba, call `fetch` once, when compiling pays; it tries to install numba."""
+    if _state.fetch is None and not COMPILED:
+        _state.fetch, _state.is_broken = fetch, False
+
+
 def is_usable() -> bool:
-    """Return whether numba is installed and has not failed to load."""
+    """Return whether numba is installed or may be fetched, and has not failed to load."""
     return not _state.is_broken
 
 

@@ -14,11 +14,11 @@ import numpy as np
 
 from harness.checkers.linearizable.calls import Calls, Column
 from harness.checkers.linearizable.compiled import (
-    COMPILED,
     can_compile,
     column,
     compile_now,
     count_steps,
+    is_usable,
     plain_steps_max,
 )
 from harness.checkers.linearizable.configurations import (
@@ -73,11 +73,9 @@ BREADTHS = (
 )
 """A hasty search, one that does not count crashed steps, and two that may stop counting."""
 
-WIDE_BREADTHS = (
-    (JitSettings(4096, 4096, counts=False), JitSettings(32768, 32768)) if COMPILED else ()
-)
+WIDE_BREADTHS = (JitSettings(4096, 4096, counts=False), JitSettings(32768, 32768))
 """Searches for hard histories, in which many crashed operations are interchangeable. They need
-more memory."""
+more memory, and compiled code."""
 
 CONVICTING = (*BREADTHS[1:], *WIDE_BREADTHS[:1])
 """Searches that can prove that there is no linearization."""
@@ -154,6 +152,8 @@ def _linearize(
     steps_tried = explained = 0
     patience = patience or _TRIES_MIN + _TRIES_PER_STEP * len(steps.called)
     for settings in breadths:
+        if settings in WIDE_BREADTHS and not is_usable():
+            continue
         most, most_ever, counts = _limited_by_memory(
             encoded, settings, len(starts), budget.sweep_bytes_max
         )

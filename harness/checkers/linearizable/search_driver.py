@@ -243,7 +243,7 @@ def _search_just_in_time(
         budget, steps_max=int(budget.steps_max - results.steps[key])
     )
     half = remaining_budget.steps_max // 2
-    if results.valid[key] < 0 and remaining_budget.steps_max >= _WIDE_MIN and WIDE_BREADTHS:
+    if results.valid[key] < 0 and remaining_budget.steps_max >= _WIDE_MIN and is_usable():
         _add_just_in_time(
             results,
             key,

@@ -86,9 +86,7 @@ def require_fuse() -> None:
     if shutil.which("fusermount3") is None:
         raise WorldMissing("fusermount3 is missing, which mounts disks that lose power", _INSTALL)
     if importlib.util.find_spec("mfusepy") is None:
-        raise WorldMissing(
-            "the package mfusepy is missing", "pip install 'reprise-harness[worlds]'"
-        )
+        raise WorldMissing("the package mfusepy is missing", "pip install mfusepy")
 
 
 def require_mount() -> None:
@@ -285,7 +283,7 @@ class PowerDisk:
         folders = ["--source", str(self.source), "--mount", str(self.mount)]
         owner = [] if self._owner is None else ["--owner", *map(str, self._owner)]
         rule = ["--name-rule", self._name_rule]
-        module = [sys.executable, "-m", "cluster.worlds.host.power_disk"]
+        module = [sys.executable, "-P", "-m", "cluster.worlds.host.power_disk"]
         return [*module, *folders, "--control", str(private / "control"), *rule, *owner]
 
     def _last_error(self) -> str:

@@ -1,0 +1,13 @@
+"""``reprise fetch``. The script `reprise` has done the work when this runs."""
+
+import click
+
+from commands.campaign.extras import require
+
+
+@click.command(name="fetch")
+def command() -> None:
+    """Install every library that some command needs, and the tools of the tests."""
+    for library in ("aiormq", "distributed", "numba", "pyarrow"):
+        require(library, "all", "work without a network")
+    click.echo("nothing is left to fetch")

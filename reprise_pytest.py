@@ -1,0 +1,75 @@
+"""The pytest plug-in: the fixture `chaos` (docs/pytest.md). It imports none of Reprise's packages."""
+
+import shlex
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from reprise_child import PROGRAM, Answer, call
+
+__tracebackhide__ = True
+_VERDICTS: dict[object, str] = {True: "valid", False: "invalid", "unknown": "unknown"}
+
+
+class ChaosResult:
+    """A run, or a search with its most interesting run. It is true only if it is valid."""
+
+    def __init__(self, answer: Answer) -> None:
+        self.text, self.data = answer.text, answer.data
+        self.valid: bool | str = self.data["valid"]
+        self.findings, self.facts = self.data["evidence"], self.data["facts"]
+        self.folder, self.report = Path(self.data["run"]), Path(self.data["report"])
+
+    def __bool__(self) -> bool:
+        return self.valid is True
+
+
+class Chaos:
+    """Runs Reprise, and fails the test unless the verdict is the expected one."""
+
+    def __init__(self, defaults: dict[str, Any], folder_of_test: Path) -> None:
+        self._defaults, self._folder = defaults, folder_of_test
+
+    def run(self, workload: str = "", *, expect: bool | str = True, **given: Any) -> ChaosResult:
+        """Run `workload` or a `scenario` once; the arguments are those of `reprise.run`."""
+        return self._judged("run", expect, {"workload": workload, **given})
+
+    def search(self, workload: str = "", *, expect: bool | str = True, **given: Any) -> ChaosResult:
+        """Run many `seeds`, or for a `budget` of time; the arguments are those of `reprise.search`."""
+        return self._judged("search", expect, {"workload": workload, **given})
+
+    def _judged(self, command: str, expect: object, given: dict[str, Any]) -> ChaosResult:
+        expected = _VERDICTS.get(expect, expect)
+        if expected not in _VERDICTS.values():
+            pytest.fail(f"expect: give 'valid', 'invalid' or 'unknown', not {expect!r}")
+        if str(given["workload"]).endswith(".toml") and "scenario" not in given:
+            given["scenario"] = given.pop("workload")
+        for name, value in given.items():
+            if str(value).endswith((".py", ".toml")) and (self._folder / value).is_file():
+                given[name] = self._folder / value
+        answer = call(command, {**self._defaults, **given})
+        if not answer.data:
+            pytest.fail(f"reprise: {answer.text}")
+        result, text = ChaosResult(answer), answer.text
+        if (verdict := _VERDICTS[result.valid]) != expected:
+            if result:  # the console offers no replay of a pass
+                text += f"\n  reproduce: {shlex.quote(PROGRAM)} {result.data['command'].partition(' ')[2]}"
+            pytest.fail(f"expected {expected}, but the {command} is {verdict}\n{text}")
+        print(text)  # noqa: T201 - pytest shows it with -s and -rP
+        return result
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Add the options for store and seed."""
+    group = parser.getgroup("reprise", "fault injection with the fixture chaos")
+    group.addoption("--chaos-store", metavar="DIR", help="folder for runs (default: ROOTDIR/store)")
+    group.addoption("--chaos-seed", metavar="N", type=int, help="seed of calls that name none")
+
+
+@pytest.fixture
+def chaos(request: pytest.FixtureRequest, pytestconfig: pytest.Config) -> Chaos:
+    """Inject faults and check the history: ``chaos.run(...)`` and ``chaos.search(...)``."""
+    store = pytestconfig.option.chaos_store or pytestconfig.rootpath / "store"
+    store = pytestconfig.invocation_params.dir / store
+    return Chaos({"store": store, "seed": pytestconfig.option.chaos_seed}, request.path.parent)
