@@ -18,6 +18,7 @@ from harness.run_result import CheckResult
 from reports.facts import single_facts, tables
 from reports.page import render_template
 from reports.svg import Bar, cycle, timeline
+from reports.wording import counted
 
 __all__ = ["FINDINGS_MAX", "FindingOperations", "render_check"]
 
@@ -82,7 +83,7 @@ def render_check(
 
 def _headline(results: CheckResult) -> str:
     """Return a sentence with the verdict, the model and the first finding."""
-    tested = f"{results.operations:,} operations against the model: {results.words}"
+    tested = f"{counted(results.operations, 'operation')} against the model: {results.words}"
     if results.valid is True:
         return f"Checked {tested}. No violation found."
     first = str(results.evidence[0]["what"]) if results.evidence else "no finding"

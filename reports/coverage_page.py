@@ -18,6 +18,7 @@ from harness.records.coverage import CRASH, RAFT, Cell
 from harness.records.coverage_files import Coverage, page_file, read_coverage
 from harness.store import RunFolder
 from reports.page import render_template
+from reports.wording import counted
 
 __all__ = ["Column", "Row", "growth", "matrix", "render_coverage_page", "write_coverage_page"]
 
@@ -99,7 +100,7 @@ def matrix(cells: Sequence[tuple[Cell, int]], columns: Sequence[Column]) -> list
             _, point, action, role, phase, opcode = cell
             place = (str(point), Column(str(role).removeprefix("pre_"), str(phase)))
             entry = f"entry with opcode {opcode}" if int(opcode) >= 0 else "no entry"
-            found.setdefault(place, []).append((f"{action}, {entry}: {runs} runs", runs))
+            found.setdefault(place, []).append((f"{action}, {entry}: {counted(runs, 'run')}", runs))
     rows = []
     for point, words in CATALOGUE.items():
         cells_of_point = [found.get((point, column), []) for column in columns]

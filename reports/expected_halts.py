@@ -14,6 +14,7 @@ import msgspec
 from cluster.trace import Event, Halted
 from harness.checkers.registry.reference_model import HALT_KINDS, Expectation, reference_registries
 from harness.run_result import RunResult
+from reports.wording import counted
 
 __all__ = ["PlannedHalt", "planned_halts"]
 
@@ -52,7 +53,7 @@ def planned_halts(results: Mapping[str, Any], trace: Sequence[Event]) -> list[Pl
         text = (
             f"Entry {halt.index:,} was planted past the leader's check: {_reason(halt, poison)}. Every "
             f"replica must halt at it, and again at every start. {', '.join(nodes) or 'No replica'} "
-            f"halted, {len(here)} times in all."
+            f"halted, {counted(len(here), 'time')} in all."
         )
         found.append(
             PlannedHalt(

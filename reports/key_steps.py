@@ -39,6 +39,9 @@ def key_steps(found: Mapping[str, Any], data: ReportData) -> KeySteps:
         [card] = cards([{**found, "time_ns": data.history[-1].time_ns}], context)
     lines = [line for line in card.lines if line.at_us <= card.at_us]
     lines = [line for line in lines if line.here or line.text != "started (start 1)"]
+    if not any(line.here or line.text.startswith("ok read") for line in lines[-1:]):
+        at_us, who = max(card.at_us, 0), card.node or "checker"
+        lines.append(Line(at_us=at_us, offset="", who=who, sign="", text=card.what, here=True))
     while len(lines) > STEPS_MAX:
         lines.remove(max(lines[:-1], key=_routine))
     replicas = lanes(data.trace, data.results.nodes, card.at_us * 1000 + 1_000_000)

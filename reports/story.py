@@ -196,13 +196,15 @@ def _known_leader(before: Sequence[Event]) -> str:
 
 
 def _elections(before: Sequence[Event], node: str, at_ns: int) -> list[int]:
-    """Return the terms whose election matters: the one that `node` won or stood in just then, and
+    """Return the terms whose election matters: the one that `node` won, stood or voted in just then, and
     those with two leaders.
     """
     leaders: dict[int, dict[str, None]] = {}
     terms: dict[int, None] = {}
     for event in before:
-        if isinstance(event, RoleChanged):
+        if isinstance(event, VoteDecided) and (event.at_ns, event.node) == (at_ns, node):
+            terms[event.term] = None
+        elif isinstance(event, RoleChanged):
             if event.role == "leader":
                 leaders.setdefault(event.term, {})[event.node] = None
             if event.at_ns == at_ns and event.node == node:

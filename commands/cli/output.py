@@ -229,7 +229,7 @@ def cause_lines(groups: Sequence[Mapping[str, Any]]) -> list[str]:
                 evidence = open_run(Path(group["run"])).read_results().evidence
                 lines += [f"  {'':>8}    {summary_of(found)}" for found in evidence[:1]]
     if more := len(groups) - shown.total():
-        lines.append(f"  {'':>8}  and {more} more causes")
+        lines.append(f"  {'':>8}  and {counted(more, 'more cause')}")
     return lines
 
 

@@ -5,6 +5,7 @@ Standard output holds results only, so that ``--json`` and pipes work.
 
 from __future__ import annotations
 
+import re
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -30,7 +31,7 @@ class Progress(Protocol):
 
 
 class PlainProgress:
-    """Progress as lines, ``searching 40/100  3 failed``: less and less often, and for each phase of a step."""
+    """Progress as lines, ``searching 40/100  3 failed``: less and less often, and when the words of the note change."""
 
     def __init__(
         self, what: str, total: int, stream: TextIO, now_ns: Callable[[], int] = time.monotonic_ns
@@ -41,14 +42,13 @@ class PlainProgress:
         self._now_ns = now_ns
         self._next_ns = 0
         self._interval_ns = PLAIN_LINE_INTERVAL_NS
-        self._last = (-1, "")
+        self._phase = ""
 
     def at(self, done: int, note: str = "") -> None:
         """See `Progress`."""
         now_ns = self._now_ns()
-        next_phase = self._last[0] == done and self._last[1] != note
-        self._last = (done, note)
-        if now_ns < self._next_ns and done != self._total and not next_phase:
+        before, self._phase = self._phase, re.sub(r"\d+", "", note)
+        if now_ns < self._next_ns and done != self._total and self._phase == before:
             return
         self._next_ns = now_ns + self._interval_ns
         self._interval_ns = min(2 * self._interval_ns, 12 * PLAIN_LINE_INTERVAL_NS)

@@ -230,7 +230,7 @@ function drawMarkLabel(pen, x, y, label, ink, taken) {
   const { context, colour } = pen;
   const width = context.measureText(label).width;
   const left = Math.max(GUTTER, Math.min(pen.width - width, x - 5));
-  if (taken.some(([from, to]) => left < to + 8 && left + width + 8 > from)) return;
+  if (left + width > pen.width || taken.some(([from, to]) => left < to + 8 && left + width + 8 > from)) return;
   taken.push([left, left + width]);
   context.globalAlpha = 0.82;
   context.fillStyle = colour.card;

@@ -156,7 +156,7 @@ def _replays(finished: Finished, over: Callable[[], bool]) -> tuple[int, int]:
 
 def _words(size: tuple[int, int, int]) -> str:
     faults, operations, nodes = size
-    return f"{operations} operations, {faults} faults, {nodes} nodes"
+    return f"operations {operations}, faults {faults}, nodes {nodes}"
 
 
 def describe_shrunk(summary: Mapping[str, Any]) -> str:

@@ -258,7 +258,7 @@ def _size(scenario: Scenario) -> dict[str, float]:
 
 def words_of(scenario: Scenario) -> str:
     """Return the size of a scenario as text."""
-    return ", ".join(f"{value:g} {name}" for name, value in _size(scenario).items())
+    return ", ".join(f"{name} {value:g}" for name, value in _size(scenario).items())
 
 
 def describe_shrunk(summary: Mapping[str, Any]) -> str:

@@ -31,6 +31,7 @@ from cluster.trace import Applied, Event, FalseClaim, Fault, HitPoint, Installed
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.durability.disk_ledgers import LedgerChecker
 from harness.checkers.evidence import LastCrash, finding, prioritise_findings
+from harness.checkers.invariant_names import writer_name
 from harness.checkers.raft.committed_log import (
     LostLogTail,
     committed_logs,
@@ -325,9 +326,10 @@ class _LostOperations:
         self.acknowledged += 1
         value = operation.value
         registration = Registration(value["dek_id"], value["full_node_id"], value["epoch"])
+        named = f"epoch {value['epoch']} of {writer_name(value['full_node_id'])} under key {value['dek_id']}"
         indexes = self._registrations.get(registration)
         if indexes is None:
-            what = f"the registration of {value} was acknowledged, but no committed entry holds it"
+            what = f"the registration of {named} was acknowledged, but no committed entry holds it"
             self._lost(what, operation)
             return
         self.synced += any(self._ledgers.synced(*entry) for entry in indexes.items())
@@ -343,7 +345,7 @@ class _LostOperations:
                 epoch = _last_epoch(state["rows"], key)
                 if epoch is None or epoch < registration.local_epoch:
                     what = (
-                        f"the registration of {value} was acknowledged, but {node} ends at entry "
+                        f"the registration of {named} was acknowledged, but {node} ends at entry "
                         f"{state['applied']} with epoch {epoch} in that row"
                     )
                     synced = self._ledgers.synced(state["group"], index)

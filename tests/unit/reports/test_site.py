@@ -75,6 +75,18 @@ def test_a_picture_is_drawn_on_demand(client: FlaskClient, run: RunFolder) -> No
     assert not (run.path / "rate.png").exists()
 
 
+def test_two_runs_begin_with_the_options_that_differ(client: FlaskClient, run: RunFolder) -> None:
+    """Each option has a line, so that the one that differs stands alone."""
+    other = Store(run.path.parents[1]).create("named", "20260103T000000.000Z")
+    for folder, sync in ((run, "always"), (other, "never")):
+        folder.write_scenario(f'workload = "set"\noptions = {{ keys = 3, sync = "{sync}" }}\n')
+    page = client.get(f"/compare?run=named/{run.start_time}&run=named/{other.start_time}").text
+    first = page.partition("<tbody>")[2].partition("</tbody>")[0]
+
+    assert "<td>-o sync</td><td>always</td><td>never</td>" in first
+    assert "keys" not in first
+
+
 def test_two_runs_are_compared(run: RunFolder) -> None:
     """Facts have readable names and units, and operations are counted by their end."""
     other = Store(run.path.parents[1]).create("named", "20260103T000000.000Z")
