@@ -1,0 +1,135 @@
+"""The black-box score: how many seeded bugs the default search of a system finds, from outside.
+
+Each bug is searched in `black_box_cluster.py` by ``reprise search --system`` and nothing else. The bugs are those
+that the catalogue expects a checker of clients to catch. A fixed seed splits them: twenty are for the score, and
+the search is tuned on the others only.
+
+    python benchmarks/black_box.py [--tuning | --only ID,ID] [--budget SECONDS] [--store DIR] [--reprise OTHER/reprise --workloads set,register] [-- OPTIONS]
+
+A release that needs a workload gets each of --workloads for an equal part of the budget.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+sys.path.insert(0, str(ROOT))
+
+from cluster.worlds.tape import Stream  # noqa: E402 - needs the path
+
+NOTICEABLE = [
+    "R-A4",
+    "R-P1",
+    "R-P3",
+    "R-P4",
+    "R-P2",
+    "R-D9",
+    "R-P8",
+    "R-P9",
+    "R-D14",
+    "R-A1",
+    "R-A2",
+    "R-A3",
+    "R-A11",
+    "R-D8",
+    "R-P7",
+    "R-A5",
+    "R-D1",
+    "R-D4",
+    "R-D7",
+    "R-B1",
+    "R-B2",
+    "R-B6",
+    "P43",
+    "R-B11",
+    "P42",
+    "R-B10",
+    "R-D10",
+    "R-D12",
+    "R-D13",
+    "R-P6",
+    "R-A8",
+    "R-B7",
+    "R-B12",
+    "R-C1",
+    "R-C4",
+    "R-C2",
+    "R-C8",
+    "R-C11",
+    "P50",
+    "K-1",
+    "K-6",
+    "K-8",
+    "K-12",
+    "K-2",
+    "K-3",
+    "K-4",
+    "K-9",
+    "K-13",
+]
+"""Bugs of one Raft group without keys and versions whose `caught_by` has linearizable, set, isolation, counter,
+total-queue, availability or errors. Left out: R-E1 and R-E2 need a change of members, R-A7, R-F1 and R-B8 a disk
+that fails, and no scenario shows R-D2.
+"""
+SPLIT_SEED = 24
+SCORED = 20
+
+
+def split() -> tuple[list[str], list[str]]:
+    """Return the bugs for the score, and those for tuning."""
+    draw, left = Stream("black box", SPLIT_SEED), list(NOTICEABLE)
+    return [left.pop(draw.below(len(left))) for _ in range(SCORED)], left
+
+
+def search(bug: str, given: argparse.Namespace) -> str:
+    """Search for one bug; return its first finding, or ``""``."""
+    workloads = given.workloads.split(",")
+    for workload in workloads:
+        command = [given.reprise, "search", *filter(None, [workload]), "--json", "--quiet"]
+        command += ["--system", str(ROOT / "benchmarks/black_box_cluster.py"), "-o", f"bug={bug}"]
+        command += [
+            "--budget",
+            str(given.budget / len(workloads)),
+            "--store",
+            f"{given.store}/{bug}",
+        ]
+        done = subprocess.run(
+            [*command, *given.options], capture_output=True, text=True, check=False
+        )
+        if done.returncode == 1:
+            found = json.loads(done.stdout.splitlines()[-1])
+            return f"{found['workload']}: {found['evidence'][0]['what'].splitlines()[0][:140]}"
+        if done.returncode not in (0, 2):
+            print(f"{bug}: exit code {done.returncode}: {done.stderr.strip()[-300:]}", flush=True)
+    return ""
+
+
+def main() -> None:
+    """Print a line for each bug, and the score."""
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--tuning", action="store_true", help="the bugs that are not for the score")
+    parser.add_argument("--only", default="")
+    parser.add_argument("--budget", type=float, default=120, help="seconds for each bug")
+    parser.add_argument("--store", default="store/black-box")
+    parser.add_argument("--reprise", default=str(ROOT / "reprise"))
+    parser.add_argument("--workloads", default="")
+    parser.add_argument("options", nargs="*", help="more options of the search")
+    given = parser.parse_args()
+    bugs = given.only.split(",") if given.only else split()[given.tuning]
+    found = 0
+    for bug in bugs:
+        began_s = time.monotonic()
+        finding = search(bug, given)
+        found += bool(finding)
+        print(f"{bug:6} {time.monotonic() - began_s:4.0f} s  {finding or 'missed'}", flush=True)
+    print(f"{found} of {len(bugs)} found")
+
+
+if __name__ == "__main__":
+    main()
