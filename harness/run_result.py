@@ -138,6 +138,9 @@ class Summary(RunResult):
     checked_twice: int = 0
     seeds_with: dict[str, int] = {}
     """Fact -> number of runs in which it was above zero."""
+    happened: dict[str, int] = {}
+    """What the runs of a system went through, with its number; `never` has a sentence for what they did not."""
+    never: list[str] = []
     wall_s: float = 0.0
     cpu_s: float = 0.0
     interrupted: bool = False

@@ -204,7 +204,7 @@ class Store:
         if a name cannot name a folder or the store cannot be written.
         """
         path = self._new_folder(test_name, start_time)
-        self._point_latest_at(path)
+        self.point_latest_at(path)
         return RunFolder(path)
 
     @contextmanager
@@ -218,7 +218,7 @@ class Store:
         path = self._new_folder(test_name, start_time)
 
         def begin() -> None:
-            self._point_latest_at(path)
+            self.point_latest_at(path)
             on_begin()
 
         folder = RunFolder(path, begin)
@@ -247,7 +247,7 @@ class Store:
         if link.resolve() != folder.path.resolve():
             return
         if ended := next((run for run in self.runs() if run.results.exists()), None):
-            self._point_latest_at(ended.path)
+            self.point_latest_at(ended.path)
         else:
             link.unlink(missing_ok=True)
 
@@ -285,7 +285,8 @@ class Store:
             return path
         raise UserMistake(f"{parent} already holds {SAME_START_MAX} runs started at {start_time}")
 
-    def _point_latest_at(self, path: Path) -> None:
+    def point_latest_at(self, path: Path) -> None:
+        """Let ``latest`` lead to the run in `path`."""
         # Named after the run, so that two harnesses never use the same temporary link.
         temporary = self.root / f".{_LATEST}-{path.parent.name}-{path.name}"
         try:

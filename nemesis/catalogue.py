@@ -18,6 +18,9 @@ from nemesis.clock import ClockNemesis, clock
 from nemesis.crash_replay import CrashReplayNemesis, crash_replay
 from nemesis.disk import DiskNemesis, disk, short_reads
 from nemesis.disk_crash import DiskCrashNemesis, disk_crash
+from nemesis.episodes.runner import EpisodeNemesis
+from nemesis.episodes.schedule import EPISODES, damage, episodes
+from nemesis.episodes.steps import needs_of
 from nemesis.exact import ExactNemesis
 from nemesis.fault_arguments import check_arguments
 from nemesis.files import FilesNemesis
@@ -41,6 +44,7 @@ __all__ = [
     "REFERENCE_ONLY",
     "STRIKES",
     "check_fault",
+    "needs_of_fault",
     "strikes_of",
 ]
 
@@ -82,6 +86,8 @@ CATALOGUE = (
     Row(DiskNemesis, "short-reads", short_reads, {"short-reads"}),
     Row(SnapshotNemesis, "snapshot", snapshot),
     Row(UpgradeNemesis, "upgrade", upgrade, {"upgrade"}),
+    Row(EpisodeNemesis, "damage", damage, survivable=False),
+    Row(EpisodeNemesis, EPISODES, episodes),
     Row(CatchUpNemesis),
     Row(ExactNemesis),
     Row(FilesNemesis),
@@ -105,6 +111,11 @@ ARGUMENTS = {f: (kind.untargeted, kind.targeted) for f, kind in _KINDS.items()}
 def strikes_of(name: str, options: Mapping[str, Any]) -> frozenset[str]:
     """Return the operations that are faults of a nemesis: all operations of a user's own."""
     return STRIKES.get(name) or frozenset(NEMESES[name](options).nemesis.fs)
+
+
+def needs_of_fault(fault: FaultEntry) -> frozenset[str]:
+    """Return the abilities that a world must have for `fault`, which was checked."""
+    return OPERATIONS[fault.f] | needs_of(fault.value.get("steps", ()))
 
 
 def check_fault(fault: FaultEntry, nodes: Sequence[str], groups: int = 1) -> None:

@@ -103,10 +103,10 @@ def check_arguments(kind: FaultKind, fault: FaultEntry, nodes: Sequence[str], gr
     for name in given:
         check_word(f"{fault.f}: argument", name, shape.__struct_fields__)
     try:
-        arguments = msgspec.convert(given, shape)
+        msgspec.convert(given, shape)
     except msgspec.ValidationError as error:
         raise UserMistake(f"{fault.f}: {error}") from None
-    if sorted(getattr(arguments, "order", nodes)) != sorted(nodes):
+    if sorted(given.get("order", nodes)) != sorted(nodes):
         raise UserMistake(f"{fault.f}: order must hold every node once: {', '.join(nodes)}")
     if kind.check is not None:
         kind.check(given, nodes)

@@ -15,7 +15,7 @@ from cluster.worlds.world import World
 from harness.generator import SECOND_NS, Generatorish, any_of, once, stagger
 from harness.generator import nemesis as on_nemesis
 from harness.history.operation import Operation
-from harness.runner.client import Nemesis
+from harness.runner.client import Nemesis, watchers_of
 from nemesis.fault_arguments import FaultKind
 
 __all__ = ["Composed", "ListedNemesis", "Package", "compose", "random_faults"]
@@ -50,7 +50,8 @@ class Package(msgspec.Struct, frozen=True, kw_only=True):
     """A nemesis and its schedule.
 
     `opening` is one fault, for runs that must have it. `final_generator` undoes the faults before
-    the final reads; `needs` are the abilities that the world must have.
+    the final reads; `needs` are the abilities that the world must have. With `outlasts` the load goes
+    on until the last fault is over.
     """
 
     name: str
@@ -59,6 +60,7 @@ class Package(msgspec.Struct, frozen=True, kw_only=True):
     opening: Generatorish = None
     final_generator: Generatorish = None
     needs: frozenset[str] = frozenset()
+    outlasts: bool = False
 
 
 def random_faults(
@@ -94,6 +96,7 @@ class Composed:
         self._parts = parts
         self._owner = {f: part for part in parts for f in part.fs}
         self.fs = frozenset(self._owner)
+        self.watchers = [see for part in parts for see in watchers_of(part)]
 
     async def setup(self, world: World) -> None:
         """See `Nemesis`."""
@@ -128,4 +131,5 @@ def compose(packages: Sequence[Package], first: Collection[str] = ()) -> Package
             package.final_generator for package in packages if package.final_generator is not None
         ],
         needs=frozenset().union(*[package.needs for package in packages]),
+        outlasts=any(package.outlasts for package in packages),
     )

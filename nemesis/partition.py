@@ -20,24 +20,25 @@ from nemesis.members import configuration_of, members_in
 from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import leader_of, shuffled
 
-__all__ = ["GRUDGES", "PartitionNemesis", "partition"]
+__all__ = ["GRUDGES", "Links", "PartitionNemesis", "between", "partition", "star"]
 
 Links = list[tuple[str, str]]
 
 
-def _between(left: Sequence[str], right: Sequence[str]) -> Links:
+def between(left: Sequence[str], right: Sequence[str]) -> Links:
+    """Return the links between two groups of nodes, in both directions."""
     return [link for a in left for b in right for link in ((a, b), (b, a))]
 
 
 def isolate_one(order: Sequence[str]) -> Links:
     """Cut the first node off from all others."""
-    return _between(order[:1], order[1:])
+    return between(order[:1], order[1:])
 
 
 def halves(order: Sequence[str]) -> Links:
     """Cut a minority off from a majority."""
     middle = len(order) // 2
-    return _between(order[:middle], order[middle:])
+    return between(order[:middle], order[middle:])
 
 
 def one_way(order: Sequence[str]) -> Links:
@@ -54,7 +55,7 @@ def bridge(order: Sequence[str]) -> Links:
     """Leave two halves that are connected only through the first node."""
     rest = order[1:]
     middle = len(rest) // 2
-    return _between(rest[:middle], rest[middle:])
+    return between(rest[:middle], rest[middle:])
 
 
 def majorities_ring(order: Sequence[str]) -> Links:
@@ -71,7 +72,7 @@ def majorities_ring(order: Sequence[str]) -> Links:
 
 def one_link(order: Sequence[str]) -> Links:
     """Cut only the link between the first two nodes."""
-    return _between(order[:1], order[1:2])
+    return between(order[:1], order[1:2])
 
 
 def star(order: Sequence[str]) -> Links:
@@ -82,7 +83,7 @@ def star(order: Sequence[str]) -> Links:
 def minority_third(order: Sequence[str]) -> Links:
     """Cut off less than a third of the nodes, but at least one."""
     count = max(1, (len(order) - 1) // 3)
-    return _between(order[:count], order[count:])
+    return between(order[:count], order[count:])
 
 
 GRUDGES: dict[str, Callable[[Sequence[str]], Links]] = {

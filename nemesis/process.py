@@ -32,6 +32,7 @@ from nemesis.targets import shuffled, targets_of
 __all__ = [
     "CHANGES",
     "ProcessNemesis",
+    "at_once",
     "kill",
     "pause",
     "power",
@@ -90,7 +91,7 @@ class ProcessNemesis(ListedNemesis):
         value = operation.value or {}
         targets = await targets_of(world, value)
         if fault is not None:
-            await _at_once(world, fault, targets)
+            await at_once(world, fault, targets)
             await world.sleep(value.get("duration_ns", 0))
         if fault is None or "duration_ns" in value:
             if operation.f in ("pause", "resume"):
@@ -107,7 +108,7 @@ class ProcessNemesis(ListedNemesis):
         stop = world.power_loss if value.get("power") else world.kill
         changes = {field: value[name] for name, field in CHANGES.items() if name in value}
         for _ in range(value.get("times", 1)):
-            await _at_once(world, stop, targets)
+            await at_once(world, stop, targets)
             await start_all(world, targets, **changes)
             await world.sleep(value.get("pause_ns", 0))
         return operation.completed("info", {**value, "nodes": targets})
@@ -128,7 +129,7 @@ async def start_all(world: World, nodes: Sequence[str], **changes: Any) -> None:
         await world.start(node, **changes)
 
 
-async def _at_once(
+async def at_once(
     world: World, fault: Callable[[str], Awaitable[None]], nodes: Sequence[str]
 ) -> None:
     """Apply `fault` to all `nodes` at the same moment, so that none sees another one fail.

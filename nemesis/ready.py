@@ -13,6 +13,7 @@ from typing import Protocol, cast, runtime_checkable
 from cluster.systems.system import System
 from cluster.worlds.world import World
 from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.run.rejoin import CANNOT_START
 from harness.history.operation import Operation
 from harness.runner.timeouts import RecoveryLimits, recovery_limits
 
@@ -39,6 +40,9 @@ class ReadyChecks(Protocol):
     async def not_ready(self, names: Sequence[str] = ()) -> Mapping[str, str]:
         """Return the nodes (of `names`, else of all) that do not serve, with the reason."""
 
+    def is_given_up(self, node: str) -> bool:
+        """Return whether waiting for a node is in vain: it ends at every start, or its files are damaged."""
+
 
 def _limits(world: World) -> RecoveryLimits:
     first_start_ns = cast("ReadyChecks", world).first_start_ns
@@ -60,6 +64,8 @@ async def until_ready(world: World, names: Sequence[str] = ()) -> Mapping[str, s
     checks = cast("ReadyChecks", world)
     end_ns = world.now_ns() + _limits(world).rejoin_ns
     while (waiting := await checks.not_ready(names)) and world.now_ns() < end_ns:
+        if all(map(checks.is_given_up, waiting)):
+            return dict.fromkeys(waiting, CANNOT_START)
         await world.sleep(_POLL_NS)
     return waiting
 

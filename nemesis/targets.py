@@ -10,9 +10,9 @@ replay hits the same nodes. A scenario file has a list of node names and such wo
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, cast
 
-from cluster.worlds.world import World
+from cluster.worlds.world import Programs, World
 from harness.generator import Context
 from nemesis.members import configuration_of, members_in, voters_in
 from nemesis.ready import ReadyChecks
@@ -30,10 +30,13 @@ def shuffled(context: Context, nodes: Sequence[str]) -> list[str]:
     return [left.pop(context.random.below(len(left))) for _ in nodes]
 
 
-async def leader_of(world: World, group: int = 0) -> str:
-    """Return the running leader of `group` with the highest term, or ``""``."""
+async def leader_of(world: World, group: int = 0, among: Sequence[str] | None = None) -> str:
+    """Return the running leader of `group` with the highest term, or ``""``; only nodes `among` these are asked."""
+    among = world.nodes if among is None else among
+    if "logs" in world.capabilities:
+        return await cast("Programs", world).leader(among)
     best = ("", -1)
-    for node in world.nodes:
+    for node in among:
         if world.running(node):
             state = await world.inspect(node, group)
             if state is not None and state["role"] == "leader" and state["term"] > best[1]:

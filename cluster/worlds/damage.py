@@ -10,6 +10,7 @@ same files.
 from __future__ import annotations
 
 from fnmatch import fnmatchcase
+from itertools import accumulate, pairwise
 from typing import Any, Protocol
 
 from cluster.worlds.errors import WorldFailed
@@ -83,8 +84,11 @@ class Damager:
             )
         draw = Stream("damage", damage.seed)
         chosen: dict[int, None] = {}
+        ends = [0, *accumulate(8 * size for size in sizes.values() if size)]
+        spans = [*pairwise(ends)] if damage.spread else []
         while len(chosen) < damage.count:
-            chosen[draw.below(bits_left)] = None
+            first, end = spans[draw.below(len(spans))] if spans else (0, bits_left)
+            chosen[first + draw.below(end - first)] = None
         flipped = [_locate(sizes, bit) for bit in sorted(chosen)]
         for path, offset, bit in flipped:
             self._tree.flip(path, offset, bit)

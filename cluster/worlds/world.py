@@ -12,10 +12,11 @@ Each world lists its capabilities as words: ``kill power pause cut delay loss cr
 from __future__ import annotations
 
 from collections.abc import Coroutine, Sequence
-from typing import Any, Generic, Literal, Protocol, TypeVar
+from typing import Any, Generic, Literal, Protocol, TypeVar, runtime_checkable
 
 import msgspec
 
+from cluster.ledger import LedgerRecord
 from cluster.requests import CrashOrder, Reply, Request
 from cluster.trace import Event
 
@@ -36,6 +37,7 @@ __all__ = [
     "LinkFault",
     "LinkFaults",
     "Mailbox",
+    "Programs",
     "RealtimeFaults",
     "Reply",
     "Request",
@@ -169,6 +171,7 @@ class FileDamage(msgspec.Struct, frozen=True, kw_only=True):
     `path`, ``swap`` exchanges the whole disk with that of the node `other`. `path` is relative to
     the data directory; ``""`` is all of it; a pattern such as ``kv/*.db`` selects the first match
     in order of names. `seed` determines the bits; none is in the last `spared_bytes` of a file.
+    With `spread` each bit is in a file that is drawn first, a small one as often as a large one.
     """
 
     kind: Literal["flip", "truncate", "keep", "stale", "wipe", "swap"]
@@ -177,6 +180,7 @@ class FileDamage(msgspec.Struct, frozen=True, kw_only=True):
     other: str = ""
     seed: int = 0
     spared_bytes: int = 0
+    spread: bool = False
 
 
 class Limits(msgspec.Struct, frozen=True, kw_only=True):
@@ -297,6 +301,32 @@ class DiskCrashes(Protocol):
         """Return the operation and the file at which an armed crash ended the node, until its next
         start; ``""``: none did.
         """
+
+
+@runtime_checkable
+class Programs(Protocol):
+    """Additional methods of a world with the capability ``logs``, which runs other people's programs.
+
+    Those about disks need the capability ``disk-ledger``.
+    """
+
+    async def launch(self, nodes: Sequence[str]) -> None:
+        """Start the processes of `nodes`, and return when they run."""
+
+    async def leader(self, among: Sequence[str]) -> str:
+        """Return the node of `among` that leads, as the system tells it, or ``""``."""
+
+    def log_end(self, node: str) -> int:
+        """Return the size of a node's log."""
+
+    def log_lines(self, node: str, since: int) -> tuple[list[str], int]:
+        """Return the whole lines of a node's log from the byte `since` on, and where they end."""
+
+    def disk_position(self, node: str) -> int:
+        """Return the number of the newest record in the ledger of a node's disk."""
+
+    def disk_records(self, node: str, since: int) -> list[LedgerRecord]:
+        """Return the records after the number `since`: what the program did on its disk."""
 
 
 class LinkFaults(Protocol):

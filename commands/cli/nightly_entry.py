@@ -130,7 +130,7 @@ def _run_scenario(
             start_time_now(),
             seeds=None,
             budget_s=step.budget_s,
-            jobs=os.cpu_count() or 1,
+            jobs=0,
             stop_at_first=not step.keep_going,
             progress=ignore,
             mode=PLAIN if step.chosen is None else SearchMode(profiles=True, chosen=step.chosen),

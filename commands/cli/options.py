@@ -303,7 +303,7 @@ jobs_option: Final = click.option(
     type=click.IntRange(1, 256),
     default=os.cpu_count() or 1,
     metavar="N",
-    help="Processes for simulated runs (default: one per core).",
+    help="Runs at the same time (default: one per core; in real time, as many as there is room for).",
 )
 
 _SCENARIO_OPTIONS: Final = (

@@ -102,6 +102,9 @@ def print_summary(summary: Mapping[str, Any], *, verbose: bool = False) -> None:
         lines.append(f"  shrink:    {CALLED} shrink {shlex.quote(summary.run)}")
     if summary.valid is True or verbose:
         lines += _wrapped("  faults:    ", faults_phrase([summary]))
+        happened = ", ".join(f"{count:,} {what}" for what, count in summary.happened.items())
+        lines += _wrapped("  rests on:  ", happened)
+        lines += [line for words in summary.never for line in _wrapped("  never:     ", words)]
     lines += _promise(summary, verbose=verbose)
     if verbose:
         lines += _counters(summary)

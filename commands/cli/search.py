@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import secrets
 from pathlib import Path
 from typing import Any
 
 import click
+import msgspec
 from click.core import ParameterSource
 
 from commands.cli.exit_codes import exit_for
@@ -21,7 +23,7 @@ from commands.cli.options import (
     system_option,
     verbose_option,
 )
-from commands.cli.output import finish, print_json
+from commands.cli.output import finish, print_json, print_notice
 from commands.cli.parameter_types import DURATION
 from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
@@ -35,6 +37,7 @@ __all__ = ["command"]
 USUAL_SEEDS = 1000
 REAL_TIME_SEEDS = 20
 """Each of these takes as long as its load."""
+FRESH_SEEDS = 1_000_000
 
 
 @click.command(name="search", cls=WorkloadCommand)
@@ -99,10 +102,10 @@ def command(
 
     Failures are grouped by cause, and the first run of each cause is kept.
 
-    A system (--system) cannot be simulated: its runs take place one after the other, in real
-    time, and those that do not pass are kept. A seed that is unknown runs once more.
+    With --system, WORKLOAD may be left out: seeds take turns at all that the client supports. In
+    real time they run side by side, from a fresh seed on, and those that do not pass are kept.
     """
-    from commands.campaign.run.jobs import run_seeds, runner_of
+    from commands.campaign.run.jobs import run_seeds
     from commands.campaign.search.many_seeds import SearchMode
 
     typed = click.get_current_context().get_parameter_source("seeds") is ParameterSource.COMMANDLINE
@@ -113,24 +116,26 @@ def command(
     if like is not None:
         altered = varied or keep_going or bool(scheduler)
         return _search_like(like, request, seeds=seeds, budget_s=budget_s, altered=altered)
+    scenario, workloads = _scenario(request, wide=wide, mixed=mixed)
     mode = SearchMode(
         steered=steered,
         wide=wide,
         profiles=not wide and request.file is None,
         chosen=frozenset([*request.changes, *(["concurrency"] if request.concurrency else [])]),
         self_check=self_check_percent / 100,
+        workloads=workloads,
     )
-    scenario = _scenario(request, wide=wide, mixed=mixed)
+    if varied and not scenario.simulated:
+        raise UserMistake("--wide and --mixed work in simulation, and not with --system")
+    if not scheduler:  # its workers have worlds of their own
+        prepare_worlds(scenario)
     store, start_time = Store(request.store), start_time_now()
-    side_by_side = runner_of(scenario, store, start_time).side_by_side
-    if (varied and not scenario.simulated) or (scheduler and not side_by_side):
-        raise UserMistake(
-            "--wide, --mixed and --scheduler work in simulation, and not with --system"
-        )
-    prepare_worlds(scenario)
-    usual, what = USUAL_SEEDS, f"searching {scenario.workload}"
+    what = f"searching {', '.join(workloads) or scenario.workload}"
     if not scenario.simulated:
-        usual, what = REAL_TIME_SEEDS, f"{what} on {request.subject.describe_nodes(scenario)}"
+        scenario = _with_first_seed(scenario, request, what)
+    usual = USUAL_SEEDS if scenario.simulated else REAL_TIME_SEEDS
+    if click.get_current_context().get_parameter_source("jobs") is ParameterSource.DEFAULT:
+        jobs = 0
     seeds = seeds or (usual if budget_s is None else None)
     with progress(what, seeds or 0, quiet=request.quiet) as bar:
         summary = run_seeds(
@@ -152,8 +157,18 @@ def command(
     return exit_for(summary.valid, interrupted=summary.interrupted)
 
 
-def _scenario(request: Request, *, wide: bool, mixed: bool) -> Scenario:
-    """Return the scenario to search. Raise UserMistake if the options exclude each other."""
+def _with_first_seed(scenario: Scenario, request: Request, what: str) -> Scenario:
+    """Return `scenario` with a fresh seed unless the user gave one, and print it."""
+    seed = secrets.randbelow(FRESH_SEEDS) if request.seed is None else request.seed
+    if not request.quiet:
+        print_notice(f"{what} on {request.subject.describe_nodes(scenario)}, from --seed {seed} on")
+    return msgspec.structs.replace(scenario, seed=seed)
+
+
+def _scenario(request: Request, *, wide: bool, mixed: bool) -> tuple[Scenario, tuple[str, ...]]:
+    """Return the scenario to search, and its workloads if the request names none. Raise UserMistake if
+    the options exclude each other.
+    """
     from commands.cli.scenarios import scenarios_from
 
     if wide and mixed:
@@ -163,7 +178,24 @@ def _scenario(request: Request, *, wide: bool, mixed: bool) -> Scenario:
         raise UserMistake(f"{flag} has nothing to draw: a --scenario file sets every value")
     if not all(map(request.subject.can_search, request.worlds)):
         raise UserMistake("search works in simulation only; for other worlds use reprise run")
-    return scenarios_from(request, workload=None, worlds=(request.subject.default_world,))[0]
+    subject = request.subject
+    worlds = (subject.default_world,)
+    if request.workload is not None:
+        return scenarios_from(request, workload=None, worlds=worlds)[0], ()
+    unnamed = request.scenario("", worlds[0], 0)
+    unnamed = msgspec.structs.replace(
+        unnamed, **{**subject.usual_size(worlds[0]), **request.changes}
+    )
+    scenarios, mistakes = [], []
+    for workload in subject.workloads(unnamed, prepare_worlds):
+        try:
+            named = msgspec.structs.replace(request, workload=workload)
+            scenarios += scenarios_from(named, workload=None, worlds=worlds)
+        except UserMistake as mistake:  # an option may belong to another workload
+            mistakes.append(mistake)
+    if not scenarios:
+        raise mistakes[0]
+    return scenarios[0], tuple(scenario.workload for scenario in scenarios)
 
 
 def _search_like(

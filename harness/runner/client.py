@@ -9,12 +9,21 @@ operation is recorded as ``info``, and the run counts a harness error. The excep
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from cluster.worlds.world import World
 from harness.history.operation import NEMESIS, Operation
 
-__all__ = ["NO_CLIENT", "Client", "IdleNemesis", "Nemesis", "WrongAnswer", "completion_problems"]
+__all__ = [
+    "NO_CLIENT",
+    "Client",
+    "IdleNemesis",
+    "Nemesis",
+    "WrongAnswer",
+    "completion_problems",
+    "watchers_of",
+]
 
 
 class WrongAnswer(Exception):
@@ -61,6 +70,13 @@ class Nemesis(Protocol):
 
         Called once at the end of every run, even if it failed.
         """
+
+
+def watchers_of(nemesis: Nemesis) -> Sequence[Callable[[Operation], None]]:
+    """Return the functions that `nemesis` wants called with each event of the history: its optional
+    attribute `watchers`.
+    """
+    return getattr(nemesis, "watchers", ())
 
 
 class IdleNemesis:

@@ -32,6 +32,7 @@ from harness.generator import (
 )
 from harness.history.journal import Journal
 from harness.history.operation import NEMESIS, Operation
+from harness.runner.client import watchers_of
 from harness.runner.test import Test
 from harness.runner.trigger_polling import TriggerPoller
 from harness.runner.workers import Workers
@@ -106,6 +107,7 @@ class _Loop:
         self.idle_since_ns = -1
         self.pending_wait_ns = PENDING_WAIT_NS
         self.watching = TriggerPoller(world, test.triggers)
+        self.watchers = [self.watching.record, *watchers_of(test.nemesis)]
         self.instant_ns = -1
         self.instant_items = 0
 
@@ -181,7 +183,8 @@ class _Loop:
         self.context = self.context.busy(now_ns, thread)
         if type(item) is Operation:
             item = self.journal.record(item, now_ns)
-            self.watching.record(item)
+            for see in self.watchers:
+                see(item)
             left = left.update(self.context, item)
         self.generator = left
         self.in_progress[thread] = item
@@ -196,7 +199,8 @@ class _Loop:
         self.context = self.context.freed(now_ns, thread)
         if type(item) is Operation:
             recorded = self.journal.record(item, now_ns)
-            self.watching.record(recorded)
+            for see in self.watchers:
+                see(recorded)
             self.generator = self.generator.update(self.context, recorded)
             if recorded.type == "info" and thread != NEMESIS:
                 self.context = self.context.renumbered(thread)

@@ -109,7 +109,7 @@ def arrange(
     operations of the nemesis; `exact` (see `exact_faults`) sees every event of the run. Each part
     begins when all operations of the previous one have completed.
 
-    With `outlasts` the load ends `AFTER_FAULTS_NS` after the last of the `exact` faults is done, and the
+    With `outlasts` the load ends `AFTER_FAULTS_NS` after the last fault is done, and the
     limit is for their beginning.
     """
     paced = stagger(round(SECOND_NS / rate_hz), workload.generator)
@@ -117,7 +117,7 @@ def arrange(
     limited = time_limit(time_limit_ns, any_of(load, nemesis(faults), exact))
     if outlasts:
         rest = [nemesis(sleep(AFTER_FAULTS_NS)), nemesis(sleep(0))]  # each waits for the one before
-        limited = beside([time_limit(time_limit_ns, exact), *rest], load)
+        limited = beside([time_limit(time_limit_ns, any_of(nemesis(faults), exact)), *rest], load)
     return phases(
         limited,
         nemesis(healing),

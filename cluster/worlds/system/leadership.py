@@ -5,7 +5,7 @@ the leader or wait for a new one.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 
 from cluster.systems.system import System
 from cluster.trace import RoleChanged
@@ -29,38 +29,43 @@ class Leadership:
         self._record = record
         self._known: tuple[str, int] | None = None
         """The last node that led, and its incarnation."""
+        self._newest = ""
         self._ended = False
 
-    async def leader(self) -> str:
-        """Return the name of the leader; ``""`` if no node says that it leads."""
+    async def leader(self, among: Collection[str] | None = None) -> str:
+        """Return the name of the leader; ``""`` if no node, or none `among` these, says that it leads.
+
+        The newest leader is asked first: one that was cut off may still believe that it leads.
+        """
+        asked = self._slots if among is None else among
+        names = sorted(asked, key=lambda name: name != self._newest)
+        nodes = [self._slots[name].node for name in names if self._slots[name].running]
         thread = CallThread()
         try:
-            nodes = [slot.node for slot in self._slots.values() if slot.running]
             async with asyncio.timeout(_TIMEOUT_S):
                 leader = str(await call(thread, self._system.leader, nodes) or "")
         except Exception:  # noqa: BLE001 - during faults nobody may know the leader
             return ""
         finally:
             thread.close()
-        return leader if leader in self._slots else ""
+        return leader if leader in asked else ""
 
     def end(self) -> None:
         """Record nothing more: the nodes are stopped now."""
         self._ended = True
 
-    async def update(self) -> None:
-        """Ask, and record a change."""
-        leader = await self.leader()
-        if self._ended:
-            return
+    async def update(self, among: Collection[str] | None = None) -> str:
+        """Return `leader`, and record a change."""
+        leader = await self.leader(among)
+        if self._ended or (among is not None and not leader):
+            return leader
         now = (leader, len(self._slots[leader].incarnations)) if leader else None
-        before, self._known = self._known, now
-        if now == before:
-            return
-        if before and self._slots[before[0]].running:
+        before, self._known, self._newest = self._known, now, leader or self._newest
+        if now != before and before and self._slots[before[0]].running:
             self._record(role_of(before[0], len(self._slots[before[0]].incarnations), "follower"))
-        if now:
+        if now != before and now:
             self._record(role_of(*now, "leader"))
+        return leader
 
     async def watch(self) -> None:
         """Update again and again, if the system tells who leads."""

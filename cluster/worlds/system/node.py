@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import shlex
+import time
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 
@@ -18,6 +19,11 @@ __all__ = ["Incarnation", "NodeSlot", "matches", "role_of", "started"]
 
 MATCHES_MAX = 20
 """Lines of one node's log that are reported."""
+FAILED_STARTS_MAX = 3
+DAMAGED_START_NS = 5_000_000_000
+"""How long a run waits for a node whose files were damaged."""
+LOG_READ_BYTES = 1 << 18
+"""How much of the end of a log is read at one look."""
 
 
 class Incarnation(msgspec.Struct):
@@ -49,6 +55,11 @@ class NodeSlot:
         """Whether none to the process before did, so that the next fault must wait for this one."""
         self.succeeded_ns = 0
         """CLOCK_MONOTONIC at which the newest request began that succeeded here."""
+        self.failed_starts = 0
+        """How many processes in a row ended by themselves before a request to them succeeded."""
+        self.damaged = False
+        self.began_ns = 0
+        """CLOCK_MONOTONIC at which the newest process began."""
         self.running_version = ""
         """The version of the newest process, see `Node.version`."""
         self.incarnations: list[Incarnation] = []
@@ -61,10 +72,30 @@ class NodeSlot:
     def begin(self) -> int:
         """Begin the next incarnation and return its number."""
         self.running, self.paused, self.intent, self.exit_code = True, False, "", None
-        self.served = False
-        size = self.host.log.stat().st_size if self.host.log.exists() else 0
-        self.incarnations.append(Incarnation(len(self.incarnations) + 1, size))
+        self.served, self.began_ns = False, time.monotonic_ns()
+        self.incarnations.append(Incarnation(len(self.incarnations) + 1, self.log_end()))
         return len(self.incarnations)
+
+    def is_given_up(self, *, may_exit: bool) -> bool:
+        """Return whether waiting for the node is in vain; the program `may_exit` while it waits for peers."""
+        if self.damaged and time.monotonic_ns() > self.began_ns + DAMAGED_START_NS:
+            return True
+        fails = self.failed_starts >= FAILED_STARTS_MAX and not self.served
+        return fails and (self.damaged or not may_exit)
+
+    def log_end(self) -> int:
+        """Return the size of the log."""
+        return self.host.log.stat().st_size if self.host.log.exists() else 0
+
+    def log_lines(self, since: int) -> tuple[list[str], int]:
+        """Return the newest whole lines of the log after the byte `since`, and where they end."""
+        end = self.log_end()
+        if end <= since:
+            return [], since
+        with self.host.log.open("rb") as log:
+            since = log.seek(max(since, end - LOG_READ_BYTES))
+            text, newline, _ = log.read(end - since).rpartition(b"\n")
+        return text.decode(errors="replace").splitlines(), since + len(text + newline)
 
     def keep_command(self, command: Sequence[str], environment: Mapping[str, str]) -> None:
         """Write the command of the newest start into the node's folder."""

@@ -48,27 +48,29 @@ _ABILITIES = {
     "cut-clients",
     "disk-crashes",
     "disk-faults",
+    "disk-ledger",
     "file-faults",
     "kill",
     "limit-disk",
     "limit-files",
     "limits",
+    "logs",
     "pause",
     "power",
 }
-_LACKING = {"ssh": frozenset({"file-faults"})}
+_LACKING = {"ssh": frozenset({"disk-ledger", "file-faults"})}
 """World -> what it cannot do."""
 
 
 def abilities(nodes: int, versions: int = 0, world: str = "local") -> frozenset[str]:
     """Return what the world `world` can do to a program with so many `versions`.
 
-    The links between nodes need more than one; wall clocks can be set wrong on x86-64 only.
+    Links need two nodes, and a minority needs three; wall clocks can be set wrong on x86-64 only.
     """
     upgrades = {"versions"} if versions > 1 else set()
     links = {"cut", "link-faults"} if nodes > 1 else set()
     clocks = {"realtime"} if platform.machine() == "x86_64" else set()
-    able = _ABILITIES | links | clocks | upgrades
+    able = _ABILITIES | links | clocks | upgrades | ({"minority"} if nodes > 2 else set())
     return frozenset(able - _LACKING.get(world, frozenset()))
 
 
@@ -228,6 +230,10 @@ class SystemWorld(WallTimeline):
         asked = [self._slots[name] for name in names or self.nodes]
         return await readiness.not_ready(self.system, asked)
 
+    def is_given_up(self, node: str) -> bool:
+        """See `nemesis.ready.ReadyChecks`."""
+        return self._slots[node].is_given_up(may_exit=self.system.may_exit)
+
     # -- processes ---------------------------------------------------------------------------------
 
     def running(self, node: str) -> bool:
@@ -245,7 +251,20 @@ class SystemWorld(WallTimeline):
         await self.start_together([node], **changes)
 
     async def start_together(self, nodes: Sequence[str], **changes: Any) -> None:
-        """Start `nodes` at the same time, or by their numbers if the system has `in_order`."""
+        """Like `start`, for several nodes."""
+        if all(self._slots[name].running for name in nodes):
+            return
+        await self.launch(nodes, **changes)
+        starved = [slot for slot in self._slots.values() if slot.starved]
+        if self._may_serve():
+            for slot in starved:
+                slot.starved = False
+            await asyncio.gather(
+                *(readiness.let_serve(self.system, slot, self._may_serve) for slot in starved)
+            )
+
+    async def launch(self, nodes: Sequence[str], **changes: Any) -> None:
+        """See `Programs`. They start together, or by their numbers if the system has `in_order`."""
         async with self._starting:
             slots = [one for name, one in self._slots.items() if name in nodes and not one.running]
             if not slots or self._closing:
@@ -259,13 +278,6 @@ class SystemWorld(WallTimeline):
                 for outcome in await asyncio.gather(*launches, return_exceptions=True):
                     if isinstance(outcome, BaseException):
                         raise outcome
-        starved = [slot for slot in self._slots.values() if slot.starved]
-        if self._may_serve():
-            for slot in starved:
-                slot.starved = False
-            await asyncio.gather(
-                *(readiness.let_serve(self.system, slot, self._may_serve) for slot in starved)
-            )
 
     async def _launch_in_order(self, slots: Sequence[NodeSlot], changes: Mapping[str, Any]) -> None:
         """Start each node when the one before is ready.
@@ -319,6 +331,7 @@ class SystemWorld(WallTimeline):
         slot.running, slot.exit_code = False, exit_code
         if slot.host.killed_by is not None:
             slot.intent = "power" if slot.host.killed_by.crash.power else "kill"
+        slot.failed_starts = 0 if slot.served else slot.failed_starts + (not slot.intent)
         incarnation = slot.incarnations[-1]
         incarnation.ended_ns = at_ns - self.start_ns
         tail = log_tail(slot.host.log, incarnation.log_start)
@@ -455,6 +468,7 @@ class SystemWorld(WallTimeline):
         for name in affected:
             await self._slots[name].host.settle()
             if damage.kind != "keep":
+                self._slots[name].damaged = True
                 self._fault(f"disk-{damage.kind}", name)
         return done
 
@@ -496,12 +510,24 @@ class SystemWorld(WallTimeline):
         slot = self._slots[node]
         return SystemConnection(self.system, slot.node, slot.serve)
 
+    async def leader(self, among: Sequence[str]) -> str:
+        """See `Programs`."""
+        return await self._leadership.update(among)
+
+    def log_end(self, node: str) -> int:
+        """See `Programs`."""
+        return self._slots[node].log_end()
+
+    def log_lines(self, node: str, since: int) -> tuple[list[str], int]:
+        """See `Programs`."""
+        return self._slots[node].log_lines(since)
+
     def disk_position(self, node: str) -> int:
-        """Return the number of the newest record in the ledger of a node's disk; hosts of ssh have none."""
+        """See `Programs`."""
         return int(self._hosts.hosts[node].disk.status().newest)
 
     def disk_records(self, node: str, since: int) -> list[LedgerRecord]:
-        """Return the records after the number `since`: what the program did on its disk."""
+        """See `Programs`."""
         return list(self._hosts.hosts[node].disk.ledger(since))
 
     def places(self) -> list[Node]:

@@ -9,11 +9,9 @@ suspected is repeated in a run of its own.
 
 from __future__ import annotations
 
-import re
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from glob import escape
 from itertools import takewhile
 from typing import Any
 
@@ -37,6 +35,7 @@ from harness.history.operation import NEMESIS, Operation
 from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
 from harness.store import RunFolder, Store
 from nemesis.disk_crash import REJOIN
+from nemesis.episodes.crash_points import file_kind
 from nemesis.ready import until_ready
 
 __all__ = [
@@ -77,7 +76,7 @@ def cluster_crashes(
     differs least.
     """
     kinds = Counter(
-        (target, record.operation, _pattern(record.path))
+        (target, record.operation, file_kind(record.path))
         for target, operations in records.items()
         for record in operations
         if record.operation in KINDS
@@ -89,20 +88,6 @@ def cluster_crashes(
         for (target, operation, file), count in rare_first
         if number <= count
     ]
-
-
-def _pattern(path: str) -> str:
-    """Return a pattern for files of the same kind: numbers and other generated names may differ, and only
-    the last part of the path that says something counts.
-    """
-    parts = [
-        re.sub(r"\d+", "*", re.sub(r"(?=\w*\d)[A-Za-z0-9]{10,}", "*", escape(part)))
-        for part in path.split("/")
-    ]
-    first = len(parts) - 1
-    while first > 0 and not re.search(r"\w", parts[first]):
-        first -= 1
-    return "/".join([*(["*"] if first else []), *parts[first:]])
 
 
 def verdict_of(checkers: Mapping[str, Mapping[str, Any]]) -> Valid:

@@ -6,8 +6,9 @@ the folder of the most interesting run.
 
 from __future__ import annotations
 
+import os
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -30,16 +31,15 @@ from commands.campaign.search.many_seeds import (
     fresh_attempt,
     search,
 )
-from commands.campaign.search.parallel_runs import SIMULATED, SeedRunner
-from commands.campaign.search.real_time_runs import RealTimeRuns
+from commands.campaign.search.real_time_runs import RealTimeRuns, newest_passed
 from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.linearizable.compiled import provide_compiler
 from harness.records.coverage_files import Coverage, coverage_file, page_file
-from harness.run_result import Summary
+from harness.run_result import RunResult, Summary
 from harness.scenario import Scenario
 from harness.store import RunFolder, Store, open_run
 
-__all__ = ["command_of", "prepare", "run_seed", "run_seeds", "runner_of", "store_finished"]
+__all__ = ["command_of", "prepare", "run_seed", "run_seeds", "store_finished"]
 
 _SHOWN = (
     "valid", "workload", "world", "seeds", "seeds_unknown", "seeds_not_valid", "causes", "seed",
@@ -73,13 +73,6 @@ def run_seed(
         return store_finished(subject.execute(scenario, folder, reach), folder, reach)
 
 
-def runner_of(scenario: Scenario, store: Store, start_time: str) -> SeedRunner:
-    """Return how a search runs the seeds of `scenario`."""
-    if scenario.simulated:
-        return SIMULATED
-    return RealTimeRuns(partial(run_seed, store=store, start_time=start_time))
-
-
 def run_seeds(
     scenario: Scenario,
     store: Store,
@@ -98,8 +91,8 @@ def run_seeds(
     """Search many seeds, after `prepare`, store the interesting runs, and return the totals, also of an
     interrupted search.
 
-    Seeds that can run side by side do so in `jobs` processes, or on the workers of a `scheduler`; runs
-    are stored here. The summary shows the first run with the verdict of the search. A valid search
+    Seeds run in `jobs` processes (0: as many as this machine carries), or on the workers of a `scheduler`;
+    runs are stored here. The summary shows the first run with the verdict of the search. A valid search
     shows the fresh run that replayed most, or the last if runs cannot be repeated.
     """
 
@@ -107,15 +100,16 @@ def run_seeds(
         folder = store.create(subject_of(scenario.system).run_name(scenario), start_time)
         return store_finished(finish(attempt), folder).run
 
-    runner = runner_of(scenario, store, start_time)
-    if not runner.side_by_side:
-        jobs, scheduler = 1, ""
-    with dask_pool(scheduler, jobs, say) as workers:
+    cores = jobs or os.cpu_count() or 1
+    runner = None
+    if not scenario.simulated:
+        runner = RealTimeRuns(partial(run_seed, start_time=start_time), store)
+    with dask_pool(scheduler, cores, say) as workers:
         found = search(
             scenario,
             seeds=seeds,
             budget_s=budget_s,
-            jobs=jobs,
+            jobs=jobs if runner else cores,
             stop_at_first=stop_at_first,
             progress=progress,
             keep=keep,
@@ -124,10 +118,35 @@ def run_seeds(
             workers=workers,
             runner=runner,
         )
-    if not scenario.simulated:
-        return _summary(found, open_run(Path((found.first or found.briefs[-1]).run)))
-    run = found.first.run if found.first else keep(_most_replayed(scenario, found, mode))
-    return _summed_summary(scenario, found, open_run(Path(run)))
+    if runner is None:
+        run = found.first.run if found.first else keep(_most_replayed(scenario, found, mode))
+        summary = _summed_summary(scenario, found, open_run(Path(run)))
+        tested = [fresh_attempt(scenario, number, mode) for number in range(len(mode.workloads))]
+        others = [finish(one).results for one in tested[: len(found.briefs)] if found.valid is True]
+    else:
+        passed = [one for one in found.briefs if one.valid is True]
+        shown = open_run(Path((found.first or passed[-1]).run))
+        store.point_latest_at(shown.path)
+        summary = _summary(found, shown)
+        kept = [run for run in newest_passed(found.briefs) if run.exists()]
+        others = [open_run(run).read_results() for run in kept]
+    return _passed_summary(scenario, summary, found, others) if found.valid is True else summary
+
+
+def _passed_summary(
+    scenario: Scenario, summary: Summary, found: Search, runs: Sequence[RunResult]
+) -> Summary:
+    """Return `summary` with what all seeds proved and went through; `runs` has one of each workload."""
+    if len(runs) > 1:
+        checkers = {name: one for run in runs for name, one in run.checkers.items()}
+        workloads = ", ".join(sorted(run.workload for run in runs))
+        summary = summary.replace(workload=workloads, checkers=checkers, promise="")
+    happened, never = subject_of(scenario.system).went_through(scenario, found.facts)
+    if happened or never:
+        return summary.replace(
+            facts=found.facts, seeds_with=found.seeds_with, happened=happened, never=never
+        )
+    return summary
 
 
 def _most_replayed(scenario: Scenario, found: Search, mode: SearchMode) -> Attempt:

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from harness.checkers.run.episode_facts import EpisodeFacts
 from harness.checkers.run.exact_faults import ExactFaults
 from harness.checkers.run.named_faults import NamedFaults
 from harness.checkers.run.wall_clocks import WallClocks
@@ -18,8 +19,16 @@ from harness.generator import SECOND_NS, Generatorish, any_of, nemesis, sleep
 from harness.runner.client import Nemesis
 from harness.runner.test import Test, Workload, arrange, exact_faults, triggers_of
 from harness.scenario import ALL_NEMESES, NO_NEMESIS, SURVIVABLE, At, Scenario
-from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES, NEMESIS_CLASSES, OPERATIONS, check_fault
+from nemesis.catalogue import (
+    NEED_NOT_SURVIVE,
+    NEMESES,
+    NEMESIS_CLASSES,
+    check_fault,
+    needs_of_fault,
+)
 from nemesis.disk_crash import REJOIN
+from nemesis.episodes.schedule import EPISODES
+from nemesis.episodes.steps import EPISODE
 from nemesis.exact import ExactNemesis
 from nemesis.last_write import LastWriteNemesis
 from nemesis.membership import MembershipNemesis
@@ -64,6 +73,7 @@ def possible_nemeses(abilities: frozenset[str], options: Mapping[str, Any]) -> l
 
 def expand_groups(named: Iterable[str], possible: list[str]) -> list[str]:
     """Return each of the `named` nemeses once; ``all`` and ``survivable`` stand for `possible` ones."""
+    possible = [name for name in possible if name != EPISODES]
     groups = {
         ALL_NEMESES: possible,
         SURVIVABLE: [name for name in possible if name not in NEED_NOT_SURVIVE],
@@ -116,7 +126,9 @@ def exact_package(scenario: Scenario, nodes: tuple[str, ...]) -> Package:
         nemesis=Composed([make() for make in (*NEMESIS_CLASSES, LastWriteNemesis)]),
         generator=None,
         final_generator=nemesis(ending),
-        needs=frozenset().union(*[OPERATIONS[entry.f] for entry in scenario.faults]),
+        needs=frozenset().union(*map(needs_of_fault, scenario.faults)),
+        # Others must serve while a node is down, so somebody has to ask them.
+        outlasts=any(entry.f == EPISODE or entry.value.get(REJOIN) for entry in scenario.faults),
     )
 
 
@@ -155,8 +167,7 @@ def make_test(
             if scenario.faults
             else [*before_faults, sleep(WARM_UP_NS), faults.generator],
             exact=exact if listed is None else any_of(listed, exact),
-            # Others must serve while a node is down, so somebody has to ask them.
-            outlasts=any(fault.value.get(REJOIN) for fault in scenario.faults),
+            outlasts=faults.outlasts,
             healing=[{"f": "resume"}, faults.final_generator, {"f": "start"}, *after_healing],
             ending=ending,
         ),
@@ -164,6 +175,7 @@ def make_test(
             *workload.checkers,
             *([ExactFaults(scenario.faults)] if scenario.faults else ()),
             *([NamedFaults(strikes)] if strikes else ()),
+            *([EpisodeFacts()] if faults.outlasts else ()),
             *([clocks] if "realtime" in faults.needs else ()),
         ),
         options=workload.options,

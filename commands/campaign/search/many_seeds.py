@@ -13,6 +13,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Sequence
 from collections.abc import Set as AbstractSet
+from contextlib import closing
 from itertools import count
 from math import inf
 from typing import Any
@@ -25,7 +26,6 @@ from commands.campaign.run.places import ignore
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.determinism_check import is_checked
 from commands.campaign.search.parallel_runs import (
-    SIMULATED,
     AttemptResult,
     OutOfTime,
     RunBrief,
@@ -69,7 +69,8 @@ class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True)
 
     `chosen` are the fields of the scenario that the user set; a `wide` search draws the others.
     With `profiles` each seed draws one of `commands.campaign.search.profiles`, unless the scenario
-    names its faults. `self_check` is the fraction of runs that are carried out twice.
+    names its faults. `self_check` is the fraction of runs that are carried out twice. Seeds take
+    turns at the `workloads`, if there are any, in place of the scenario's.
     """
 
     steered: bool = False
@@ -77,6 +78,7 @@ class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True)
     profiles: bool = False
     chosen: AbstractSet[str] = frozenset()
     self_check: float = SELF_CHECK_SHARE
+    workloads: tuple[str, ...] = ()
     said = property(lambda self: self.chosen)  # its old name
 
 
@@ -133,9 +135,7 @@ class _Progress:
     ) -> None:
         self._scenario, self._mode = scenario, mode
         # Seeds that did not start have no brief.
-        done = max(
-            [len(memory.briefs), *(one.seed - scenario.seed + 1 for one in memory.briefs[-1:])]
-        )
+        done = max([len(memory.briefs), *(one.seed - scenario.seed + 1 for one in memory.briefs)])
         self.briefs = list(memory.briefs)
         self.failed = sum(brief.valid is not True for brief in self.briefs)
         self.stops = any(brief.valid is False for brief in self.briefs)
@@ -177,10 +177,12 @@ class _Progress:
 def fresh_attempt(scenario: Scenario, number: int, mode: SearchMode) -> Attempt:
     """Return run `number` of a search of `scenario` that is not steered."""
     seed = scenario.seed + number
+    workload = mode.workloads[seed % len(mode.workloads)] if mode.workloads else scenario.workload
+    scenario = msgspec.structs.replace(scenario, seed=seed, workload=workload)
     if mode.wide or mode.profiles:
         subject = subject_of(scenario.system)
         scenario = subject.draw_settings(scenario, mode.chosen, Tape(seed), wide=mode.wide)
-    return Attempt(number, msgspec.structs.replace(scenario, seed=seed))
+    return Attempt(number, scenario)
 
 
 def search(
@@ -195,7 +197,7 @@ def search(
     mode: SearchMode = PLAIN,
     memory: SearchState = NOTHING_YET,
     workers: Workers | None = None,
-    runner: SeedRunner = SIMULATED,
+    runner: SeedRunner | None = None,
 ) -> Search:
     """Run until `seeds` runs are made, `budget_s` seconds have passed, or a run is invalid.
 
@@ -203,7 +205,7 @@ def search(
 
     `progress(done, not_valid)` is called after each run, `keep(attempt)` for the first run of each
     cause; it returns the run's folder. With a `memory` an earlier search continues. `workers`
-    replace the `jobs` processes of this machine. Ctrl-C ends the search; the result covers the runs
+    replace the `jobs` processes of this machine. A `runner` runs seeds that are not simulated. Ctrl-C ends the search; the result covers the runs
     made so far, if there are any. Raises NotDeterministic, WorkerDied, the errors of an invalid plan,
     and UserMistake if not even one run ended in time.
     """
@@ -214,9 +216,7 @@ def search(
     def over() -> bool:
         if not runs.briefs:
             return False
-        spent_s = time.monotonic() - began_s
-        next_s = 0.0 if runner.interruptible else spent_s / len(runs.briefs)
-        late = budget_s is not None and spent_s + next_s >= budget_s
+        late = runner is None and time.time() >= end_s
         return late or (runs.stops and stop_at_first)
 
     end_s = inf if budget_s is None else time.time() + budget_s - memory.spent_s
@@ -224,23 +224,23 @@ def search(
     def until(attempt: Attempt) -> float:
         return end_s if attempt.number else max(end_s, time.time() + FIRST_RUN_S)
 
-    try:
+    if runner is None:
+        checked = is_checked(mode.self_check)
         results = run_attempts(
-            runs.decide,
-            jobs,
-            is_checked(mode.self_check),
-            until=until,
-            steered=mode.steered,
-            workers=workers,
-            runner=runner,
+            runs.decide, jobs, checked, until=until, steered=mode.steered, workers=workers
         )
-        for reached in () if over() else results:
-            if not reached.failure:
-                memory.remember(runs.record(reached, keep), time.monotonic() - began_s)
-                progress(len(runs.briefs), runs.failed)
-            runner.settle(reached, runs.briefs)
-            if over():
-                break
+    else:
+        results = runner.results(runs.decide, jobs, end_s, workers)
+    try:
+        with closing(results):
+            for reached in () if over() else results:
+                if not reached.failure:
+                    memory.remember(runs.record(reached, keep), time.monotonic() - began_s)
+                    progress(len(runs.briefs), runs.failed)
+                if runner is not None:
+                    runner.settle(reached, runs.briefs)
+                if over():
+                    break
     except OutOfTime:
         if not runs.briefs:
             raise UserMistake(

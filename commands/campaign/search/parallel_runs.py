@@ -1,15 +1,15 @@
 """Carry out the runs of a search on all cores and yield their results in the order of their
 numbers.
 
-`decide` chooses each attempt and sees the results of earlier ones. A `SeedRunner` runs it: `SIMULATED`, or
-`commands.campaign.search.real_time_runs`.
+`decide` chooses each attempt and sees the results of earlier ones. Runs in real time have a
+`SeedRunner` instead (`commands.campaign.search.real_time_runs`).
 """
 
 from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Generator, Sequence
 from concurrent.futures.process import BrokenProcessPool
 from functools import partial
 from math import inf
@@ -27,7 +27,6 @@ from harness.records.cause_groups import cause_of
 from harness.records.coverage import Cell, cells_of
 
 __all__ = [
-    "SIMULATED",
     "AttemptResult",
     "OutOfTime",
     "RunBrief",
@@ -77,57 +76,48 @@ class OutOfTime(Exception):
 
 
 class SeedRunner(Protocol):
-    """How a search runs its seeds."""
+    """Runs the seeds of a search that cannot be simulated, and stores them."""
 
-    side_by_side: bool
-    """Whether several seeds may run at once, in other processes."""
-    interruptible: bool
-    """Whether a run ends when the time is up. If not, it begins only if there is time for it."""
-
-    def carry_out(self, attempt: Attempt, *, checked: bool, until: float) -> AttemptResult:
-        """Run `attempt`; the search ends at `until` (`time.time`). If it is `checked`, and runs
-        repeat exactly, check that this one does.
-        """
-
-    def settle(self, result: AttemptResult, recorded: Sequence[RunBrief]) -> None:
-        """Act on `result`, the last of `recorded` if it counts. The search's own process calls this."""
-
-
-class _SimulatedRuns:
-    """A `SeedRunner` that stores nothing: running an attempt again gives exactly the same run."""
-
-    side_by_side = True
-    interruptible = True
-
-    def carry_out(self, attempt: Attempt, *, checked: bool, until: float) -> AttemptResult:
-        def interrupt() -> None:
-            if time.time() >= until:
-                raise OutOfTime
-
-        began_s = time.process_time()
-        finished = finish(attempt, interrupt)
-        results = finished.results
-        if checked:
-            check_determinism(attempt, finished)
-        plan = {name: drawn for name, drawn in finished.draws.items() if name in PLAN_STREAMS}
-        cells = cells_of(finished.trace)
-        brief = RunBrief(
-            seed=attempt.scenario.seed,
-            valid=results.valid,
-            fingerprint=results.fingerprint,
-            facts=results.facts,
-            cpu_s=time.process_time() - began_s,
-            how=attempt.how,
-            cause=cause_of(results),
-            checked=checked,
-        )
-        return AttemptResult(attempt, brief, cells, plan)
+    def results(
+        self,
+        decide: Callable[[], Attempt | None],
+        jobs: int,
+        end_s: float,
+        workers: Workers | None,
+    ) -> Generator[AttemptResult, None, None]:
+        """Yield the results of attempts until `end_s` (`time.time`), in any order."""
 
     def settle(self, result: AttemptResult, recorded: Sequence[RunBrief]) -> None:
-        """Do nothing."""
+        """Act on `result`, the last of `recorded` if it counts."""
 
 
-SIMULATED: SeedRunner = _SimulatedRuns()
+def _simulate(attempt: Attempt, *, checked: bool, until: float) -> AttemptResult:
+    """Simulate `attempt` and store nothing: running it again gives exactly the same run. If it is
+    `checked`, check that. Raises OutOfTime at `until`.
+    """
+
+    def interrupt() -> None:
+        if time.time() >= until:
+            raise OutOfTime
+
+    began_s = time.process_time()
+    finished = finish(attempt, interrupt)
+    results = finished.results
+    if checked:
+        check_determinism(attempt, finished)
+    plan = {name: drawn for name, drawn in finished.draws.items() if name in PLAN_STREAMS}
+    cells = cells_of(finished.trace)
+    brief = RunBrief(
+        seed=attempt.scenario.seed,
+        valid=results.valid,
+        fingerprint=results.fingerprint,
+        facts=results.facts,
+        cpu_s=time.process_time() - began_s,
+        how=attempt.how,
+        cause=cause_of(results),
+        checked=checked,
+    )
+    return AttemptResult(attempt, brief, cells, plan)
 
 
 def run_attempts(
@@ -138,8 +128,7 @@ def run_attempts(
     until: Callable[[Attempt], float] = lambda _attempt: inf,
     steered: bool = False,
     workers: Workers | None = None,
-    runner: SeedRunner = SIMULATED,
-) -> Iterator[AttemptResult]:
+) -> Generator[AttemptResult, None, None]:
     """Yield the results of attempts in order; `decide` returns the next attempt, None if there are
     no more.
 
@@ -152,13 +141,13 @@ def run_attempts(
     started: deque[tuple[Attempt, Callable[[], AttemptResult]]] = deque()
 
     def run_here(attempt: Attempt) -> AttemptResult:
-        return runner.carry_out(attempt, checked=is_checked(attempt.number), until=until(attempt))
+        return _simulate(attempt, checked=is_checked(attempt.number), until=until(attempt))
 
     def start(attempt: Attempt) -> Callable[[], AttemptResult]:
         if pool is None:
             return partial(run_here, attempt)
         checked = is_checked(attempt.number)
-        return pool.submit(runner.carry_out, attempt, checked=checked, until=until(attempt)).result
+        return pool.submit(_simulate, attempt, checked=checked, until=until(attempt)).result
 
     try:
         while True:

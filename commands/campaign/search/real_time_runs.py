@@ -1,60 +1,130 @@
 """The seeds of a search whose runs take place in real time, and cannot be repeated exactly.
 
-Each run is stored while it runs. Those that did not pass stay, and so does the newest, because
-``latest`` leads there. A seed that is unknown runs once more: a busy machine may have been the cause.
+Each run is stored while it runs. Those that did not pass stay, and so does the newest that passed of each
+workload. A seed that is unknown runs once more: a busy machine may have been the cause. Runs mostly wait, so
+several take place side by side (`commands.campaign.search.seed_hosts`).
 """
 
 from __future__ import annotations
 
 import shutil
 import time
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Generator, Sequence
+from contextlib import closing, suppress
+from pathlib import Path
+from statistics import median
+from typing import Final
+
+import msgspec
 
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.parallel_runs import AttemptResult, RunBrief
+from commands.campaign.search.seed_hosts import seed_hosts
+from commands.campaign.search.worker_process import Workers
 from commands.campaign.systems.repeats import LOST_MAX
 from harness.errors import RunFailed
 from harness.records.cause_groups import cause_of
 from harness.run_result import Summary
-from harness.scenario import Scenario
+from harness.scenario import PROFILE, Scenario
+from harness.store import RunFolder, Store
 
-__all__ = ["RealTimeRuns"]
+__all__ = ["RealTimeRuns", "carry_out", "fitted", "newest_passed"]
+
+BESIDES_LOAD_S: Final = 6.0
+"""How much longer than its load a run takes, until that was measured."""
+LOAD_MIN_S: Final = 3.0
+GRACE: Final = 0.06
+"""The share of the budget after its end at which runs are cut off."""
+
+
+def fitted(scenario: Scenario, left_s: float) -> Scenario | None:
+    """Return `scenario` with a load of at most `left_s`; None if it cannot be that short. Only a kind of
+    run that a search drew is shortened.
+    """
+    if scenario.time_limit_s <= left_s:
+        return scenario
+    if PROFILE not in scenario.options or left_s < LOAD_MIN_S:
+        return None
+    return msgspec.structs.replace(scenario, time_limit_s=round(left_s, 1))
 
 
 class RealTimeRuns:
-    """A `commands.campaign.search.parallel_runs.SeedRunner`; `run` runs and stores a scenario."""
+    """A `commands.campaign.search.parallel_runs.SeedRunner`; `run` runs a scenario and stores it in a store."""
 
-    side_by_side = False
-    interruptible = False
-
-    def __init__(self, run: Callable[[Scenario], Summary]) -> None:
+    def __init__(self, run: Callable[[Scenario, Store], Summary], store: Store) -> None:
         self._run = run
+        self._store = store
         self._lost = 0
 
-    def carry_out(self, attempt: Attempt, *, checked: bool, until: float) -> AttemptResult:
-        """See `SeedRunner`. A second run, if there is time for it, replaces one that is unknown."""
-        scenario, began_s = attempt.scenario, time.time()
-        try:
-            found = self._run(scenario)
-        except RunFailed as failure:
-            lost = RunBrief(scenario.seed, "unknown", "", {}, 0.0)
-            return AttemptResult(attempt, lost, [], {}, failure=str(failure))
-        now_s = time.time()
-        if found.valid == "unknown" and now_s + (now_s - began_s) <= until:
-            with suppress(RunFailed):
-                first, found = found, self._run(scenario)
-                shutil.rmtree(first.run, ignore_errors=True)
-        brief = RunBrief(
-            scenario.seed, found.valid, "", {}, 0.0, cause=cause_of(found), run=found.run
-        )
-        return AttemptResult(attempt, brief, [], {})
+    def results(
+        self,
+        decide: Callable[[], Attempt | None],
+        jobs: int,
+        end_s: float,
+        workers: Workers | None,
+    ) -> Generator[AttemptResult, None, None]:
+        """Yield the results of attempts as they end. They run `jobs` at a time (0: as many as this machine
+        has room for), or on `workers`.
+
+        An attempt begins only if there is time for it until `end_s` (`time.time`), and is cut off soon
+        after that. Neither holds for the first of a search.
+        """
+        cut_s = end_s + GRACE * (end_s - time.time())
+        besides_s: list[float] = []
+        began: dict[int, float] = {}
+        attempt = decide()
+        has_result = attempt is not None and attempt.number > 0
+        with closing(seed_hosts(self._run, self._store, jobs, workers)) as hosts:
+            while attempt is not None or hosts.running:
+                if attempt is not None and hosts.has_room():
+                    left_s = end_s - time.time() - median(besides_s or [BESIDES_LOAD_S])
+                    if not attempt.number:
+                        left_s = max(left_s, LOAD_MIN_S)
+                    first = None if attempt.number else attempt.scenario
+                    if scenario := fitted(attempt.scenario, left_s) or first:
+                        began[attempt.number] = time.time()
+                        timed = msgspec.structs.replace(attempt, scenario=scenario)
+                        hosts.start(carry_out, timed, end_s)
+                    attempt = None if scenario is None else decide()
+                for result in hosts.ended():
+                    took_s = time.time() - began[result.attempt.number]
+                    besides_s.append(took_s - result.attempt.scenario.time_limit_s)
+                    has_result = has_result or not result.failure
+                    yield result
+                if has_result and time.time() > cut_s:
+                    return
 
     def settle(self, result: AttemptResult, recorded: Sequence[RunBrief]) -> None:
         """See `SeedRunner`. Raises RunFailed if the first run did not start, or `LOST_MAX` did not."""
         if result.failure:
             self._lost += 1
-            if not recorded or self._lost == LOST_MAX:
+            if not result.attempt.number or self._lost >= max(LOST_MAX, len(recorded) // 10):
                 raise RunFailed(result.failure)
-        elif len(recorded) > 1 and recorded[-2].valid is True:
-            shutil.rmtree(recorded[-2].run, ignore_errors=True)
+        elif result.brief.valid is True:
+            for run in {*newest_passed(recorded[:-1])} - {*newest_passed(recorded)}:
+                self._store.remove(RunFolder(run))
+
+
+def newest_passed(briefs: Sequence[RunBrief]) -> list[Path]:
+    """Return the folder of the newest run that passed, for each workload."""
+    runs = [Path(brief.run) for brief in briefs if brief.valid is True]
+    return [*{run.parent: run for run in runs}.values()]
+
+
+def carry_out(run: Callable[[Scenario], Summary], attempt: Attempt, until: float) -> AttemptResult:
+    """Run `attempt`. A second run, if there is time for it until `until`, replaces one that is unknown."""
+    scenario, began_s = attempt.scenario, time.time()
+    try:
+        found = run(scenario)
+    except RunFailed as failure:
+        lost = RunBrief(scenario.seed, "unknown", "", {}, 0.0)
+        return AttemptResult(attempt, lost, [], {}, failure=str(failure))
+    now_s = time.time()
+    if found.valid == "unknown" and now_s + (now_s - began_s) <= until:
+        with suppress(RunFailed):
+            first, found = found, run(scenario)
+            shutil.rmtree(first.run, ignore_errors=True)
+    brief = RunBrief(
+        scenario.seed, found.valid, "", found.facts, 0.0, cause=cause_of(found), run=found.run
+    )
+    return AttemptResult(attempt, brief, [], {})

@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule
 from harness.scenario import At, FaultEntry
+from nemesis.episodes.steps import with_fewer_steps
 from workloads.exact import ExactStep
 
 __all__ = ["LAST", "PASSES", "Pass", "Sweep", "singles_left_out", "with_seeds"]
@@ -149,6 +150,10 @@ def plainer_faults(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
     the simplest partition.
     """
     for position, fault in enumerate(schedule.faults):
+        for shorter in with_fewer_steps(fault.value):
+            yield replace(
+                schedule, faults=_put(schedule.faults, position, replace(fault, value=shorter))
+            )
         for name, values in LOWER.items():
             now = fault.value.get(name)
             for value in values:

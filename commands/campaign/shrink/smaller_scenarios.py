@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
+from nemesis.episodes.steps import with_fewer_steps
 
 __all__ = ["smaller_scenarios"]
 
@@ -40,6 +41,11 @@ def smaller_scenarios(scenario: Scenario) -> Iterator[Scenario]:
         if shorter.time_limit_s < SHORTER * scenario.time_limit_s:
             yield shorter
     yield from _with_fewer_faults(scenario)
+    for place, fault in enumerate(scenario.faults):
+        for value in with_fewer_steps(fault.value):
+            faults = [*scenario.faults]
+            faults[place] = msgspec.structs.replace(fault, value=value)
+            yield msgspec.structs.replace(scenario, faults=faults)
     for clients in (scenario.nodes, (scenario.nodes + scenario.concurrency) // 2):
         if clients < scenario.concurrency:
             yield msgspec.structs.replace(scenario, concurrency=clients)

@@ -248,8 +248,10 @@ def _why_nothing(shrinking: _Shrinking, run: RunFolder) -> str:
 
 
 def _size(scenario: Scenario) -> dict[str, float]:
+    steps = sum(len(fault.value.get("steps", ())) for fault in scenario.faults)
     return {
         "faults": len(scenario.faults),
+        **({"steps": steps} if steps else {}),
         "seconds": scenario.time_limit_s,
         "clients": scenario.concurrency,
         "operations": round(scenario.rate * scenario.time_limit_s),

@@ -103,6 +103,16 @@ class Subject(Protocol):
         """Return whether many seeds may be run in `world`."""
         return True
 
+    def workloads(self, scenario: Scenario, prepare: Callable[[Scenario], None]) -> list[str]:
+        """Return the workloads of a search that names none; `prepare` makes the world of a scenario ready."""
+        raise UserMistake("no workload: name one, or give --scenario")
+
+    def went_through(
+        self, scenario: Scenario, facts: Mapping[str, Any]
+    ) -> tuple[dict[str, int], list[str]]:
+        """Return what a search with these summed facts went through, and what never happened in it."""
+        return {}, []
+
     def draw_settings(
         self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool
     ) -> Scenario:

@@ -4,12 +4,14 @@ by repeats. Its default faults and their pace are in `commands.campaign.systems.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from collections.abc import Set as AbstractSet
 from pathlib import Path
 from typing import Any, Final
 
 from cluster.systems.placeholders import NAMES
 from cluster.worlds.ssh.addresses import SshAccess
+from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import Needs, Say, prepared_image
 from commands.campaign.shrink.statistical import describe_shrunk, shrink_system
@@ -18,6 +20,7 @@ from commands.campaign.systems.catalogue import absolute_paths, load_system
 from commands.campaign.systems.execution import check_system, execute_system, unknown_placeholders
 from commands.campaign.systems.faults import system_faults
 from commands.campaign.systems.images import image_source
+from commands.campaign.systems.kinds_of_run import draw_kind
 from commands.campaign.systems.plan import system_with_options
 from commands.campaign.systems.repeats import (
     TIMES,
@@ -26,6 +29,8 @@ from commands.campaign.systems.repeats import (
     recorded_failure,
     repeat_failure,
 )
+from commands.campaign.systems.supported_workloads import supported_workloads
+from commands.campaign.systems.went_through import went_through
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 from harness.store import RunFolder, folder_name, open_run
@@ -113,6 +118,19 @@ class SystemUnderTest(Subject):
         from commands.campaign.systems.simulation import simulate_system  # noqa: PLC0415 - needs Linux
 
         return simulate_system(scenario, **more)
+
+    def workloads(self, scenario: Scenario, prepare: Callable[[Scenario], None]) -> list[str]:
+        return supported_workloads(scenario, prepare)
+
+    def went_through(
+        self, scenario: Scenario, facts: Mapping[str, Any]
+    ) -> tuple[dict[str, int], list[str]]:
+        return went_through(facts, load_system(self._name), scenario.nodes)
+
+    def draw_settings(
+        self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool
+    ) -> Scenario:
+        return draw_kind(scenario, load_system(self._name), chosen, tape.stream("kind of run"))
 
     def replay(self, job: Job, times: int | None) -> Conclusion:
         failure = _prepared_failure(job)

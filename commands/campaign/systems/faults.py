@@ -18,9 +18,12 @@ from commands.campaign.run.shared_plan import (
     with_ending,
 )
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
+from harness.errors import UserMistake
 from harness.runner.client import Nemesis
-from harness.scenario import NO_NEMESIS, Scenario
+from harness.scenario import NO_NEMESIS, PROFILE, Scenario
 from nemesis.catalogue import NEMESES, REFERENCE_ONLY, strikes_of
+from nemesis.episodes.schedule import EPISODES, Scope
+from nemesis.episodes.steps import VERBS
 from nemesis.fault_arguments import check_word
 from nemesis.package import Package
 from nemesis.upgrade import UpgradeNemesis
@@ -31,6 +34,14 @@ INTERVALS_S = {"kill": 2.0, "power": 2.0, "pause": 2.0, "partition": 2.0, "upgra
 """The pace of the default faults (`System.faults`): the mean seconds between two faults of each nemesis.
 Other nemeses keep their own pace; the option ``interval_s`` sets one for all.
 """
+
+_VERBS = {
+    **{name: name for name in ("kill", "power", "pause", "damage")},
+    "partition": "cut",
+    "packet": "slow-links",
+    "realtime": "jump-clock",
+}
+"""Nemesis -> the verb of episodes that makes its kind of fault."""
 
 
 class SystemFaults(msgspec.Struct, frozen=True):
@@ -51,9 +62,27 @@ def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> Syste
         return SystemFaults(names, with_ending([exact_package(scenario, nodes)], ending), {})
     own = {"nodes": nodes, "versions": tuple(system.versions)}
     options = {"disk_paths": ("",), **scenario.options, **own}
-    strikes = {name: strikes_of(name, options) for name in scenario.nemesis if name in names}
+    if EPISODES in names:
+        options["scope"], names = _scope(scenario, system, names), [EPISODES]
+    named = () if PROFILE in options and EPISODES in names else scenario.nemesis
+    strikes = {name: strikes_of(name, options) for name in named if name in names}
     package = with_ending(random_packages(names, options, INTERVALS_S), ending, first=strikes)
     return SystemFaults(names, package, strikes)
+
+
+def _scope(scenario: Scenario, system: System, names: Collection[str]) -> Scope:
+    """Return what episodes may do: what the nemeses do that are named beside them, or else the system's own."""
+    able = abilities(scenario.nodes, world=scenario.world)
+    allowed = [name for name in names if name != EPISODES] or system.faults
+    verbs = [verb for name, verb in _VERBS.items() if name in allowed]
+    kind = type(system)
+    return Scope(
+        nodes=node_names(scenario.nodes),
+        verbs=tuple(verb for verb in [*verbs, "arm"] if VERBS[verb].needs in able),
+        maintenance=tuple(system.maintenance),
+        tells_leader=kind.leader is not System.leader,
+        starts_in_parts=kind.recover is System.recover and not system.in_order,
+    )
 
 
 def check_faults(
@@ -76,7 +105,7 @@ def check_faults(
                 f"they need {', '.join(lacking)}"
             )
         return []
-    about = {"nodes": node_names(scenario.nodes)}
+    about = {"nodes": node_names(scenario.nodes), "scope": Scope(nodes=(), verbs=())}
     possible = [name for name in possible_nemeses(able, about) if name not in REFERENCE_ONLY]
     if not scenario.nemesis:
         for name in usual:
@@ -92,10 +121,17 @@ def check_faults(
             )
             if scenario.nodes == 1 and {"cut", "link-faults"} & set(lacking):
                 reason = "it needs two nodes or more"
+            if "minority" in lacking:
+                reason = "it needs three nodes or more"
             if VERSIONS in lacking:
                 reason += " (-o versions=old=PROGRAM,new=PROGRAM)"
             raise UnsupportedByWorld(
                 f"nemesis {name}: {reason}; {scenario.system} with {scenario.nodes} "
                 f"{'node' if scenario.nodes == 1 else 'nodes'} can have: {', '.join(possible)}"
+            )
+    for name in named if EPISODES in scenario.nemesis else ():
+        if name in scenario.nemesis and name not in (EPISODES, *_VERBS):
+            raise UserMistake(
+                f"nemesis {name}: episodes cannot be made of it; they can of: {', '.join(_VERBS)}"
             )
     return named

@@ -24,7 +24,7 @@ from harness.errors import UserMistake
 from harness.generator import NOTHING, SECOND_NS, sleep
 from harness.runner.test import OVERTIME_NS
 from harness.runner.timeouts import ClientTimeouts, final_timeout_ns, recovery_limits
-from harness.scenario import SECONDS_MAX, Scenario
+from harness.scenario import PROFILE, SECONDS_MAX, Scenario
 from nemesis.ready import AWAIT_SERVICE, ReadyNemesis
 from workloads.catalogue import WORKLOADS
 from workloads.on_systems import Clients, OnSystem, on_system, variant_for
@@ -56,7 +56,7 @@ TIMES: dict[str, Any] = {
 }
 """Attributes of a system that an option changes for one run, with their types."""
 
-OPTIONS = ("interval_s",)
+OPTIONS = ("interval_s", PROFILE)
 """Options of the cluster that other systems have as well."""
 
 
@@ -137,7 +137,9 @@ def plan_system(
         faults.package,
         nodes=node_names(scenario.nodes),
         strikes=faults.strikes,
-        clocks=WallClocks(jump_needed=len(faults.names) <= 1, readable=False),
+        clocks=WallClocks(
+            jump_needed=len(faults.names) <= 1 and not faults.package.outlasts, readable=False
+        ),
         before_faults=[{"f": AWAIT_SERVICE}],
         after_healing=[{"f": CATCH_UP}, settle],
     )

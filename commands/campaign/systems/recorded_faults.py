@@ -72,6 +72,8 @@ def _fault(
         target, order = value.pop("target"), value.pop("order")
         role = target in _ROLES and scenario.nodes > 1 and bool(leaders)
         targets = [target] if role else _nodes_hit(history, position) or order[:1]
+    if "steps" in value:  # with the crash points that the episode chose
+        value["steps"] = _list(_completion(history, position), "steps") or value["steps"]
     if "around_leader" in value:
         value["around_leader"] |= _first_led(history, position, leaders)
     # The load may have ended while the fault waited for its turn.

@@ -4,8 +4,8 @@ A value is inserted once and removed at most once; both operations are in one li
 pairing narrows the times: an insertion has taken effect when its value was removed, and a removal
 cannot take effect before the insertion was called. A value that stays gets a removal after
 everything. A crashed insertion counts if its value was removed. A crashed removal may have removed
-any value that stayed, so a key with both can be valid, but an invalid result is not certain and the
-monitor does not apply.
+any value that stayed: the earliest ones are tried with the values that were inserted first. So a key with
+both can be valid, but an invalid result is not certain and the monitor does not apply.
 """
 
 from __future__ import annotations
@@ -85,7 +85,13 @@ def pair_operations(calls: Calls) -> Values:
     uncertain = no_keys(calls.keys)
     uncertain[key[stays]] = True
     has_crashed_removal = no_keys(calls.keys)
-    has_crashed_removal[calls.key[~inserting & ~definite]] = True
+    crashed = ~inserting & ~definite
+    has_crashed_removal[calls.key[crashed]] = True
+    for one in np.flatnonzero(uncertain & has_crashed_removal):
+        called = np.sort(calls.called[crashed & (calls.key == one)])
+        staying = np.flatnonzero(stays & (key == one))
+        oldest = staying[np.argsort(calls.returned[first[staying]])][: len(called)]
+        taken[oldest] = called[: len(oldest)]
     empty = np.flatnonzero(~inserting & definite & (calls.value == NIL) & applies[calls.key])
     return Values(
         applies=applies,

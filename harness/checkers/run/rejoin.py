@@ -17,7 +17,10 @@ from harness.checkers.raft.replica_state import is_disk_fault, is_file_damage
 from harness.checkers.run.availability import CATCH_UP
 from harness.history.operation import NEMESIS, Operation
 
-__all__ = ["Rejoin", "broken_nodes", "damaged_nodes"]
+__all__ = ["CANNOT_START", "Rejoin", "broken_nodes", "damaged_nodes"]
+
+CANNOT_START = "it fails at every start"
+"""The reason for a node that the run stopped waiting for before the limit."""
 
 _SECOND_NS = 1_000_000_000
 
@@ -68,8 +71,8 @@ class Rejoin:
             for node, reason in waiting.items():
                 if node not in down:
                     after = _after(operation, crashed.get(node, ""))
-                    what = f"{node} does not serve again within {self._limit_s:.0f} s {after}: {reason}"
-                    yield operation, node, what
+                    limit = "" if reason == CANNOT_START else f" within {self._limit_s:.0f} s"
+                    yield operation, node, f"{node} does not serve again{limit} {after}: {reason}"
             down |= {*waiting}
 
 

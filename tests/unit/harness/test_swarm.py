@@ -57,7 +57,7 @@ def test_all_and_survivable_are_as_far_as_the_world_can() -> None:
     for world in ("sim", "local"):
         able = {
             name for name, make in NEMESES.items()
-            if make({"nodes": ("n1",), "opcode": 1}).needs <= CAPABILITIES[world]
+            if make({"nodes": ("n1",), "opcode": 1}).needs <= CAPABILITIES[world] and name != "episodes"
         }  # fmt: skip
         for word, wanted in (("all", able), ("survivable", able - NEED_NOT_SURVIVE)):
             seeds = [plan(word, seed=seed, world=world).drawn["nemesis"] for seed in range(40)]

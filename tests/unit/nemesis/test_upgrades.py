@@ -42,6 +42,9 @@ class World:
     def running(self, _node: str) -> bool:
         return True
 
+    def is_given_up(self, _node: str) -> bool:
+        return False
+
     def version_of(self, node: str) -> str:
         return self.runs[node]
 

@@ -11,7 +11,8 @@ from commands.campaign.run import jobs
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.many_seeds import SearchState
 from commands.campaign.search.parallel_runs import RunBrief
-from commands.campaign.search.real_time_runs import RealTimeRuns
+from commands.campaign.search.real_time_runs import carry_out, fitted
+from commands.campaign.search.seed_hosts import idle_share
 from commands.cli import main
 from commands.cli.output import cause_lines
 from harness.errors import RunFailed
@@ -66,11 +67,11 @@ def test_a_search_ends_with_the_first_failure(found: Any) -> None:
 
     assert (summary["valid"], summary["seed"], summary["seeds"]) == (False, 8, 4)
     assert (summary["seeds_not_valid"], summary["seeds_unknown"]) == ([6, 8], 1)
-    assert kept == [6, 8]
+    assert kept == [6, 7, 8]
 
 
 def test_a_search_can_go_on(found: Any) -> None:
-    """The first failure is shown; the newest run is kept, because `latest` leads there."""
+    """The first failure is shown; the newest run that passed is kept too."""
     summary, kept = found(False, True, False, True, stop_at_first=False)
 
     assert (summary["seed"], summary["seeds"], kept) == (5, 4, [5, 7, 8])
@@ -86,7 +87,7 @@ def test_an_interrupted_search_continues_with_the_next_seed(found: Any) -> None:
 
     summary, kept = found(True, False, "Ctrl-C", **how)
     assert (summary["seed"], summary["seeds"], summary["seeds_not_valid"]) == (8, 4, [5, 8])
-    assert (summary["wall_s"] >= 3.0, kept) == (True, [5, 8])
+    assert (summary["wall_s"] >= 3.0, kept) == (True, [5, 7, 8])
 
     for over in ({"stop_at_first": True}, {"budget_s": 3.0}):
         summary, _ = found(**{**how, **over})
@@ -109,11 +110,11 @@ def test_what_needs_the_simulation_is_refused(capsys: pytest.CaptureFixture[str]
 
 
 def test_a_seed_that_is_unknown_runs_once_more(found: Any) -> None:
-    """The second verdict counts, and only the second run is kept."""
+    """The second verdict counts, and only the second run of a seed is kept."""
     summary, kept = found("unknown", True, "unknown", False, seeds=2)
 
     assert (summary["valid"], summary["seeds"], summary["seeds_unknown"]) == (False, 2, 0)
-    assert (summary["seed"], kept) == (6, [6])
+    assert (summary["seed"], kept) == (6, [5, 6])
 
 
 def test_a_seed_stays_unknown_if_its_second_run_does_not_start(found: Any) -> None:
@@ -126,9 +127,26 @@ def test_a_seed_stays_unknown_if_its_second_run_does_not_start(found: Any) -> No
 def test_no_seed_runs_again_after_the_budget() -> None:
     """A night would otherwise have to end the search by force."""
     verdicts: list[Any] = [True, "unknown"]
-    runner = RealTimeRuns(lambda _: Summary.of({"valid": verdicts.pop(), "checkers": {}}))
 
-    assert runner.carry_out(Attempt(1, SCENARIO), checked=False, until=0.0).brief.valid == "unknown"
+    def run(_: Scenario) -> Summary:
+        return Summary.of({"valid": verdicts.pop(), "checkers": {}})
+
+    assert carry_out(run, Attempt(1, SCENARIO), 0.0).brief.valid == "unknown"
+
+
+def test_only_a_drawn_kind_of_run_is_shortened_to_fit_the_budget() -> None:
+    """Faults that the user named or listed need the time that the scenario gives them."""
+    drawn = Scenario(workload="set", time_limit_s=15, options={"profile": "episodes"})
+
+    assert [
+        fitted(drawn, left_s) and fitted(drawn, left_s).time_limit_s for left_s in (20, 7, 1)
+    ] == [15, 7, None]
+    assert fitted(SCENARIO, 7) is None
+
+
+def test_the_idle_share_leaves_out_what_others_use_and_the_wait_for_disks() -> None:
+    """The columns are user, nice, system, idle, iowait, irq, softirq and steal."""
+    assert idle_share("cpu 5 0 0 5 0 0 0 0 0 0", "cpu 25 20 10 35 10 0 0 10 7 0") == 0.3
 
 
 @pytest.mark.parametrize(("passed", "valid"), [(98, "unknown"), (99, True)])
@@ -159,13 +177,6 @@ def test_many_failures_do_not_hide_the_causes_of_unknown_seeds() -> None:
 
     assert "stimuli: unknown" in lines[-2]
     assert lines[-1].strip() == "and 2 more causes"
-
-
-def test_seeds_in_real_time_run_in_this_process(found: Any) -> None:
-    """A night passes its jobs and its scheduler to every search; this address would be refused."""
-    summary, _ = found(True, True, jobs=4, scheduler="no address")
-
-    assert (summary["valid"], summary["seeds"]) == (True, 2)
 
 
 def test_seeds_that_did_not_start_are_not_run_after_an_interruption(found: Any) -> None:

@@ -1,0 +1,89 @@
+"""The kind of run that each seed of a system's search is. Nothing is run here.
+
+Kinds follow each other in a fixed round, so that a search of few seeds has the important ones. Rate,
+clients, values and the system's own safe settings are drawn. What the user chose stays.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from collections.abc import Set as AbstractSet
+from typing import Any, Final, TypeVar
+
+import msgspec
+
+from cluster.systems.system import System
+from cluster.worlds.tape import Stream
+from harness.scenario import ALL_NEMESES, NO_NEMESIS, PROFILE, SURVIVABLE, Scenario
+from nemesis.episodes.schedule import EPISODES
+
+__all__ = ["CLUSTER_ROUND", "SINGLE_ROUND", "draw_kind"]
+
+Item = TypeVar("Item")
+
+CLUSTER_ROUND: Final = (
+    EPISODES, "one node", EPISODES, "full speed", EPISODES, "dense", EPISODES,
+    "more nodes", EPISODES, "one node", EPISODES, "quiet", EPISODES,
+)  # fmt: skip
+SINGLE_ROUND: Final = (EPISODES, "full speed", EPISODES, "dense", "full speed", EPISODES, "quiet")
+"""For programs that are no cluster. The lengths are primes, so that each workload meets each kind."""
+
+RATES_HZ: Final = (100.0, 300.0, 300.0, 1000.0)
+FULL_SPEED_HZ: Final = 5000.0
+LARGE_VALUES_HZ: Final = 100.0
+"""The highest rate with large values."""
+VALUE_BYTES: Final = (4096, 32768)
+
+
+def draw_kind(
+    scenario: Scenario, system: type[System], chosen: AbstractSet[str], draw: Stream
+) -> Scenario:
+    """Return `scenario` as the kind of run that its seed stands for; the fields `chosen` and its options stay.
+
+    Nemeses that are named one by one strike in every seed, as they are; so do those of an upgrade.
+    """
+    if scenario.faults:
+        return scenario
+
+    def pick(choices: Sequence[Item]) -> Item:
+        return choices[draw.below(len(choices))]
+
+    kinds = CLUSTER_ROUND if scenario.nodes > 1 else SINGLE_ROUND
+    kind = kinds[scenario.seed % len(kinds)]
+    upgrades = len(system.versions) > 1 or "versions" in scenario.options
+    if upgrades or {*scenario.nemesis} - {ALL_NEMESES, SURVIVABLE}:
+        kind = "as named"
+    sizes = {"one node": 1, "more nodes": max([scenario.nodes, *system.sizes])}
+    nodes = sizes.get(kind, scenario.nodes)
+    wrong_size = "nodes" in chosen or nodes not in system.sizes or nodes == scenario.nodes
+    if (kind in sizes and wrong_size) or (kind == "full speed" and scenario.nemesis):
+        kind, nodes = EPISODES, scenario.nodes
+    fields: dict[str, Any] = {
+        "nodes": nodes,
+        "concurrency": max(3, nodes) * pick((2, 3, 4)),
+        "rate": pick(RATES_HZ),
+        "time_limit_s": 15.0 if nodes > 1 else 10.0,
+        **{
+            "as named": {"rate": scenario.rate, "time_limit_s": scenario.time_limit_s},
+            "dense": {"rate": scenario.rate, "time_limit_s": scenario.time_limit_s},
+            "full speed": {
+                "rate": FULL_SPEED_HZ,
+                "time_limit_s": 6.0,
+                "concurrency": pick((10, 20)),
+            },
+            "quiet": {"rate": pick((5.0, 20.0)), "time_limit_s": 40.0},
+        }.get(kind, {}),
+    }
+    options: dict[str, Any] = {name: pick(values) for name, values in system.draws.items()}
+    load = pick(("", "", "", "large values", "slow operations"))
+    if load == "large values" and kind != "full speed":
+        options["value_bytes"] = pick(VALUE_BYTES)
+        fields["rate"] = min(fields["rate"], LARGE_VALUES_HZ)
+    elif load == "slow operations":
+        options["slow"] = True
+    fields = {name: value for name, value in fields.items() if name not in chosen}
+    if kind != "as named":
+        options[PROFILE] = kind
+        nemesis = {"dense": scenario.nemesis, "full speed": [NO_NEMESIS]}
+        fields["nemesis"] = nemesis.get(kind, [EPISODES, *scenario.nemesis])
+    return msgspec.structs.replace(scenario, **fields, options={**options, **scenario.options})

@@ -1,0 +1,134 @@
+"""Learn the steps of any program from what it does to its disk and writes to its log, and choose one
+at which to crash it. Pure.
+
+A step is a kind of operation on a kind of file, or a kind of log line. It is learned for the *phase* in
+which it happened (under load, at a start, in a maintenance operation), and chosen only for that phase,
+where it can come again. Rare steps are where snapshots are made and logs are cut, so they come first.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterable
+from glob import escape
+from typing import Final, get_args
+
+import msgspec
+
+from cluster.ledger import LedgerRecord
+from cluster.worlds.tape import Stream
+from cluster.worlds.world import DiskOperation
+
+__all__ = ["LOAD", "LOG", "REJOIN", "START", "CrashPoint", "LearnedSteps", "file_kind", "line_kind"]
+
+LOAD: Final = "load"
+START: Final = "start"
+REJOIN: Final = "rejoin"
+"""The phase of a node that comes back without a restart."""
+LOG: Final = "log"
+"""Stands in place of an operation on the disk for a line of the log."""
+
+LINE_WORDS: Final = 12
+"""So many words tell the kind of a line."""
+NUMBER_MAX: Final = 6
+SOON_NS: Final = 2_000_000_000
+"""A crash comes at one of the first occurrences of its step; under load, at one that comes so soon."""
+_OPERATIONS: Final = frozenset(get_args(DiskOperation))
+
+Step = tuple[str, str]
+"""An operation and a pattern for its files, or `LOG` and a regular expression."""
+
+
+def file_kind(path: str) -> str:
+    """Return a pattern for files of the same kind: numbers and other generated names may differ, and only
+    the last part of the path that says something counts.
+    """
+    parts = [
+        re.sub(r"\d+", "*", re.sub(r"(?=\w*\d)[A-Za-z0-9]{10,}", "*", escape(part)))
+        for part in path.split("/")
+    ]
+    first = len(parts) - 1
+    while first > 0 and not re.search(r"\w", parts[first]):
+        first -= 1
+    return "/".join([*(["*"] if first else []), *parts[first:]])
+
+
+def line_kind(line: str) -> str:
+    """Return a regular expression for lines of the same kind: their first words without digits."""
+    words = [word for word in re.findall(r"\w+", line[:1000]) if word.isalpha()]
+    return ".*?".join(words[:LINE_WORDS])
+
+
+class CrashPoint(msgspec.Struct, frozen=True):
+    """The `number`-th occurrence of a step, and how long it may take to come."""
+
+    operation: str
+    pattern: str
+    number: int
+    after: bool
+    wait_ns: int
+
+
+class LearnedSteps:
+    """The steps that the nodes of one run were seen to take."""
+
+    def __init__(self) -> None:
+        self._seen: defaultdict[str, Counter[Step]] = defaultdict(Counter)
+        """Phase -> how often each step happened in it."""
+        self._most: dict[tuple[str, Step], int] = {}
+        """How often a step happened at most in one look at one node."""
+        self._time_ns: Counter[str] = Counter()
+        """How long all nodes together were watched under load; for other phases the longest time of one."""
+        self._tried: Counter[Step] = Counter()
+
+    def see(
+        self, phase: str, records: Iterable[LedgerRecord], lines: Iterable[str], time_ns: int
+    ) -> None:
+        """Learn from what one node did during `time_ns` of `phase`."""
+        steps = Counter((LOG, kind) for kind in map(line_kind, lines) if kind)
+        for (operation, path), count in Counter(
+            (one.operation, one.path) for one in records
+        ).items():
+            if operation in _OPERATIONS:
+                steps[operation, file_kind(path)] += count
+        self._seen[phase].update(steps)
+        before_ns = self._time_ns[phase]
+        self._time_ns[phase] = before_ns + time_ns if phase == LOAD else max(before_ns, time_ns)
+        for step, count in steps.items():
+            self._most[phase, step] = max(count, self._most.get((phase, step), 0))
+
+    def choose(self, phase: str, draw: Stream) -> CrashPoint | None:
+        """Draw a crash point for `phase`, None if nothing is known about it.
+
+        Of the steps that were tried least, each is half as likely as the next rarer one. Logs have many
+        more kinds than disks, and get a quarter of the crashes. Under load a line must have come again.
+        """
+        seen = self._seen[phase]
+        lines = [
+            step
+            for step in seen
+            if step[0] == LOG and (phase != LOAD or self._most[phase, step] > 1)
+        ]
+        files = [step for step in seen if step[0] != LOG]
+        steps = lines if lines and (not files or not draw.below(4)) else files
+        if not steps:
+            return None
+        rank = {
+            step: (
+                self._tried[step],
+                sum(one[step] for one in self._seen.values()).bit_length(),
+                draw.fraction(),
+            )
+            for step in steps
+        }
+        steps.sort(key=rank.__getitem__)
+        step = next((step for step in steps if draw.below(2)), steps[0])
+        self._tried[step] += 1
+        most, wait_ns = min(NUMBER_MAX, self._most[phase, step]), self._time_ns[phase]
+        period_ns = wait_ns // seen[step]
+        if phase == LOAD:
+            most = min(most, max(1, SOON_NS // max(1, period_ns)))
+        number = 1 + draw.below(most)
+        wait_ns = 2 * number * period_ns if phase == LOAD else wait_ns
+        return CrashPoint(*step, number, bool(draw.below(2)), wait_ns)

@@ -1,0 +1,121 @@
+"""Crash the nodes of any program at an operation on their disk or at a line of their log."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Any, Final, cast
+
+from cluster.worlds.world import DiskCrash, DiskCrashes, Programs
+from harness.generator import SECOND_NS
+from nemesis.episodes.crash_points import LOAD, LearnedSteps
+from nemesis.episodes.faults import Faults
+from nemesis.episodes.waits import wait_until
+
+__all__ = ["Crashes"]
+
+_POLL_NS: Final = SECOND_NS // 500
+"""How often logs are read while a line is awaited."""
+
+
+class Crashes:
+    """Reads disks and logs for `LearnedSteps`, arms crashes, and waits for them."""
+
+    def __init__(self, faults: Faults) -> None:
+        self.learned = LearnedSteps()
+        self.replaced = 0
+        """How many files were renamed or deleted under load."""
+        self._faults = faults
+        self._world = cast("Programs", faults.world)
+        self._learns = "disk-ledger" in faults.world.capabilities
+        self._places: dict[str, tuple[str, int, int, int]] = {}
+        """Node -> its phase, and the time and the positions in ledger and log at which that began."""
+        self._armed: list[str] = []
+        self._how = self._pattern = ""
+        self._log_positions: dict[str, int] = {}
+
+    def enter(self, nodes: Sequence[str], phase: str = LOAD) -> None:
+        """Learn from what `nodes` did in their last phase, and begin `phase`."""
+        world, now_ns = self._world, self._faults.world.now_ns()
+        for node in nodes if self._learns else ():
+            if node in self._places:
+                before, since_ns, record, byte = self._places[node]
+                records, (lines, _) = world.disk_records(node, record), world.log_lines(node, byte)
+                self.learned.see(before, records, lines, now_ns - since_ns)
+                if before == LOAD:
+                    self.replaced += sum(one.operation in ("rename", "unlink") for one in records)
+            self._places[node] = (phase, now_ns, world.disk_position(node), world.log_end(node))
+
+    async def arm_disk(self, nodes: Sequence[str], crash: DiskCrash) -> None:
+        """Arm `crash` on the disks of `nodes`."""
+        await self.disarm()
+        self._armed, self._how = [*nodes], "power" if crash.power else "kill"
+        for node in nodes:
+            await cast("DiskCrashes", self._world).arm_disk(node, crash)
+
+    async def arm_log(self, nodes: Sequence[str], how: str, pattern: str) -> None:
+        """Let `await_crash` stop each of `nodes` at the next line of its log that matches."""
+        await self.disarm()
+        self._armed, self._how, self._pattern = [*nodes], how, pattern
+        self._log_positions = {node: self._world.log_end(node) for node in nodes}
+
+    async def await_crash(self, limit_ns: int) -> dict[str, str]:
+        """Return the armed nodes that crashed within `limit_ns`, each with its step.
+
+        Once a majority is down the cluster stands still and the others cannot reach the step, so they are
+        stopped where they are.
+        """
+        struck: dict[str, str] = {}
+
+        async def all_struck() -> bool:
+            for node in self._armed:
+                if node not in struck and (step := await self._strike(node)):
+                    struck[node] = step
+                    self._faults.note([node], "down")
+            return len(struck) == len(self._armed) or bool(
+                struck and not self._faults.has_majority()
+            )
+
+        await wait_until(self._faults.world, all_struck, limit_ns, _POLL_NS)
+        armed = self._armed
+        await self.disarm()
+        if struck:
+            await self._faults.stop([node for node in armed if node not in struck], self._how)
+        return struck
+
+    async def await_line(self, nodes: Sequence[str], pattern: str, limit_ns: int) -> str:
+        """Return the first of `nodes` that logs a line that matches within `limit_ns`, or ``""``."""
+        positions = {node: self._world.log_end(node) for node in nodes}
+        found: list[str] = []
+
+        async def logged() -> list[str]:
+            found.extend(node for node in nodes if self._new_line(node, pattern, positions))
+            return found
+
+        await wait_until(self._faults.world, logged, limit_ns, _POLL_NS)
+        return next(iter(found), "")
+
+    async def disarm(self) -> None:
+        """Disarm everything. A node that crashed in the last moment counts as down."""
+        armed, self._armed = self._armed, []
+        disks: Any = self._world
+        for node in () if self._pattern else armed:
+            await disks.arm_disk(node, None)
+            if disks.crashed_at(node):
+                await disks.wait_exit(node, SECOND_NS)
+                self._faults.note([node], "down")
+        self._pattern = ""
+
+    async def _strike(self, node: str) -> str:
+        """Return the step at which `node` has crashed, or crashes now; ``""``: not yet."""
+        if not self._pattern:
+            step = cast("DiskCrashes", self._world).crashed_at(node)
+            return "" if self._faults.world.running(node) else step
+        line = self._new_line(node, self._pattern, self._log_positions)
+        if line:
+            await self._faults.stop([node], self._how)
+        return line and f"log line {line[:200]!r}"
+
+    def _new_line(self, node: str, pattern: str, positions: dict[str, int]) -> str:
+        lines, positions[node] = self._world.log_lines(node, positions[node])
+        return next((line for line in lines if re.search(pattern, line[:1000])), "")

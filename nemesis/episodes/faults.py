@@ -1,0 +1,185 @@
+"""The faults in force during an episode, and the nodes that its roles stand for."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, cast
+
+from cluster.worlds.world import (
+    ClockFaults,
+    LinkFault,
+    LinkFaults,
+    Programs,
+    RealtimeFaults,
+    World,
+)
+from nemesis.members import configuration_of, members_in
+from nemesis.partition import GRUDGES, Links, between
+from nemesis.process import at_once, start_all
+from nemesis.targets import leader_of
+
+__all__ = ["Faults"]
+
+DRIFT_PPM: Final = 500_000
+"""How much slower a slow clock runs, and how much faster all others."""
+
+
+class Faults:
+    """Makes faults, and undoes them node by node. It lasts for the whole run."""
+
+    def __init__(self, world: World) -> None:
+        self.world = world
+        self.members: list[str] = []
+        """The members of the cluster, in the order that decides between equal candidates for a role."""
+        self.out: dict[str, str] = {}
+        """Node -> ``down``, ``paused`` or ``cut``; the one that is out for the longest time comes first."""
+        self.touched: list[str] = []
+        self.damaged: list[str] = []
+        """Nodes that need not come back."""
+        self.hit: dict[str, None] = {}
+        """All nodes that the present episode has hit."""
+        self.deposed = ""
+        """A leader that was replaced while it was out, and may not know it yet."""
+        self._group = 0
+        self._leader = self._former_leader = ""
+        self._cuts: dict[str, Links] = {}
+        self._slow_links = self._slow_clocks = False
+        self._jumped: list[str] = []
+
+    async def begin(self, order: Sequence[str], group: int) -> None:
+        """Begin an episode about the Raft `group`."""
+        self.members = members_in(await configuration_of(self.world, group), order)
+        self.hit, self._group = {}, group
+
+    def serving(self) -> list[str]:
+        """Return the members that no fault keeps from serving."""
+        return [one for one in self.members if one not in self.out and self.world.running(one)]
+
+    def has_majority(self) -> bool:
+        """Return whether more than half of the members may serve."""
+        return 2 * len(self.serving()) > len(self.members)
+
+    async def leader(self) -> str:
+        """Return the leader among the nodes that may serve, or ``""``."""
+        serving = self.serving()
+        if self.deposed in serving and not await leader_of(self.world, self._group, [self.deposed]):
+            self.deposed = ""
+        among = [node for node in serving if node != self.deposed]
+        leader = await leader_of(self.world, self._group, among)
+        if leader and leader != self._leader:
+            self.deposed = self._leader if self.out.get(self._leader, "down") != "down" else ""
+            self._former_leader, self._leader = self._leader, leader
+        return leader
+
+    async def nodes_in(self, role: str) -> list[str]:
+        """Return the nodes that have `role` now; a name stands for its node.
+
+        ``touched`` are the nodes of the episode's first fault, and before that those of the last episode.
+        ``behind`` is the node that is out for the longest time, ``others`` are all that are not out. A
+        ``minority`` includes the leader; a ``majority`` begins with the nodes that are out. Where nobody
+        has a role, it stands for the first member that serves.
+        """
+        serving = self.serving()
+        count = len(self.members)
+        if role in ("leader", "follower", "former-leader", "minority"):
+            leader = await self.leader()
+            rest = [one for one in serving if one != leader]
+            former = self._former_leader if leader else self._leader
+            found = {
+                "leader": [leader],
+                "follower": rest[:1],
+                "former-leader": [former],
+                "minority": [*filter(None, [leader]), *rest][: (count - 1) // 2],
+            }[role]
+        else:
+            found = {
+                "touched": self.touched,
+                "behind": [*self.out][:1] or self.touched[:1],
+                "others": serving,
+                "majority": [*self.out, *serving][: count // 2 + 1],
+                "all": self.members,
+            }.get(role, [role])
+        return [one for one in found if one in self.world.nodes] or [*serving, *self.members][:1]
+
+    def note(self, nodes: Sequence[str], how: str = "") -> None:
+        """Note that a fault hit `nodes`, and `how` they are out, if they are."""
+        if not self.hit:
+            self.touched = [*nodes]
+        self.hit |= dict.fromkeys(nodes)
+        for node in nodes if how else ():
+            self.out[node] = "down" if self.out.get(node) == "down" else how
+
+    async def stop(self, nodes: Sequence[str], how: str) -> None:
+        """Kill `nodes`, or cut their power, at the same moment."""
+        self.note(nodes, "down")
+        await at_once(
+            self.world, self.world.power_loss if how == "power" else self.world.kill, nodes
+        )
+
+    async def pause(self, nodes: Sequence[str]) -> None:
+        """Pause `nodes`."""
+        self.note(nodes, "paused")
+        await at_once(self.world, self.world.pause, nodes)
+
+    async def cut(self, nodes: Sequence[str], shape: str = "") -> None:
+        """Cut `nodes` off from all others, or make a partition of `shape` around the first."""
+        self.note(nodes, "cut")
+        rest = [
+            one for one in dict.fromkeys([*self.members, *self.world.nodes]) if one not in nodes
+        ]
+        links = GRUDGES[shape]([*nodes, *rest]) if shape else between(nodes, rest)
+        self._cuts |= dict.fromkeys(nodes, links)
+        await self.set_links()
+
+    async def set_links(self, more: Sequence[tuple[str, str]] = ()) -> None:
+        """Cut the links of all nodes that are cut off, and `more`; heal the others."""
+        links = [*dict.fromkeys([*(link for cut in self._cuts.values() for link in cut), *more])]
+        await (self.world.cut(links) if links else self.world.heal())
+
+    async def slow_links(self, nodes: Sequence[str], delay_ns: int) -> None:
+        """Delay everything from and to `nodes`."""
+        self.note(nodes)
+        self._slow_links = True
+        links = between(nodes, [one for one in self.members if one not in nodes])
+        await cast("LinkFaults", self.world).degrade(links, LinkFault(delay_ns=delay_ns))
+
+    async def slow_clocks(self, nodes: Sequence[str]) -> None:
+        """Let the timers of `nodes` run slowly, and those of the others fast."""
+        self.note(nodes)
+        self._slow_clocks = True
+        for node in self.members:
+            drift_ppm = -DRIFT_PPM if node in nodes else DRIFT_PPM
+            await cast("ClockFaults", self.world).clock_rate(node, drift_ppm)
+
+    async def jump_clocks(self, nodes: Sequence[str], offset_ns: int) -> None:
+        """Set the wall clocks of `nodes` wrong."""
+        self.note(nodes)
+        self._jumped += nodes
+        for node in nodes:
+            await cast("RealtimeFaults", self.world).set_realtime(node, offset_ns, 0)
+
+    async def restore(self, nodes: Sequence[str]) -> list[str]:
+        """Let `nodes` take part again; return those that were started."""
+        ways = {node: self.out.pop(node) for node in nodes if node in self.out}
+        if [self._cuts.pop(node) for node in ways if node in self._cuts]:
+            await self.set_links()
+        for node in ways:
+            await self.world.resume(node)
+        down = [node for node in nodes if not self.world.running(node)]
+        if isinstance(self.world, Programs):
+            await self.world.launch(down)
+        else:
+            await start_all(self.world, down)
+        return down
+
+    async def undo(self) -> list[str]:
+        """Undo every fault but damage; return the nodes that were started."""
+        started = await self.restore([*self.out])
+        if self._slow_links:
+            await self.world.heal()
+        for node in self.members if self._slow_clocks else ():
+            await cast("ClockFaults", self.world).clock_rate(node, 0)
+        for node in dict.fromkeys(self._jumped):
+            await cast("RealtimeFaults", self.world).set_realtime(node, 0, 0)
+        self._slow_links, self._slow_clocks, self._jumped = False, False, []
+        return started

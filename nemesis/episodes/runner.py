@@ -1,0 +1,305 @@
+"""Carry out episodes, step by step. Each ends by undoing its faults."""
+
+from __future__ import annotations
+
+import shlex
+from collections import Counter
+from contextlib import closing, suppress
+from typing import Any, ClassVar, Final, cast
+
+import msgspec
+
+from cluster.requests import Request
+from cluster.worlds.damage import DamageImpossible
+from cluster.worlds.tape import Stream
+from cluster.worlds.world import DiskCrash, FileDamage, FileFaults, Programs, World
+from harness.generator import SECOND_NS
+from harness.history.operation import Operation
+from nemesis.episodes.crash_points import LOG, REJOIN, START
+from nemesis.episodes.crashes import Crashes
+from nemesis.episodes.faults import Faults
+from nemesis.episodes.steps import EPISODE, check_steps
+from nemesis.episodes.waits import Clients, Patience, wait_until
+from nemesis.fault_arguments import Arguments, FaultKind
+from nemesis.package import ListedNemesis
+from nemesis.partition import between, star
+from nemesis.ready import until_ready
+
+__all__ = ["EpisodeNemesis"]
+
+_MS: Final = 1_000_000
+FIRST_PATIENCE_NS: Final = {True: 15 * SECOND_NS, False: 4 * SECOND_NS}
+WORK_NS: Final = {True: 3 * SECOND_NS, False: SECOND_NS}
+"""How long the first failover may take, and the time for work that a step waits for (many writes, a
+maintenance operation, a crash point), by whether the nodes are other people's programs.
+"""
+LOG_WAIT_NS: Final = 60 * SECOND_NS
+CALM_WRITES: Final = 10
+LEAD_TRIES: Final = 2
+
+
+class _Steps(Arguments, kw_only=True):
+    steps: list[str]
+    order: list[str] = msgspec.field(default_factory=list)
+
+
+class EpisodeNemesis(ListedNemesis):
+    """Carry out the operation ``episode``."""
+
+    faults: ClassVar = {EPISODE: FaultKind((), untargeted=_Steps, check=check_steps)}
+
+    def __init__(self) -> None:
+        self._clients = Clients()
+        self._runner: _Runner | None = None
+        self.watchers = (self._clients.see,)
+
+    async def invoke(self, world: World, operation: Operation) -> Operation:
+        """Carry out the `steps`. The completion has them as they can be repeated, the `nodes` that were
+        hit, what was `seen`, and the `counts` of what happened.
+        """
+        self._runner = self._runner or _Runner(world, self._clients)
+        done = await self._runner.run(operation.value)
+        return operation.completed("info", {**operation.value, **done})
+
+    async def undo(self, world: World) -> None:
+        """Undo the faults of an episode that was interrupted."""
+        if self._runner is not None:
+            await self._runner.undo()
+
+
+class _Runner:
+    """Has a method for each verb, which takes the nodes of its role and then its other words."""
+
+    def __init__(self, world: World, clients: Clients) -> None:
+        self._world, self._clients = world, clients
+        self._faults = Faults(world)
+        self._crashes = Crashes(self._faults)
+        self._patience = Patience(FIRST_PATIENCE_NS[isinstance(world, Programs)])
+        self._work_ns = WORK_NS[isinstance(world, Programs)]
+        self._serve_everywhere: bool | None = None
+        """Whether clients succeed at every node of a healthy cluster; None: not seen yet."""
+        self._lost_ns = -1
+        """Since when the cluster is without its leader; -1: it is not."""
+        self._crash_wait_ns = 0
+        self._maintaining = self._group = 0
+        self._done: dict[str, Any] = {}
+
+    async def run(self, value: dict[str, Any]) -> dict[str, Any]:
+        """Carry out one episode and return what happened."""
+        faults = self._faults
+        await faults.begin(value.get("order", self._world.nodes), value.get("group", 0))
+        self._group = value.get("group", 0)
+        self._done = {"steps": [], "seen": [], "counts": Counter(), "struck": {}}
+        done = self._done
+        if self._serve_everywhere is None:
+            self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
+            self._crashes.enter(faults.members)
+        for text in value["steps"]:
+            done["steps"].append(text)
+            await self._step(*shlex.split(text))
+            if done.get("not_ready"):
+                break
+        await self.undo()
+        done["counts"]["files replaced"], self._crashes.replaced = self._crashes.replaced, 0
+        return {**done, "counts": dict(+done["counts"]), "nodes": [*faults.hit]}
+
+    async def undo(self) -> None:
+        """Undo all faults."""
+        await self._crashes.disarm()
+        await self._faults.undo()
+
+    async def _step(self, verb: str, *words: str) -> None:
+        arguments: list[Any] = [*words]
+        if words and not words[0].isdecimal():
+            arguments[0] = await self._faults.nodes_in(words[0])
+            self._saw(f"{verb} {','.join(arguments[0][:1] if verb == 'lead' else arguments[0])}")
+        await getattr(self, verb.replace("-", "_"))(*arguments)
+
+    def _saw(self, words: str, counted: str = "") -> None:
+        self._done["seen"].append(f"{self._world.now_ns() / SECOND_NS:.2f} s: {words}")
+        self._done["counts"].update(filter(None, [counted]))
+
+    # -- faults ------------------------------------------------------------------------------------
+
+    async def kill(self, nodes: list[str]) -> None:
+        await self._faults.stop(nodes, "kill")
+
+    async def power(self, nodes: list[str]) -> None:
+        await self._faults.stop(nodes, "power")
+
+    async def pause(self, nodes: list[str]) -> None:
+        await self._faults.pause(nodes)
+
+    async def cut(self, nodes: list[str], shape: str = "") -> None:
+        await self._faults.cut(nodes, shape)
+
+    async def slow_links(self, nodes: list[str], delay_ms: str) -> None:
+        await self._faults.slow_links(nodes, int(delay_ms) * _MS)
+
+    async def slow_clock(self, nodes: list[str]) -> None:
+        await self._faults.slow_clocks(nodes)
+
+    async def jump_clock(self, nodes: list[str], offset_ms: str) -> None:
+        await self._faults.jump_clocks(nodes, int(offset_ms) * _MS)
+
+    async def damage(self, nodes: list[str], bits: str, seed: str) -> None:
+        """Kill the nodes, wait until the others have all that they had, and invert bits in their files."""
+        await self._faults.stop(nodes, "kill")
+        if not await self.await_writes(str(CALM_WRITES)):
+            return
+        damage = FileDamage(kind="flip", count=int(bits), seed=int(seed), spread=True)
+        for node in nodes:
+            with suppress(DamageImpossible):  # it has no files
+                done = await cast("FileFaults", self._world).damage(node, damage)
+                self._faults.damaged.append(node)
+                files = ", ".join(dict.fromkeys(path for path, _, _ in done["bits"]))
+                self._saw(f"bits inverted in {files}", "damaged")
+
+    async def restore(self, nodes: list[str]) -> None:
+        for node in nodes:
+            if node in self._faults.out:
+                self._crashes.enter([node], REJOIN if self._world.running(node) else START)
+        await self._faults.restore(nodes)
+
+    async def lead(self, nodes: list[str]) -> None:
+        """Make the first node lead: only it gets the leader's newest entry, and then the leader is cut off."""
+        faults, node = self._faults, nodes[0]
+        for _ in range(LEAD_TRIES):
+            leader = await faults.leader()
+            if leader in ("", node) or node not in faults.serving():
+                break
+            only_node = star([node, *(one for one in faults.members if one != node)])
+            if len(faults.members) == 3:  # in a larger cluster the leader has no majority then
+                await faults.set_links(only_node)
+                await self.await_writes("1")
+            await faults.set_links([*only_node, *between([leader], [node])])
+            faults.note([leader], "cut")
+            await self.await_leader()
+            del faults.out[leader]
+            await faults.set_links()
+        if await faults.leader() == node:
+            self._done["counts"]["made to lead"] += 1
+
+    # -- maintenance and crash points ----------------------------------------------------------------
+
+    async def maintain(self, nodes: list[str], name: str) -> None:
+        """Begin the operation at each of the nodes, and go on."""
+        running = [node for node in nodes if self._world.running(node)]
+        self._faults.note(running)
+        self._crashes.enter(running, name)
+        for node in running:
+            self._maintaining += 1
+            self._world.spawn(self._maintain(node, name, self._done["counts"]))
+
+    async def _maintain(self, node: str, name: str, counts: Counter[str]) -> None:
+        limit_ns = max(self._work_ns, self._patience.limit_ns)
+        with closing(self._world.connect(node)) as connection:
+            if isinstance(self._world, Programs):
+                reply = await cast("Any", connection).invoke(name, (), limit_ns)
+            else:
+                reply = await connection.call(Request(f"inspect.{name}", {}, self._group), limit_ns)
+        self._maintaining -= 1
+        counts.update([f"maintenance {name}"] if reply.status == "ok" else [])
+
+    async def arm(self, nodes: list[str], how: str, phase: str, seed: str) -> None:
+        """Arm a step that was learned; the episode is repeated with that step."""
+        self._crashes.enter(self._faults.serving())
+        phase = REJOIN if phase == START and self._world.running(nodes[0]) else phase
+        point = self._crashes.learned.choose(phase, Stream("crash point", int(seed)))
+        role = shlex.split(self._done["steps"].pop())[1]
+        if point is None:
+            return
+        words = ["arm-log", role, how, point.pattern]
+        if point.operation != LOG:
+            when = "after" if point.after else "before"
+            words = ["arm-disk", role, how, when, point.operation, point.pattern, str(point.number)]
+        self._done["steps"].append(shlex.join(words))
+        await getattr(self, words[0].replace("-", "_"))(nodes, *words[2:])
+        self._crash_wait_ns = min(2 * self._work_ns, point.wait_ns)
+
+    async def arm_disk(self, nodes: list[str], how: str, when: str, *step: Any) -> None:
+        operation, pattern, number = step
+        crash = DiskCrash(operation, pattern, int(number), when == "after", how == "power")
+        await self._crashes.arm_disk(nodes, crash)
+
+    async def arm_log(self, nodes: list[str], how: str, pattern: str) -> None:
+        await self._crashes.arm_log(nodes, how, pattern)
+
+    # -- waits ---------------------------------------------------------------------------------------
+
+    async def await_crash(self) -> None:
+        limit_ns, self._crash_wait_ns = max(self._work_ns, self._crash_wait_ns), 0
+        struck = await self._crashes.await_crash(limit_ns)
+        self._done["struck"] |= struck
+        for node, step in struck.items():
+            self._saw(f"{node} crashed at the {step}", "crash points")
+
+    async def await_log(self, nodes: list[str], pattern: str) -> None:
+        """The node that logs the line is ``touched`` from then on."""
+        node = await self._crashes.await_line(nodes, pattern, LOG_WAIT_NS)
+        if not node:
+            raise LookupError(f"no line of the log of {', '.join(nodes)} matched {pattern!r}")
+        self._faults.touched = [node]
+
+    async def await_maintenance(self) -> None:
+        async def over() -> bool:
+            return not self._maintaining
+
+        await wait_until(self._world, over, max(self._work_ns, self._patience.limit_ns))
+
+    async def await_leader(self) -> None:
+        if not self._faults.has_majority():
+            return
+        self._lost_ns = self._world.now_ns()
+        if await wait_until(self._world, self._faults.leader, self._patience.limit_ns):
+            self._saw(f"{await self._faults.leader() or 'another node'} leads")
+        else:
+            self._patience.in_vain()
+
+    async def await_writes(self, count: str) -> bool:
+        """Wait for a write that begins from now on, and then for the rest; return whether there was one."""
+        world, clients = self._world, self._clients
+        clients.count_from(world.now_ns())
+        if not self._faults.has_majority():
+            return False
+
+        async def written(least: int = 1) -> bool:
+            return clients.writes >= least
+
+        lost_ns, self._lost_ns = self._lost_ns, -1
+        if not await wait_until(world, written, self._patience.limit_ns):
+            self._patience.in_vain()
+            self._saw("no write was acknowledged")
+            return False
+        if self._faults.deposed not in self._faults.out:
+            self._faults.deposed = ""
+        if lost_ns >= 0:
+            self._patience.recovered(world.now_ns() - lost_ns)
+        await wait_until(world, lambda: written(int(count)), self._work_ns)
+        behind = f" without {','.join(self._faults.out)}" if self._faults.out else ""
+        self._saw(
+            f"{clients.writes} writes acknowledged{behind}", behind and "writes without a node"
+        )
+        return True
+
+    async def await_calm(self) -> None:
+        """Undo all faults, and wait until clients succeed again at every node."""
+        faults, clients = self._faults, self._clients
+        await self._crashes.disarm()
+        await self.restore(faults.members)
+        await faults.undo()
+        whole = [node for node in faults.members if node not in faults.damaged]
+        if isinstance(self._world, Programs):
+            self._done["not_ready"] = dict(await until_ready(self._world, whole))
+            if self._done["not_ready"]:
+                return
+        await self.await_writes(str(CALM_WRITES))
+
+        async def served() -> bool:
+            return not self._serve_everywhere or all(node in clients.served_at for node in whole)
+
+        await wait_until(self._world, served, self._patience.limit_ns)
+        self._crashes.enter(faults.members)
+
+    async def sleep(self, time_ms: str) -> None:
+        await self._world.sleep(int(time_ms) * _MS)

@@ -1,0 +1,299 @@
+"""Draw episodes. Nothing is run here, and nothing is known about a program but what can be done to it.
+
+An episode has an *opening*, which is a fault and its effect; sometimes a second fault inside the first; and an
+ending, in which the node that was touched may be hit again while it recovers, and is then made to lead. A
+run deals its openings from a shuffled deck, so that a short one has few repeats.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final, TypeVar
+
+import msgspec
+
+from harness.generator import PENDING, Answer, Context, Generator, RandomSource, nemesis
+from harness.history.operation import NEMESIS, Operation
+from nemesis.episodes.crash_points import LOAD, START
+from nemesis.episodes.runner import EpisodeNemesis
+from nemesis.episodes.steps import EPISODE, VERBS
+from nemesis.package import Package, random_faults
+from nemesis.targets import shuffled
+
+__all__ = ["EPISODES", "Scope", "damage", "draw_episode", "episodes", "openings"]
+
+Item = TypeVar("Item")
+Steps = list[str]
+
+EPISODES: Final = "episodes"
+"""The name of the nemesis. It has all kinds of fault, so ``all`` does not include it."""
+
+_SEEDS: Final = 1_000_000
+_PARTIAL: Final = ("one-way", "deaf", "bridge", "majorities-ring", "one-link", "star")
+
+
+class Scope(msgspec.Struct, frozen=True, kw_only=True):
+    """What episodes may do to a cluster of `nodes`.
+
+    `verbs` are the faults of `nemesis.episodes.steps.VERBS` that it can have. `tells_leader` says whether
+    its leader is known, `starts_in_parts` whether some nodes can start while all others are down.
+    """
+
+    nodes: tuple[str, ...]
+    verbs: tuple[str, ...] = ("kill", "power", "pause", "cut")
+    maintenance: tuple[str, ...] = ()
+    tells_leader: bool = True
+    starts_in_parts: bool = True
+
+    @property
+    def fails_over(self) -> bool:
+        """Whether a majority is left without one node."""
+        return len(self.nodes) > 2
+
+
+class _Author:
+    """Writes one episode."""
+
+    def __init__(self, scope: Scope, random: RandomSource) -> None:
+        self.scope, self._random = scope, random
+
+    def pick(self, *choices: Item) -> Item:
+        return choices[self._random.below(len(choices))]
+
+    def verb(self, *verbs: str) -> str:
+        """Draw one of `verbs` that the cluster can have; ``""``: there is none."""
+        return self.pick(*[verb for verb in verbs if verb in self.scope.verbs] or [""])
+
+    def stop(self) -> str:
+        return self.verb("kill", "power")
+
+    def fault(self) -> str:
+        return self.verb("kill", "power", "pause", "cut", "cut")
+
+    def seed(self) -> int:
+        return self._random.below(_SEEDS)
+
+    def moment(self, longest_ms: int = 256) -> str:
+        """Return a sleep; each power of two is equally likely."""
+        return f"sleep {round(longest_ms ** self._random.fraction())}"
+
+    def writes(self) -> str:
+        return f"await-writes {self.pick(5, 20, 100, 1000)}"
+
+    def failover(self) -> Steps:
+        return ["await-leader" if self.scope.tells_leader else "await-writes 1"]
+
+    def victims(self) -> str:
+        """Draw whom a crash hits: one node, or enough to lose what the cluster has promised."""
+        return self.pick("leader", "follower", "touched", "majority", "all", "all")
+
+    # -- openings ------------------------------------------------------------------------------------
+
+    def leader_cut_off(self) -> Steps:
+        """The leader still hears its clients while the others go on, and its clock may hide that from it."""
+        clock = self.verb("slow-clock", "jump-clock")
+        role = self.pick("leader", "leader", "minority")
+        steps = [f"cut {role}", *self.failover(), self.writes()]
+        if clock == "slow-clock":
+            return ["slow-clock leader", *steps]
+        if clock and self._random.below(2):
+            return [steps[0], f"jump-clock touched -{self.pick(2, 60, 3600)}000", *steps[1:]]
+        return steps
+
+    def leader_lost(self) -> Steps:
+        return [
+            f"{self.fault()} {self.pick('leader', 'minority')}",
+            *self.failover(),
+            self.writes(),
+        ]
+
+    def leaders_lost(self) -> Steps:
+        """Each new leader is lost before it has done much, and the one before comes back."""
+        steps = [f"{self.fault()} leader", *self.failover()]
+        for _ in range(self.pick(1, 2, 3)):
+            steps += self.pick([], [], [self.moment(32)], ["await-writes 1"])
+            steps += [f"{self.fault()} leader", "restore behind", *self.failover()]
+        return [*steps, "await-writes 5"]
+
+    def node_behind(self) -> Steps:
+        """A node misses so much that it may need a snapshot."""
+        steps = [f"{self.fault()} {self.pick('follower', 'touched')}", "await-writes 1000"]
+        if self.scope.maintenance and self._random.below(2):
+            steps += [f"maintain others {self.pick(*self.scope.maintenance)}", "await-maintenance"]
+        return [*steps, "await-writes 5"]
+
+    def partial_partition(self) -> Steps:
+        if "slow-links" in self.scope.verbs and not self._random.below(3):
+            return [
+                f"slow-links {self.pick('leader', 'follower')} {self.pick(20, 200)}",
+                self.writes(),
+            ]
+        return [f"cut {self.pick('leader', 'follower')} {self.pick(*_PARTIAL)}", self.writes()]
+
+    def crashes(self) -> Steps:
+        """Nodes crash under load, again and again."""
+        role, steps = self.victims(), []
+        for _ in range(self.pick(1, 2, 3)):
+            steps += ["await-calm", self.moment(), f"{self.stop()} {role}"]
+        return steps[1:]
+
+    def crash_at_step(self) -> Steps:
+        return [
+            "await-writes 100",
+            f"arm {self.victims()} {self.stop()} {LOAD} {self.seed()}",
+            "await-crash",
+        ]
+
+    def crash_at_start(self) -> Steps:
+        """A node that has work to catch up with crashes while it does; its first start shows the steps."""
+        down = [f"{self.stop()} touched", self.writes()]
+        first = [f"{self.stop()} follower", self.writes(), "await-calm"]
+        return [*first, *down, *self.second_crash(certain=True)]
+
+    def crash_in_maintenance(self) -> Steps:
+        """The first operation shows its steps; crashes come in the middle of others, or just after."""
+        name, role = self.pick(*self.scope.maintenance), self.pick("leader", "follower", "all")
+        steps = [f"maintain {role} {name}", "await-maintenance", "await-writes 20"]
+        for _ in range(self.pick(1, 2, 3)):
+            begin, stop = f"maintain touched {name}", self.stop()
+            steps += self.pick(
+                [begin, self.moment(), f"{stop} touched"],
+                [begin, "await-maintenance", self.moment(), f"{stop} touched"],
+                *[[f"arm touched {stop} {name} {self.seed()}", begin, "await-crash"]]
+                * 2
+                * ("arm" in self.scope.verbs),
+            )
+            steps += ["await-calm", "await-writes 20"]
+        return steps[:-2]
+
+    def damaged_files(self) -> Steps:
+        """Always the same node is damaged, so that a majority keeps good copies."""
+        steps = [self.writes()]
+        if self.scope.maintenance:
+            steps += [f"maintain all {self.pick(*self.scope.maintenance)}", "await-maintenance"]
+        node = self.scope.nodes[-1]
+        steps += [f"damage {node} {self.pick(1, 4, 16)} {self.seed()}", "await-calm"]
+        return [*steps, *self.made_leader(node)]
+
+    # -- what follows --------------------------------------------------------------------------------
+
+    def inside(self) -> Steps:
+        """A second fault while the first lasts, after which the node that is behind is needed for a majority."""
+        if self.stop() and self.scope.starts_in_parts and self._random.below(2):
+            steps = [f"{self.stop()} others", "restore majority"]
+        else:
+            steps = [f"{self.fault()} leader", "restore behind"]
+        return [*steps, *self.failover(), self.writes()]
+
+    def second_crash(self, *, certain: bool = False) -> Steps:
+        """The nodes that were touched crash while they recover."""
+        if "arm" in self.scope.verbs and (certain or self._random.below(2)):
+            return [
+                f"arm touched {self.stop()} {START} {self.seed()}",
+                "restore touched",
+                "await-crash",
+            ]
+        return ["restore touched", self.moment(1024), f"{self.stop()} touched"]
+
+    def made_leader(self, role: str) -> Steps:
+        """What is wrong with a node shows when it leads."""
+        able = self.scope.fails_over and self.scope.tells_leader and "cut" in self.scope.verbs
+        return [f"lead {role}", "await-writes 20", "await-calm"] if able else []
+
+
+def openings(scope: Scope) -> list[str]:
+    """Return the deck of openings that `scope` allows; some are in it twice."""
+    has = {*scope.verbs}
+    stops = bool(has & {"kill", "power"})
+    fails_over = scope.fails_over and bool(stops or has & {"pause", "cut"})
+    allowed = {
+        "leader_cut_off": 2 * (fails_over and "cut" in has),
+        "leader_lost": fails_over,
+        "leaders_lost": fails_over,
+        "node_behind": 2 * fails_over or (len(scope.nodes) > 1 and bool(has & {"pause", "cut"})),
+        "partial_partition": fails_over and "cut" in has,
+        "crashes": 2 * stops,
+        "crash_at_step": 2 * (stops and "arm" in has),
+        "crash_at_start": stops,
+        "crash_in_maintenance": min(2, len(scope.maintenance)) * stops,
+        "damaged_files": 3 * (scope.fails_over and "damage" in has),
+    }
+    return [name for name, times in allowed.items() for _ in range(times)]
+
+
+def draw_episode(opening: str, scope: Scope, random: RandomSource) -> Steps:
+    """Return the steps of an episode that begins with `opening`."""
+    author = _Author(scope, random)
+    write: Callable[[], Steps] = getattr(author, opening)
+    steps = write()
+    if opening == "damaged_files":
+        return steps
+    if opening.startswith("crash"):
+        if scope.fails_over and scope.starts_in_parts and not random.below(3):
+            steps += ["restore majority", *author.failover(), author.writes()]
+    elif scope.fails_over and random.below(2):
+        steps += author.inside()
+    if author.stop() and not random.below(4):
+        steps += author.second_crash()
+    return [*steps, "await-calm", *(author.made_leader("touched") if random.below(2) else [])]
+
+
+class _Episodes(msgspec.Struct, frozen=True):
+    """One episode after the other, until a node does not come back. `deck` has the openings that are left."""
+
+    scope: Scope
+    kinds: tuple[str, ...]
+    deck: tuple[str, ...] = ()
+    ended: bool = False
+
+    def operation(self, context: Context) -> Answer:
+        """See `Generator`."""
+        if self.ended or not self.kinds:
+            return None
+        if context.some_free_process() is None:
+            return PENDING
+        opening, *deck = self.deck or shuffled(context, self.kinds)
+        steps = draw_episode(opening, self.scope, context.random)
+        value = {"steps": steps, "order": shuffled(context, self.scope.nodes)}
+        item = Operation(
+            time_ns=context.time_ns, process=NEMESIS, type="info", f=EPISODE, value=value
+        )
+        return item, msgspec.structs.replace(self, deck=tuple(deck))
+
+    def update(self, context: Context, event: Operation) -> Generator:
+        """See `Generator`."""
+        if event.f == EPISODE and (event.error or event.value.get("not_ready")):
+            return msgspec.structs.replace(self, ended=True)
+        return self
+
+
+def episodes(options: Mapping[str, Any]) -> Package:
+    """One episode after the other. The option ``scope`` says what they may do; the default is for the
+    reference cluster.
+    """
+    scope = options.get("scope") or Scope(nodes=tuple(options["nodes"]), maintenance=("snapshot",))
+    return Package(
+        name=EPISODES,
+        nemesis=EpisodeNemesis(),
+        generator=nemesis(_Episodes(scope, tuple(openings(scope)))),
+        needs=frozenset(VERBS[verb].needs for verb in scope.verbs),
+        outlasts=True,
+    )
+
+
+def damage(options: Mapping[str, Any]) -> Package:
+    """Invert bits in the files of one fixed node, now and then."""
+
+    def draw_fault(context: Context) -> dict[str, Any]:
+        draw = context.random.below
+        step = f"damage {options['nodes'][-1]} {(1, 4, 16)[draw(3)]} {draw(_SEEDS)}"
+        return {"f": EPISODE, "value": {"steps": [step]}}
+
+    return random_faults(
+        "damage",
+        EpisodeNemesis(),
+        draw_fault,
+        options,
+        needs={"file-faults", "logs", "minority"},
+        interval_s=5.0,
+    )

@@ -1,0 +1,122 @@
+"""The language of episodes. A step is a verb with arguments, such as ``cut leader`` or ``await-writes 20``.
+
+Words are separated and quoted as in a shell. To add a verb, add a row to `VERBS` and a method with its
+name to `nemesis.episodes.runner`.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final, get_args
+
+import msgspec
+
+from cluster.worlds.world import DiskOperation
+from harness.errors import UserMistake
+from nemesis.fault_arguments import check_word
+from nemesis.partition import GRUDGES
+
+__all__ = ["EPISODE", "ROLES", "VERBS", "check_steps", "needs_of", "with_fewer_steps"]
+
+EPISODE: Final = "episode"
+"""The operation of the nemesis."""
+
+ROLES: Final = (
+    "leader", "follower", "former-leader", "touched", "behind", "others", "minority", "majority", "all"
+)  # fmt: skip
+"""See `nemesis.episodes.faults.Faults.nodes_in`."""
+
+NUMBER_MAX: Final = 1_000_000_000
+
+
+class Verb(msgspec.Struct, frozen=True):
+    """The kinds of a verb's `arguments`, of which the last `optional` may be missing, and what it
+    `needs` of the world.
+    """
+
+    arguments: tuple[str, ...] = ()
+    needs: str = ""
+    optional: int = 0
+
+
+VERBS: Final = {
+    "kill": Verb(("ROLE",), "kill"),
+    "power": Verb(("ROLE",), "power"),
+    "pause": Verb(("ROLE",), "pause"),
+    "cut": Verb(("ROLE", "SHAPE"), "cut", optional=1),
+    "slow-links": Verb(("ROLE", "NUMBER"), "link-faults"),
+    "slow-clock": Verb(("ROLE",), "clock-rate"),
+    "jump-clock": Verb(("ROLE", "OFFSET"), "realtime"),
+    "damage": Verb(("ROLE", "NUMBER", "NUMBER"), "file-faults"),
+    "restore": Verb(("ROLE",)),
+    "lead": Verb(("ROLE",)),
+    "maintain": Verb(("ROLE", "NAME")),
+    "arm": Verb(("ROLE", "HOW", "NAME", "NUMBER"), "disk-ledger"),
+    "arm-disk": Verb(("ROLE", "HOW", "WHEN", "OPERATION", "NAME", "NUMBER"), "disk-crashes"),
+    "arm-log": Verb(("ROLE", "HOW", "PATTERN"), "logs"),
+    "await-crash": Verb(),
+    "await-log": Verb(("ROLE", "PATTERN"), "logs"),
+    "await-maintenance": Verb(),
+    "await-leader": Verb(),
+    "await-writes": Verb(("NUMBER",)),
+    "await-calm": Verb(),
+    "sleep": Verb(("NUMBER",)),
+}
+
+_WORDS: Final[dict[str, Sequence[str]]] = {
+    "SHAPE": tuple(GRUDGES),
+    "HOW": ("kill", "power"),
+    "WHEN": ("before", "after"),
+    "OPERATION": get_args(DiskOperation),
+}
+
+
+def check_steps(value: Mapping[str, Any], nodes: Sequence[str]) -> None:
+    """Raise UserMistake for the first step of an episode that cannot be carried out on `nodes`."""
+    for text in value["steps"]:
+        where = f"{EPISODE}: step {text!r}:"
+        try:
+            name, *words = shlex.split(text) or [""]
+        except ValueError:
+            raise UserMistake(f"{where} a quotation is not closed") from None
+        check_word(f"{where} the verb", name, VERBS)
+        kinds = VERBS[name].arguments
+        if not len(kinds) - VERBS[name].optional <= len(words) <= len(kinds):
+            raise UserMistake(f"{where} write {' '.join([name, *kinds])}")
+        for kind, word in zip(kinds, words, strict=False):
+            _check_argument(where, kind, word, nodes)
+
+
+def _check_argument(where: str, kind: str, word: str, nodes: Sequence[str]) -> None:
+    if kind == "ROLE":
+        check_word(f"{where} the role or node", word, [*ROLES, *nodes])
+    elif kind in _WORDS:
+        check_word(f"{where} the word", word, _WORDS[kind])
+    elif kind in ("NUMBER", "OFFSET"):
+        digits = word.removeprefix("-") if kind == "OFFSET" else word
+        if not re.fullmatch(r"[0-9]{1,10}", digits) or int(digits) > NUMBER_MAX:
+            raise UserMistake(f"{where} {word!r} is no whole number up to {NUMBER_MAX:,}")
+    elif kind == "PATTERN":
+        try:
+            re.compile(word)
+        except re.error as error:
+            raise UserMistake(f"{where} {word!r} is no regular expression: {error}") from None
+
+
+def needs_of(steps: Sequence[str]) -> frozenset[str]:
+    """Return what a world must be able to do for `steps`, which were checked."""
+    return frozenset(VERBS[shlex.split(text)[0]].needs for text in steps) - {""}
+
+
+def with_fewer_steps(value: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
+    """Yield the arguments of a fault with some of its steps left out, the shortest first; nothing if it
+    is no episode. Any part of an episode is an episode, because each ends by restoring all nodes.
+    """
+    steps = value.get("steps", ())
+    size = len(steps) // 2
+    while size:
+        for end in range(len(steps), 0, -size):
+            yield {**value, "steps": [*steps[: max(0, end - size)], *steps[end:]]}
+        size //= 2

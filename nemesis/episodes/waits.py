@@ -1,0 +1,84 @@
+"""Wait for the effect of a fault, for as long as the run has shown that such things take."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from cluster.worlds.world import World
+from harness.checkers.objects.revisions import REVISION
+from harness.generator import SECOND_NS
+from harness.history.operation import NEMESIS, Operation
+
+__all__ = ["Clients", "Patience", "wait_until"]
+
+POLL_NS: Final = SECOND_NS // 50
+
+
+async def wait_until(
+    world: World, holds: Callable[[], Awaitable[object]], limit_ns: int, poll_ns: int = POLL_NS
+) -> bool:
+    """Wait until `holds` returns something true, at most `limit_ns`; return whether it did."""
+    end_ns = world.now_ns() + limit_ns
+    while not (held := bool(await holds())) and world.now_ns() < end_ns:
+        await world.sleep(poll_ns)
+    return held
+
+
+class Patience:
+    """How long to wait for a new leader or a first write.
+
+    Until a failover was seen that is `first_ns`, and half as long after each wait in vain, because
+    the program may have none. Then it is `TIMES` the slowest one.
+    """
+
+    TIMES: Final = 3
+    LEAST_NS: Final = SECOND_NS
+
+    def __init__(self, first_ns: int) -> None:
+        self._guess_ns = first_ns
+        self._slowest_ns = 0
+
+    @property
+    def limit_ns(self) -> int:
+        """The longest wait."""
+        return max(self.LEAST_NS, self.TIMES * self._slowest_ns or self._guess_ns)
+
+    def recovered(self, after_ns: int) -> None:
+        """Note that clients could write again so long after the leader was lost."""
+        self._slowest_ns = max(self._slowest_ns, after_ns)
+
+    def in_vain(self) -> None:
+        """Note that a wait reached its limit."""
+        self._guess_ns //= 2
+
+
+class Clients:
+    """What clients have achieved with operations that began since `count_from`."""
+
+    def __init__(self) -> None:
+        self.writes = 0
+        self.served_at: dict[str, None] = {}
+        """The nodes at which an operation succeeded."""
+        self._since_ns = 0
+        self._invoked_ns: dict[int, int] = {}
+
+    def count_from(self, time_ns: int) -> None:
+        """Forget what was achieved so far."""
+        self._since_ns, self.writes, self.served_at = time_ns, 0, {}
+
+    def see(self, event: Operation) -> None:
+        """Note an event of the history."""
+        if event.type == "invoke":
+            self._invoked_ns[event.process] = event.time_ns
+        elif event.process != NEMESIS:
+            began_ns = self._invoked_ns.pop(event.process, -1)
+            if event.type == "ok" and began_ns >= self._since_ns:
+                self.writes += not _only_reads(event)
+                self.served_at[event.node] = None
+
+
+def _only_reads(operation: Operation) -> bool:
+    if operation.f == "txn":
+        return all(step[0] == "r" for step in operation.value)
+    return operation.f.startswith(("read", "get", REVISION))

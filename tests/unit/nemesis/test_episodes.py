@@ -1,0 +1,216 @@
+"""Episodes: their language, how they are drawn, and what they do to a simulated cluster."""
+
+from __future__ import annotations
+
+import shlex
+from typing import Any
+
+import pytest
+
+from cluster.ledger import LedgerRecord
+from cluster.worlds.tape import Stream
+from commands.campaign.run.simulation import simulate
+from harness.errors import UserMistake
+from harness.history.operation import NEMESIS, Operation
+from harness.scenario import At, FaultEntry, Scenario
+from nemesis.episodes.crash_points import LOAD, LOG, START, LearnedSteps, line_kind
+from nemesis.episodes.schedule import Scope, draw_episode, openings
+from nemesis.episodes.steps import VERBS, check_steps, with_fewer_steps
+from nemesis.episodes.waits import Clients, Patience
+
+NODES = ("n1", "n2", "n3")
+SECOND_NS = 10**9
+FAULTS = (
+    "kill",
+    "power",
+    "pause",
+    "cut",
+    "slow-links",
+    "slow-clock",
+    "jump-clock",
+    "damage",
+    "arm",
+)
+
+
+def drawn(scope: Scope, each: int = 30) -> list[list[str]]:
+    draw = Stream("episodes", 0)
+    return [draw_episode(one, scope, draw) for one in openings(scope) for _ in range(each)]
+
+
+def run(*steps: str, nodes: int = 3, **more: Any) -> tuple[Any, dict[str, Any]]:
+    """Return the results of a simulated run with one episode, and the episode's completion."""
+    fault = FaultEntry(f="episode", when=At(time_s=1.0), value={"steps": [*steps]})
+    settings = {"workload": "register", "rate": 40.0, "time_limit_s": 2.0, **more}
+    finished = simulate(Scenario(nodes=nodes, faults=[fault], **settings))
+    done = [one for one in finished.history if one.f == "episode"][-1]
+    assert not done.error
+    return finished.results, done.value
+
+
+def seen(done: dict[str, Any]) -> list[str]:
+    return [line.partition(" s: ")[2] for line in done["seen"]]
+
+
+@pytest.mark.parametrize(
+    ("step", "message"),
+    [
+        ("kil leader", "the verb 'kil' is unknown"),
+        ("", "the verb '' is unknown"),
+        ("kill", "write kill ROLE"),
+        ("kill n4", "the role or node 'n4' is unknown"),
+        ("cut leader circle", "the word 'circle' is unknown"),
+        ("await-writes -1", "'-1' is no whole number"),
+        ("await-log all '('", "is no regular expression"),
+        ("await-log all 'open", "a quotation is not closed"),
+    ],
+)
+def test_a_wrong_step_is_refused_before_the_run(step: str, message: str) -> None:
+    """The message quotes the step."""
+    with pytest.raises(UserMistake) as refusal:
+        check_steps({"steps": ["kill all", step]}, NODES)
+
+    assert message in str(refusal.value)
+    assert repr(step) in str(refusal.value)
+
+
+@pytest.mark.parametrize("nodes", [NODES[:1], NODES[:2], NODES])
+@pytest.mark.parametrize("verbs", [FAULTS, ("kill",), ("pause", "cut"), ("power", "arm"), ()])
+def test_drawn_episodes_are_valid_and_have_only_the_faults_allowed(nodes: Any, verbs: Any) -> None:
+    """A system that does not promise to survive a power loss never gets one."""
+    for steps in drawn(Scope(nodes=nodes, verbs=verbs, maintenance=("compact",)), each=8):
+        check_steps({"steps": steps}, nodes)
+        words = [shlex.split(step) for step in steps]
+        used = {one[0] for one in words if VERBS[one[0]].needs} | {
+            one[2] for one in words if one[0] == "arm"
+        }
+        assert used <= {*verbs}
+        assert "cut" in verbs or "lead" not in {one[0] for one in words}
+
+
+def test_only_one_node_is_ever_damaged() -> None:
+    """A majority must keep good copies."""
+    steps = [step for one in drawn(Scope(nodes=NODES, verbs=FAULTS)) for step in one]
+
+    assert {step.split()[1] for step in steps if step.startswith("damage")} == {"n3"}
+
+
+def test_a_cluster_that_needs_all_nodes_to_start_is_never_started_in_parts() -> None:
+    """Its method `recover` picks the node with the newest data."""
+    assert any("restore majority" in one for one in drawn(Scope(nodes=NODES)))
+    assert not any(
+        "restore majority" in one for one in drawn(Scope(nodes=NODES, starts_in_parts=False))
+    )
+
+
+def test_shrinking_tries_to_leave_out_every_step() -> None:
+    """Halves come first."""
+    shorter = [one["steps"] for one in with_fewer_steps({"steps": [*"abcd"]})]
+
+    assert ["".join(steps) for steps in shorter] == ["ab", "cd", "abc", "abd", "acd", "bcd"]
+    assert list(with_fewer_steps({"duration_ns": 1})) == []
+
+
+def test_patience_follows_the_slowest_failover() -> None:
+    """A program without failover is waited for less and less."""
+    patience = Patience(8 * SECOND_NS)
+    patience.in_vain()
+    assert patience.limit_ns == 4 * SECOND_NS
+
+    patience.recovered(2 * SECOND_NS)
+    patience.recovered(SECOND_NS)
+    patience.in_vain()
+    assert patience.limit_ns == 6 * SECOND_NS
+
+
+def test_only_writes_that_began_after_a_fault_show_its_effect() -> None:
+    """An old leader may still answer reads, and writes that it had committed."""
+    clients = Clients()
+    clients.count_from(10)
+    for process, (time_ns, f, value) in enumerate(
+        [(5, "write", 1), (11, "read", 1), (12, "txn", [["r", 1, None]]), (13, "write", 2)]
+    ):
+        invoked = Operation(time_ns=time_ns, process=process, f=f, value=value)
+        clients.see(invoked)
+        clients.see(invoked.completed("ok", node=f"n{process}"))
+    clients.see(Operation(time_ns=14, process=NEMESIS, type="info", f="kill"))
+
+    assert (clients.writes, [*clients.served_at]) == (1, ["n1", "n2", "n3"])
+
+
+def learned() -> LearnedSteps:
+    steps = LearnedSteps()
+    often = [LedgerRecord(1, operation, "log/0001.wal") for operation in ("write", "fsync")] * 500
+    rare = [LedgerRecord(1, "rename", "snap/17.snap"), LedgerRecord(1, "settled", "")]
+    steps.see(LOAD, [*often, *rare], ["elected in term 4"], 5 * SECOND_NS)
+    steps.see(START, [], ["12:00:01 replaying 17 entries"], SECOND_NS)
+    return steps
+
+
+def test_rare_steps_are_chosen_first_and_all_in_the_end() -> None:
+    """Numbers in names do not count, and nothing is chosen that cannot come soon."""
+    first = [learned().choose(LOAD, Stream("", seed)) for seed in range(100)]
+    renames = [point for point in first if point.operation == "rename"]
+    steps = learned()
+    in_turn = {steps.choose(LOAD, Stream("", seed)).operation for seed in range(10)}
+
+    assert len(renames) > 50
+    assert {(point.pattern, point.number) for point in renames} == {("*/*.snap", 1)}
+    assert in_turn == {"rename", "write", "fsync"}
+
+
+def test_a_step_is_chosen_only_for_the_phase_in_which_it_was_seen() -> None:
+    """Anywhere else it could not strike."""
+    point = learned().choose(START, Stream("", 0))
+
+    assert (point.operation, point.pattern) == (LOG, line_kind("12:59:59 replaying 3 entries"))
+    assert learned().choose("compact", Stream("", 0)) is None
+
+
+@pytest.mark.slow
+def test_a_fault_lasts_until_it_has_had_its_effect() -> None:
+    """The load goes on beyond its time limit for that, and roles follow the nodes."""
+    results, done = run(
+        "cut leader", "await-leader", "await-writes 5", "kill leader", "restore behind", "await-leader",
+        "await-writes 5", "await-calm", time_limit_s=1.1,
+    )  # fmt: skip
+    cut, second, writes, killed, restored, *_ = seen(done)
+
+    assert results.valid is True
+    assert killed.split()[1] == second.split()[0] != cut.split()[1] == restored.split()[1]
+    assert writes.endswith(f"writes acknowledged without {cut.split()[1]}")
+    assert results.facts["episodes"] == {"episodes": 1, "writes without a node": 2}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("nodes", [3, 5])
+def test_the_node_that_was_touched_is_made_to_lead(nodes: int) -> None:
+    """That needs no help of the program."""
+    _, done = run(
+        "kill follower", "await-writes 5", "await-calm", "lead touched", "pause leader", nodes=nodes
+    )
+
+    assert seen(done)[-1].split()[1] == seen(done)[0].split()[1]
+
+
+@pytest.mark.slow
+def test_nothing_is_awaited_of_a_cluster_without_a_majority() -> None:
+    """The end of the episode starts the nodes again."""
+    results, done = run("kill majority", "await-leader", "await-writes 5")
+
+    assert (results.valid, len(done["seen"]), results.facts["restarts"]) == (True, 1, 2)
+
+
+@pytest.mark.slow
+def test_drawn_episodes_find_a_leader_that_reads_without_a_quorum() -> None:
+    """The correct cluster passes the same seed."""
+
+    def verdict(seed: int, bug: str) -> Any:
+        settings = {"nodes": 3, "concurrency": 15, "rate": 60.0, "time_limit_s": 3.0, "seed": seed}
+        return simulate(
+            Scenario(workload="register", nemesis=["episodes"], bug=bug, **settings)
+        ).results.valid
+
+    failing = next(seed for seed in range(20) if verdict(seed, "R-D13") is False)
+
+    assert verdict(failing, "") is True

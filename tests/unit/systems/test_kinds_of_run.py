@@ -1,0 +1,86 @@
+"""Each seed of a system's search is a kind of run, and a passed search says what it went through."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from cluster.systems.etcd import Etcd
+from commands.campaign.search.many_seeds import SearchMode, fresh_attempt
+from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.systems.faults import check_faults
+from commands.campaign.systems.kinds_of_run import CLUSTER_ROUND, SINGLE_ROUND
+from commands.campaign.systems.went_through import went_through
+from harness.errors import UserMistake
+from harness.scenario import Scenario
+
+WORKLOADS = ("register", "set")
+
+
+def seeds(system: str, count: int, **chosen: Any) -> list[Scenario]:
+    size = {**subject_of(system).usual_size("local"), **chosen}
+    scenario = Scenario(workload="set", system=system, world="local", **size)
+    mode = SearchMode(profiles=True, chosen=frozenset(chosen), workloads=WORKLOADS)
+    return [fresh_attempt(scenario, number, mode).scenario for number in range(count)]
+
+
+@pytest.mark.parametrize(("system", "kinds"), [("etcd", CLUSTER_ROUND), ("redis", SINGLE_ROUND)])
+def test_every_workload_meets_every_kind_of_run(system: str, kinds: Any) -> None:
+    """Each is a scenario that the system accepts."""
+    drawn = seeds(system, 2 * len(kinds))
+    for scenario in drawn:
+        subject_of(system).check(scenario)
+
+    assert {(one.workload, one.options["profile"]) for one in drawn} == {
+        (workload, kind) for workload in WORKLOADS for kind in kinds
+    }
+
+
+def test_seeds_draw_the_sizes_and_safe_settings_of_the_system() -> None:
+    """And large values and slow operations."""
+    drawn = seeds("etcd", 60)
+
+    assert {one.nodes for one in drawn} == {*Etcd.sizes}
+    assert {one.options["snapshot_count"] for one in drawn} == {*Etcd.draws["snapshot_count"]}
+    assert {"value_bytes", "slow"} <= {name for one in drawn for name in one.options}
+
+
+def test_what_the_user_chose_stays() -> None:
+    """Nemeses that are named one by one strike as they are."""
+    chosen = {"nodes": 3, "rate": 7.0, "nemesis": ["kill"], "options": {"snapshot_count": 9}}
+    drawn = seeds("etcd", 13, **chosen)
+
+    assert {
+        (one.nodes, one.rate, *one.nemesis, one.options["snapshot_count"]) for one in drawn
+    } == {(3, 7.0, "kill", 9)}
+
+
+def test_all_nemeses_become_episodes_with_damage() -> None:
+    """No seed is without faults then, and a single node is never damaged."""
+    faults = [(one.nodes, check_faults(one)) for one in seeds("etcd", 13, nemesis=["all"])]
+
+    assert all(("damage" in names) == (nodes > 1) for nodes, names in faults)
+    assert sum("episodes" in names for _, names in faults) == 12
+
+
+def test_episodes_refuse_a_nemesis_that_they_cannot_be_made_of() -> None:
+    """It would be dropped in silence."""
+    [scenario] = seeds("etcd", 1, nemesis=["episodes", "disk"])
+
+    with pytest.raises(UserMistake, match="nemesis disk: episodes cannot be made of it"):
+        check_faults(scenario)
+
+
+def test_a_search_names_what_never_happened() -> None:
+    """What did happen is counted."""
+    facts = {
+        "operations": {"add": {"ok": 5}},
+        "restarts": 2,
+        "episodes": {"maintenance compact": 1},
+    }
+
+    happened, never = went_through(facts, Etcd, 3)
+
+    assert happened == {"successful operations": 5, "restarts": 2, "calls of compact": 1}
+    assert {"the leader never changed", "defragment never succeeded"} <= {*never}
