@@ -37,7 +37,7 @@ def make_picture(folder: Path) -> None:
         height = int(page.evaluate(BELOW_THE_REPLICAS)) + 8
         page.screenshot(folder / "page.png")
     picture = Image.open(folder / "page.png").convert("RGB").crop((0, 0, WIDTH, height))
-    few_colours = picture.quantize(256, Image.Quantize.MEDIANCUT, dither=Image.Dither.NONE)
+    few_colours = picture.quantize(256, Image.Quantize.MAXCOVERAGE, kmeans=5)
     few_colours.save(ROOT / "docs" / "report.png", optimize=True)
 
 

@@ -39,6 +39,8 @@ def key_steps(found: Mapping[str, Any], data: ReportData) -> KeySteps:
         [card] = cards([{**found, "time_ns": data.history[-1].time_ns}], context)
     lines = [line for line in card.lines if line.at_us <= card.at_us]
     lines = [line for line in lines if line.here or line.text != "started (start 1)"]
+    shown = [at for at, line in enumerate(lines) if line.here and line.sign not in _ROUTINE]
+    lines = lines[: shown[-1] + 1] if shown else lines  # routine may follow in the same instant
     if not any(line.here or line.text.startswith("ok read") for line in lines[-1:]):
         at_us, who = max(card.at_us, 0), card.node or "checker"
         lines.append(Line(at_us=at_us, offset="", who=who, sign="", text=card.what, here=True))

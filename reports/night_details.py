@@ -54,7 +54,9 @@ def _read(run: RunLine, *, shrunk: bool) -> RunDetails:
     kinds = shown_kinds(results) if run.valid is False else []
     key = key_steps(kinds[0].first, read_run(folder)) if kinds else None
     return RunDetails(
-        finding=headline(results, [key.card], 1, []) if key else run.words,
+        finding=headline(results, [key.card], 1, [])
+        if key
+        else run.words.removeprefix("stimuli: "),
         command=reproduce_command(results),
         results=results,
         faults=faults_phrase([results]),

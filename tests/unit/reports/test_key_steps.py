@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from synthetic_runs import synthetic_run
 
+from cluster.trace import Halted, RoleChanged
 from reports.key_steps import STEPS_MAX, key_steps
+from reports.page import ReportData
 from reports.totals import shown_kinds
 
 
@@ -24,3 +26,15 @@ def test_a_finding_that_no_event_shows_is_the_last_step_itself() -> None:
     key = key_steps({"what": "the cluster took no write"}, synthetic_run(False))
 
     assert (key.steps[-1].who, key.steps[-1].text) == ("checker", "the cluster took no write")
+
+
+def test_routine_in_the_instant_of_a_finding_is_not_its_last_step() -> None:
+    """In simulation a node does many things at one time."""
+    place = {"at_ns": 5_000, "node": "n1", "incarnation": 1, "group": 0}
+    trace = [
+        Halted(**place, index=1, opcode=3, error_class="Broken", message=""),
+        RoleChanged(**place, role="follower", term=1, last_index=0, last_term=0),
+    ]
+    found = {"what": "halted", "node": "n1", "time_ns": 5_000}
+
+    assert key_steps(found, ReportData(results={}, trace=trace)).steps[-1].sign == "halted"
