@@ -15,6 +15,7 @@ from __future__ import annotations
 import asyncio
 import tomllib
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import aclosing
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -132,18 +133,12 @@ class _WithProtocol(_Described):
 
     async def ready(self, node: Node) -> None:
         """Connect, and read a key."""
-        client = self._client(node)
-        try:
+        async with aclosing(self._client(node)) as client:
             await client.ready()
-        finally:
-            await client.aclose()
 
     async def setup(self, nodes: Sequence[Node]) -> None:
-        client = self._client(nodes[0])
-        try:
+        async with aclosing(self._client(nodes[0])) as client:
             await client.setup()
-        finally:
-            await client.aclose()
         await super().setup(nodes)
 
     async def client(self, node: Node) -> Any:

@@ -6,6 +6,7 @@ Needs PyMySQL: ``pip install 'reprise-harness[systems]'``.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import closing
 from typing import Any, ClassVar
 
 from cluster.systems.shipped import Shipped
@@ -88,12 +89,9 @@ class MariaDB(Shipped):
         Client(node, database=None).close()
 
     def setup(self, nodes: Sequence[Node]) -> None:
-        client = Client(nodes[0], database=None)
-        try:
+        with closing(Client(nodes[0], database=None)) as client:
             for statement in _TABLES:
                 client.ask(statement)
-        finally:
-            client.close()
 
     def client(self, node: Node) -> Client:
         return Client(node)

@@ -6,6 +6,7 @@ Needs PyMySQL: ``pip install 'reprise-harness[systems]'``.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import closing
 
 from cluster.systems.mariadb import Client, MariaDB, arguments
 from cluster.systems.system import Node
@@ -83,10 +84,7 @@ class MariaDBGalera(MariaDB):
         return ["sh", "-c", _START, f"{node.data}/db", *super().command(node), *arguments(options)]
 
     def ready(self, node: Node) -> None:  # type: ignore[override]  # plain methods are allowed
-        client = Client(node, database=None)
-        try:
+        with closing(Client(node, database=None)) as client:
             _, found = client.ask("show status like 'wsrep_local_state_comment'")
-        finally:
-            client.close()
         if found[0][1] != "Synced":
             raise ConnectionError(f"its state is {found[0][1]}")

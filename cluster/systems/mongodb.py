@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import closing
 from struct import pack, unpack_from
 from typing import Any
 from uuid import UUID, uuid4
@@ -91,10 +92,8 @@ async def _state(node: Node) -> dict[str, Any]:
     """Return what a member says about itself and the primary."""
     client = Client()
     await client.connect(node)
-    try:
+    with closing(client):
         return await client.ask({"hello": 1}, database="admin")
-    finally:
-        client.close()
 
 
 async def _until_elected(node: Node) -> None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from typing import Any
 
 from cluster.systems.shipped import Shipped, named_by_most
@@ -81,21 +81,16 @@ class Nats(Shipped):
         """Create the stream. The leader refuses until it has heard of enough servers."""
         from nats.js.errors import APIError  # noqa: PLC0415 - an extra
 
-        client = await self.client(nodes[0])
         subjects, replicas = [f"{_STREAM}.*"], min(5, len(nodes))
-        try:
-            async with asyncio.timeout(self.ready_timeout_s):
-                while True:
-                    try:
-                        await client.stream.add_stream(
-                            name=_STREAM, subjects=subjects, num_replicas=replicas
-                        )
-                    except (APIError, TimeoutError):
-                        await asyncio.sleep(0.1)
-                    else:
-                        return
-        finally:
-            await client.aclose()
+        client = await self.client(nodes[0])
+        async with aclosing(client), asyncio.timeout(self.ready_timeout_s):
+            while True:
+                with suppress(APIError, TimeoutError):
+                    await client.stream.add_stream(
+                        name=_STREAM, subjects=subjects, num_replicas=replicas
+                    )
+                    return
+                await asyncio.sleep(0.1)
 
     async def client(self, node: Node) -> Client:
         client = Client(self.value_bytes)

@@ -6,6 +6,7 @@ Needs asyncpg: ``pip install 'reprise-harness[systems]'``.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import aclosing
 from typing import Any
 
 from cluster.systems.shipped import Shipped
@@ -86,18 +87,12 @@ class PostgreSQL(Shipped):
         return ["postgres", *place, "-c", commit, "-c", log]
 
     async def ready(self, node: Node) -> None:
-        client = Client(node, database=DATABASE)
-        try:
+        async with aclosing(Client(node, database=DATABASE)) as client:
             await client.ready()
-        finally:
-            await client.aclose()
 
     async def setup(self, nodes: Sequence[Node]) -> None:
-        client = Client(nodes[0], database=DATABASE)
-        try:
+        async with aclosing(Client(nodes[0], database=DATABASE)) as client:
             await client.setup(self.value_bytes)
-        finally:
-            await client.aclose()
 
     async def client(self, node: Node) -> Client:
         client = Client(node, self.options["isolation"], DATABASE, slow=self.slow)

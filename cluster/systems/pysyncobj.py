@@ -10,6 +10,7 @@ import asyncio
 import json
 import sys
 from collections.abc import Sequence
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -62,10 +63,8 @@ class PySyncObj(Shipped):
 async def _status(node: Node) -> Any:
     client = Client()
     await client.connect(node)
-    try:
+    with closing(client):
         return await client.ask({})
-    finally:
-        client.close()
 
 
 class Client:

@@ -9,7 +9,7 @@ import asyncio
 import logging
 import shutil
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from pathlib import Path
 
 from cluster.systems.shipped import Shipped
@@ -92,11 +92,8 @@ class RabbitMQ(Shipped):
         }
 
     async def setup(self, nodes: Sequence[Node]) -> None:
-        client = await self.client(nodes[0])
-        try:
+        async with aclosing(await self.client(nodes[0])) as client:
             await client.declare()
-        finally:
-            await client.aclose()
         for node in nodes:
             names = f"{node.data}/rabbit@{node.name}/quorum/rabbit@{node.name}/names.dets"
             await asyncio.to_thread(node.run, ["sh", "-c", _UNTIL_KEPT, "sh", _QUEUE, names])

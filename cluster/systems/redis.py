@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import aclosing
 from typing import Any
 
 from cluster.systems.redis_client import KeyValueClient
@@ -40,11 +41,8 @@ class Redis(Shipped):
         return [*words.split(), "--dir", str(node.data), "--save", ""]
 
     async def ready(self, node: Node) -> None:
-        client = Client(node)
-        try:
+        async with aclosing(Client(node)) as client:
             await client.ready()
-        finally:
-            await client.aclose()
 
     async def client(self, node: Node) -> Client:
         client = Client(node, value_bytes=self.value_bytes)

@@ -6,6 +6,7 @@ Each node runs a server and a sentinel. Clients ask a sentinel which server is t
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import aclosing
 from typing import Any
 
 from cluster.systems.redis import Client, Redis
@@ -135,9 +136,6 @@ async def _primary(node: Node) -> Node:
 
 
 async def _ask(node: Node, port: int, *words: str) -> Any:
-    client = KeyValueClient(node, port)
-    try:
+    async with aclosing(KeyValueClient(node, port)) as client:
         await client.connect()
         return await client.ask(*words)
-    finally:
-        await client.aclose()

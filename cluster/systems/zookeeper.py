@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Sequence
+from contextlib import closing
 from typing import Any
 
 from cluster.systems.shipped import Shipped, named_by_most
@@ -77,11 +78,8 @@ class ZooKeeper(Shipped):
         return await named_by_most(claim, nodes)
 
     def setup(self, nodes: Sequence[Node]) -> None:
-        client = Client(nodes[0])
-        try:
+        with closing(Client(nodes[0])) as client:
             client.create(_ELEMENTS)
-        finally:
-            client.close()
 
     def client(self, node: Node) -> Client:
         return Client(node, sync=self.options["reads"] == "sync", value_bytes=self.value_bytes)
@@ -90,11 +88,9 @@ class ZooKeeper(Shipped):
 async def _mode(node: Node) -> str:
     """Return ``leader`` or ``follower``, or ``""`` for a server that does not serve."""
     reader, writer = await asyncio.open_connection(node.address, node.port)
-    try:
+    with closing(writer):
         writer.write(b"srvr")
         answer = (await reader.read()).decode()
-    finally:
-        writer.close()
     return answer.partition("Mode: ")[2].partition("\n")[0]
 
 

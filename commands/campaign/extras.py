@@ -13,7 +13,6 @@ from cluster.systems.missing_library import install_command
 from harness.errors import UserMistake
 
 CLIENTS = {
-    "etcd": "httpx",
     "mariadb": "pymysql",
     "nats": "nats",
     "postgresql": "asyncpg",

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import time
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
@@ -229,21 +229,27 @@ def problem_of(lost: Sequence[Lost]) -> str:
 
 
 async def lint_client(
-    system: System, nodes: Sequence[Node], methods: Sequence[str], network: str = ""
+    system: System,
+    nodes: Sequence[Node],
+    methods: Sequence[str],
+    network: str = "",
+    has: Collection[str] = (),
 ) -> list[MethodLint]:
     """Check `methods` of the client of `system`, whose running nodes are `nodes`.
 
     `network` has the addresses of the nodes if they are isolated; `ReplyCutter.take_all` uses it.
+    `has` are all methods of the client, if those without arguments are to be called too.
     """
     cutter = ReplyCutter()
     await (cutter.take_all(nodes, network) if network else cutter.open(nodes))
     leader = await _leader(system, nodes)
     direct = SystemConnection(system, nodes[leader], lambda _began_ns: None)
     try:
-        return [
+        found = [
             await _Method(system, cutter, leader, _Caller(direct), method).lint()
             for method in methods
         ]
+        return found + (await _lint_hooks(system, nodes, has) if has else [])
     finally:
         direct.close()
         await cutter.close()
@@ -269,8 +275,7 @@ def lint_system(system: System, folder: Path) -> tuple[list[MethodLint], list[st
                 raise ClientFails(str(error)) from error
             known = [name for name, probe in METHODS.items() if has >= {name, *probe.needs}]
             unchecked.extend(sorted({*METHODS} & has - {*known}))
-            found.extend(await lint_client(system, world.places(), known, NETWORK))
-            found.extend(await _lint_hooks(world, has))
+            found.extend(await lint_client(system, world.places(), known, NETWORK, has))
         finally:
             await world.down()
 
@@ -278,13 +283,15 @@ def lint_system(system: System, folder: Path) -> tuple[list[MethodLint], list[st
     return found, unchecked
 
 
-async def _lint_hooks(world: SystemWorld, has: frozenset[str]) -> list[MethodLint]:
+async def _lint_hooks(
+    system: System, nodes: Sequence[Node], has: Collection[str]
+) -> list[MethodLint]:
     """Call the methods without arguments; return those that are missing or that no node carries out."""
     found = []
-    for method in (*sorted(has & {"local_state", "newest_revision"}), *world.system.maintenance):
+    for method in (*sorted({*has} & {"local_state", "newest_revision"}), *system.maintenance):
         failure = f"maintenance names {method}, but the client has no such method"
-        for node in world.nodes if method in has else ():
-            with closing(world.connect(node)) as connection:
+        for node in nodes if method in has else ():
+            with closing(SystemConnection(system, node, lambda _began_ns: None)) as connection:
                 reply = await connection.invoke(method, (), _TIMEOUT_NS)
             if reply.status == "ok":
                 break

@@ -8,6 +8,7 @@ from __future__ import annotations
 import reprlib
 from collections import Counter
 from collections.abc import Mapping
+from itertools import takewhile
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
@@ -18,6 +19,8 @@ __all__ = ["COMPARE", "NodeAgreement", "differences"]
 
 COMPARE = "compare"
 _KEYS_MAX = 100
+_SHOWN = 100
+"""How many characters of a value are shown, around the first that differs."""
 
 
 def differences(states: Mapping[str, Any]) -> dict[str, Any]:
@@ -74,9 +77,13 @@ class NodeAgreement:
         key = next(key for key in (*odd, *most) if odd.get(key) != most.get(key))
         outvoted = len(same) > len(others) == 1
         who = f"{others[0]} differs from {', '.join(same)}" if outvoted else "the nodes differ"
+        values = odd.get(key, "missing"), most.get(key, "missing")
+        equal = [*takewhile(bool, map(str.__eq__, *values))]
+        start = max(0, len(equal) - _SHOWN // 2)
+        one, other = (("..." if start else "") + value[start : start + _SHOWN] for value in values)
         what = (
             f"{who} in the end, in {count:,} of {compared.value['keys']:,} keys: {reprlib.repr(key)} is "
-            f"{odd.get(key, 'missing')[:60]} on {others[0]} and {most.get(key, 'missing')[:60]} on {usual}"
+            f"{one} on {others[0]} and {other} on {usual}"
         )
         node = others[0] if outvoted else ""
         return finding(self.name, "replicas-agree", what, node=node, time_ns=compared.time_ns)

@@ -41,7 +41,7 @@ def bare(monkeypatch, tmp_path) -> None:
     [
         ("run lifecycle", "encryption"),
         ("run set --system mysql", "systems"),
-        ("lint --system etcd", "systems"),
+        ("lint --system zookeeper", "systems"),
         ("search set --scheduler local", "distributed"),
         ("serve", "analysis"),
     ],

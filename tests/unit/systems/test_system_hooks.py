@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 from pathlib import Path
 
 import pytest
 
 from cluster.systems.etcd import Etcd
+from cluster.systems.system import Fail, Node, System
 from commands.campaign.systems.catalogue import load_system
+from commands.campaign.systems.client_lint import _lint_hooks
 from harness.errors import UserMistake
 
 TOML = '[system]\ncommand = ["db"]\nclient = ["c"]\noptions = { every = 9, sync = ["a", "b"] }\n'
@@ -51,3 +54,35 @@ def test_subclass_inherits_nothing_about_what_it_replaces() -> None:
             return None
 
     assert (Mine.sizes, [*Mine.draws], Mine.maintenance) == ((), ["snapshot_count"], ())
+
+
+def test_lint_names_maintenance_that_is_missing_or_that_no_node_does(tmp_path: Path) -> None:
+    """One node is enough: only a leader can hand over."""
+
+    class Client:
+        def __init__(self, node: Node) -> None:
+            self.leads = node.number == 2
+
+        async def hand_over(self) -> None:
+            if not self.leads:
+                raise Fail("no leader")
+
+        async def compact(self) -> None:
+            raise RuntimeError("no permission")
+
+    class Mine(System):
+        maintenance = ("hand_over", "compact", "vacuum")
+
+        def command(self, node):
+            return []
+
+        async def client(self, node):
+            return Client(node)
+
+    places = {"address": "", "port": 0, "data": tmp_path, "folder": tmp_path, "runs": print}
+    nodes = [Node(f"n{number}", number=number, **places) for number in (1, 2)]
+    found = asyncio.run(_lint_hooks(Mine(), nodes, dir(Client)))
+    assert [one.failure for one in found] == [
+        "the client's compact fails at every node without any fault: no permission",
+        "maintenance names vacuum, but the client has no such method",
+    ]
