@@ -25,6 +25,7 @@ from typing import Final
 import click
 
 from cluster.command_name import CALLED
+from cluster.systems.missing_library import install_command
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.platforms import linux_obstacle
 from commands.cli.exit_codes import Exit
@@ -98,7 +99,7 @@ def _ssh() -> str:
         import paramiko
         import tenacity  # noqa: F401 - only whether it can be imported
     except ImportError as error:
-        raise WorldMissing(str(error), "pip install 'reprise-harness[worlds]'") from None
+        raise WorldMissing(str(error), install_command("reprise-harness[worlds]")) from None
     reach = reach_from_environment(os.environ)
     if not reach.hosts:
         return (

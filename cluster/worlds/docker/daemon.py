@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cluster.command_name import CALLED
+from cluster.systems.missing_library import install_command
 from cluster.worlds.errors import WorldMissing
 from cluster.worlds.host.programs import missing_programs
 from cluster.worlds.platforms import require_linux
@@ -50,7 +51,7 @@ def connect() -> DockerClient:
         from docker.errors import DockerException  # noqa: PLC0415 - as above
     except ImportError:
         raise WorldMissing(
-            "the Python package docker is missing", "pip install 'reprise-harness[worlds]'"
+            "the Python package docker is missing", install_command("reprise-harness[worlds]")
         ) from None
     url = os.environ.get("DOCKER_HOST", _SOCKET)
     if not url.startswith("unix://"):

@@ -20,6 +20,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from cluster.systems.missing_library import install_command
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.ssh.addresses import HostAddress, SshAccess, parse_host, parse_options
 from cluster.worlds.ssh.known_hosts import KnownKeys, Verdict, known_keys
@@ -41,7 +42,7 @@ def host_addresses(reach: SshAccess) -> list[HostAddress]:
         import paramiko  # noqa: F401, PLC0415 - an extra
         import tenacity  # noqa: F401, PLC0415 - as above
     except ImportError as error:
-        raise WorldMissing(str(error), "pip install 'reprise-harness[worlds]'") from None
+        raise WorldMissing(str(error), install_command("reprise-harness[worlds]")) from None
     try:
         return [
             parse_host(
