@@ -32,6 +32,7 @@ from nemesis.partition import PartitionNemesis, partition
 from nemesis.process import ProcessNemesis, kill, pause, power, reconfigure, restart_loop
 from nemesis.realtime import RealtimeNemesis, realtime
 from nemesis.snapshot import SnapshotNemesis, snapshot
+from nemesis.timed import TimedNemesis, timed
 from nemesis.upgrade import UpgradeNemesis, downgrade, upgrade
 
 __all__ = [
@@ -85,6 +86,7 @@ CATALOGUE = (
     Row(ProcessNemesis, "restart-loop", restart_loop, {"restart-loop"}),
     Row(DiskNemesis, "short-reads", short_reads, {"short-reads"}),
     Row(SnapshotNemesis, "snapshot", snapshot),
+    Row(TimedNemesis, "timed", timed),
     Row(UpgradeNemesis, "upgrade", upgrade, {"upgrade"}),
     Row(EpisodeNemesis, "damage", damage, survivable=False),
     Row(EpisodeNemesis, EPISODES, episodes),

@@ -37,6 +37,10 @@ __all__ = [
     "LinkFault",
     "LinkFaults",
     "Mailbox",
+    "Moment",
+    "MomentName",
+    "MomentStrike",
+    "Moments",
     "Programs",
     "RealtimeFaults",
     "Reply",
@@ -143,6 +147,21 @@ class DiskCrash(msgspec.Struct, frozen=True):
     number: int = 1
     after: bool = False
     power: bool = False
+
+
+MomentName = Literal["send", "receive", "sync", "sync-begins"]
+MomentStrike = Literal["kill", "power", "hold", "cut", "stall"]
+
+
+class Moment(msgspec.Struct, frozen=True):
+    """The `number`-th time that a node has sent to a peer that it reaches, has received from one, has synced
+    or begins to, and what strikes it `then`; see `nemesis.timed`.
+    """
+
+    name: MomentName
+    then: MomentStrike
+    number: int = 1
+    duration_ns: int = 0
 
 
 class LinkFault(msgspec.Struct, frozen=True, kw_only=True):
@@ -327,6 +346,13 @@ class Programs(Protocol):
 
     def disk_records(self, node: str, since: int) -> list[LedgerRecord]:
         """Return the records after the number `since`: what the program did on its disk."""
+
+
+class Moments(Protocol):
+    """Additional method of a world with the capability ``moments``."""
+
+    async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
+        """Strike the first of `nodes` that reaches `moment`, and return it; ``""``: none did in time."""
 
 
 class LinkFaults(Protocol):

@@ -205,7 +205,11 @@ def _promise(summary: Summary, *, verbose: bool) -> list[str]:
         *([f"  promise:   {summary.promise}{source}{program}"] if summary.promise else []),
         *([f"  versions:  {versions}"] if versions else []),
         f"  disk:      loses at a power loss all or part of what was not fsynced; file names by a model of {summary.disk_rule}",
-        *([f"  limit:     {SYNCFS}"] if summary.valid is False and lost_power else []),
+        *(
+            [f"  limit:     {SYNCFS}"]
+            if summary.valid is False and lost_power and summary.world != "sim"
+            else []
+        ),
         *(
             [f"  skipped:   {aside}: they examine the nodes of the reference cluster"]
             if aside

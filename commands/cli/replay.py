@@ -1,5 +1,5 @@
 """``reprise replay``: repeat a run and compare it byte for byte, or reproduce its failure in
-another world. The failing run of a system is repeated several times.
+another world. The failing run of a system in real time is repeated several times.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import click
 
 from commands.cli.find_run import StoredPath
 from commands.cli.options import WORLDS, check_store, host_options, output_options, store_option
+from commands.cli.parameter_types import DURATION
 from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
 from harness.errors import UserMistake
@@ -30,7 +31,19 @@ __all__ = ["command"]
     "--times",
     type=click.IntRange(1, 10_000),
     metavar="N",
-    help="How often to repeat the run of a system (default: 10, or 5 if all of them fail).",
+    help="How often to repeat the run of a system (default: 10, or 5 if all of them fail; in simulation 1).",
+)
+@click.option(
+    "--until",
+    "until_s",
+    type=DURATION,
+    help="Stop a simulated system at this time of its history, and keep its disks and logs as they are.",
+)
+@click.option(
+    "--calls",
+    "calls_of",
+    metavar="NODE",
+    help="Write the system calls of this node of a simulated system, or of the clients, to a file.",
 )
 @store_option
 @host_options
@@ -47,7 +60,7 @@ def command(
     With --world, reproduce its failure in another world. Exit with 0 if it occurs there, else with
     2.
 
-    The failing run of a system (run --system) is repeated several times, with its faults at
+    The failing run of a system in real time is repeated several times, with its faults at
     their recorded times. Exit with 0 if it failed again at least once, else with 2.
     """
     from commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
@@ -57,6 +70,13 @@ def command(
     from harness.store import Store, open_run
 
     job = job_for(open_run(run), values, quiet=quiet)
+    if values["until_s"] is not None or values["calls_of"] is not None:
+        if world is not None or times is not None:
+            raise UserMistake(
+                "--until and --calls replay once in simulation: give neither --world nor --times"
+            )
+        found = subject_of_run(job.run).look_into(job, values["until_s"], values["calls_of"])
+        return conclude(found, json=json, quiet=quiet)
     if world is None:
         conclusion = subject_of_run(job.run).replay(job, times)
         if conclusion.summary.get("identical") and not (json and quiet):
@@ -66,6 +86,8 @@ def command(
         raise UserMistake("give --times or --world, not both")
     check_store(values["store"])
     failure = failure_for_world(job.run, job.known, world)
+    if subject_of_run(job.run).needs_namespaces(world):
+        job.prepare(failure.scenario)
     store = Store(values["store"])
     with progress(f"reproducing in {world}", 1, quiet=quiet) as bar:
         summary = reproduce_failure(failure, store, start_time_now(), print_notice, job.reach)

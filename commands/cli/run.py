@@ -147,7 +147,7 @@ def _in_one_world(scenario: Scenario, request: Request, store: Store, start_time
                 ending.cancel()
             bar.at(1, "checked")
             return summary
-    if request.seed is not None:
+    if request.seed is not None or not request.subject.quick_seeds:
         return run_seed(scenario, store, start_time)
     with progress(what, SEEDS, quiet=request.quiet) as bar:
         return run_seeds(

@@ -29,6 +29,7 @@ from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
 from commands.cli.workload_list import WorkloadCommand
 from harness.errors import UserMistake
+from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import Store, open_run
 
@@ -49,6 +50,11 @@ FRESH_SEEDS = 1_000_000
     help="Number of seeds to run (default: 1000, or 20 with --system).",
 )
 @system_option
+@click.option(
+    "--world",
+    type=click.Choice(("sim", "local")),
+    help="Where a system runs: in simulation, or as processes in real time (the default).",
+)
 @click.option("--budget", "budget_s", type=DURATION, help="How long to search, such as 10m.")
 @click.option("--keep-going", is_flag=True, help="Continue after a seed that is not valid.")
 @jobs_option
@@ -111,7 +117,7 @@ def command(
     typed = click.get_current_context().get_parameter_source("seeds") is ParameterSource.COMMANDLINE
     if typed and budget_s is not None:  # `reprise.search` may give both
         raise UserMistake("give --seeds or --budget, not both")
-    request = request_from({"worlds": (), **values})
+    request = request_from({"worlds": (values["world"],) if values["world"] else (), **values})
     varied = steered or wide or mixed
     if like is not None:
         altered = varied or keep_going or bool(scheduler)
@@ -125,18 +131,18 @@ def command(
         self_check=self_check_percent / 100,
         workloads=workloads,
     )
-    if varied and not scenario.simulated:
+    if varied and not request.subject.quick_seeds:
         raise UserMistake("--wide and --mixed work in simulation, and not with --system")
     if not scheduler:  # its workers have worlds of their own
         prepare_worlds(scenario)
     store, start_time = Store(request.store), start_time_now()
     what = f"searching {', '.join(workloads) or scenario.workload}"
-    if not scenario.simulated:
-        scenario = _with_first_seed(scenario, request, what)
-    usual = USUAL_SEEDS if scenario.simulated else REAL_TIME_SEEDS
+    quick = scenario.simulated and request.subject.quick_seeds
+    scenario = scenario if quick else _with_first_seed(scenario, request, what)
     if click.get_current_context().get_parameter_source("jobs") is ParameterSource.DEFAULT:
         jobs = 0
-    seeds = seeds or (usual if budget_s is None else None)
+    if seeds is None and budget_s is None:
+        seeds = USUAL_SEEDS if quick else REAL_TIME_SEEDS
     with progress(what, seeds or 0, quiet=request.quiet) as bar:
         summary = run_seeds(
             scenario,
@@ -151,6 +157,10 @@ def command(
             scheduler=scheduler,
             say=bar.say,
         )
+    return _conclude(summary, request)
+
+
+def _conclude(summary: Summary, request: Request) -> int:
     finish(summary, quiet=request.json and request.quiet, verbose=request.verbose)
     if request.json:
         print_json(summary)
@@ -179,7 +189,7 @@ def _scenario(request: Request, *, wide: bool, mixed: bool) -> tuple[Scenario, t
     if not all(map(request.subject.can_search, request.worlds)):
         raise UserMistake("search works in simulation only; for other worlds use reprise run")
     subject = request.subject
-    worlds = (subject.default_world,)
+    worlds = request.worlds or (subject.default_world,)
     if request.workload is not None:
         return scenarios_from(request, workload=None, worlds=worlds)[0], ()
     unnamed = request.scenario("", worlds[0], 0)

@@ -36,7 +36,7 @@ def command(
     Write scenario.toml, test_shrunk.py and shrink.html to RUN/shrunk. Exit with 255 if replays of
     the result differ.
 
-    The run of a system (run --system) is shrunk by repeating it, one run at a time. Exit with
+    The run of a system in real time is shrunk by repeating it, one run at a time. Exit with
     2 if the result does not fail reliably.
     """
     from commands.campaign.subjects.catalogue import subject_of_run

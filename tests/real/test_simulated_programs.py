@@ -11,11 +11,14 @@ import time
 from pathlib import Path
 
 import pytest
-from lockstep_lab import ending_of, output, python, simulated, start
+from lockstep_lab import NODES, ending_of, output, python, simulated, start
 
+from cluster.systems.system import System
 from cluster.worlds.lockstep.call_log import first_different_call
+from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.hosts import order
-from cluster.worlds.world import LinkFault
+from cluster.worlds.lockstep.world import SimulatedWorld
+from cluster.worlds.world import LinkFault, Moment
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -278,3 +281,52 @@ def test_nothing_of_a_simulation_outlives_a_killed_harness(
 
     while _processes_with(mark):  # the timeout of the test ends a wait in vain
         time.sleep(0.05)
+
+
+RECEIVER = """
+import socket, threading
+def show(connection):
+    while data := connection.recv(1):
+        print(data.decode(), end="")
+server = socket.create_server(("", 7000))
+while True:
+    threading.Thread(target=show, args=server.accept()[:1]).start()
+"""
+SENDER = """
+import socket, sys, time
+connection = socket.create_connection(("n2", 7000))
+for letter in sys.argv[1]:
+    connection.send(letter.encode()), time.sleep(0.1)
+time.sleep(100)
+"""
+
+
+class _Idle(System):
+    command = client = print
+
+
+async def struck_at_second_send(hosts, then):
+    n1, n2 = hosts.hosts.values()
+    world = SimulatedWorld(_Idle(), NODES, hosts=hosts, folder=Path(RUN), name="sim")
+    world._make_nodes()
+    await start(n2, python(RECEIVER))
+    await asyncio.sleep(1)
+    await start(n1, python(SENDER, "abc"))
+    world._slots["n1"].running = True
+    struck = await world.strike_at(NODES, Moment("send", then, 2, 3 * 10**9), 10**9)
+    if await n1.wait(0.001) is not None:
+        await start(n1, python(SENDER, "xy"))
+    logs = []
+    for _ in range(2):
+        await asyncio.sleep(2)
+        logs.append(n2.log.read_text())
+    return struck, *logs
+
+
+@pytest.mark.parametrize(
+    ("then", "soon", "later"),
+    [("kill", "abxy", "abxy"), ("hold", "axy", "axyb"), ("cut", "a", "a"), ("stall", "ab", "abc")],
+)
+def test_a_fault_strikes_right_after_a_system_call(then: str, soon: str, later: str) -> None:
+    """Held bytes arrive after those of a newer connection, and a cut takes what was just sent."""
+    assert simulated(struck_at_second_send, then) == ("n1", soon, later)

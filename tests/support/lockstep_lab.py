@@ -72,5 +72,7 @@ def _run() -> None:
 if __name__ == "__main__":
     import pytest  # noqa: F401 - loaded once for all test files
 
+    import cluster.worlds.lockstep.world  # noqa: F401 - the same
+
     sys.path.append(str(Path(__file__).parent))
     serve(_run)

@@ -169,6 +169,8 @@ class Files:
 
         thread.handler, thread.streak = go_on, 0
         self._scheduler.park(thread, usual_ns)
+        if thread.node.watcher:
+            thread.node.watcher(thread, "sync-begins")
 
     @handles("mmap", timed=False)
     def _map(self, thread: Thread, _: int, __: int, protection: int, *more: int) -> None:

@@ -47,7 +47,7 @@ class Node:
         """Threads that would have run during a pause."""
         self.cpu_percent = self.open_files = 0
         self.watcher: Callable[[Thread, str], None] | None = None
-        """Called right after each ``send`` to a peer, ``receive`` from one, and ``sync``."""
+        """Called at each `cluster.worlds.world.Moment`, with its name."""
 
     def threads(self) -> list[Thread]:
         """Return all threads, oldest process first."""

@@ -41,6 +41,15 @@ class Links:
         """Drop all packets from first to second node of each link; replaces earlier cuts."""
         self._cut = [(source, target) for source, target in links]
 
+    def isolate(self, node: str, peers: Sequence[str]) -> None:
+        """Also cut the links between `node` and its `peers`."""
+        links = [link for peer in peers if peer != node for link in ((node, peer), (peer, node))]
+        self._cut = [*self._cut, *links]
+
+    def is_cut(self, link: Link) -> bool:
+        """Return whether all packets of `link` are dropped."""
+        return link in self._cut or link in self._shut
+
     def cut_clients(self, nodes: Sequence[str]) -> None:
         """Drop all packets between `nodes` and clients; replaces earlier such cuts."""
         self._shut = [link for node in nodes for link in ((node, CLIENTS), (CLIENTS, node))]
@@ -55,7 +64,7 @@ class Links:
 
     def loses(self, link: Link) -> bool:
         """Return whether a packet that should arrive now is lost, so that it must be sent again."""
-        if link in self._cut or link in self._shut:
+        if self.is_cut(link):
             return True
         return link in self._faults and self._draw() < self._faults[link].loss
 

@@ -85,9 +85,11 @@ class Network:
         return asking if host == ANY or host[0] == LOOPBACK[0] else self._nodes.get(host)
 
     def is_peer(self, host: bytes, asking: Node) -> bool:
-        """Return whether this is the address of another node of the system."""
+        """Return whether this is the address of another node of the system, to which the link is not cut."""
         node = self.node_at(host, asking)
-        return node is not None and node is not asking and node.name != CLIENTS
+        if node is None or node is asking or node.name == CLIENTS:
+            return False
+        return not self._links.is_cut((asking.name, node.name))
 
     def connect(self, node: Node, client: socket.socket, origin: Address, target: Address) -> None:
         """Begin to connect a guest's socket. It becomes writable when the answer has arrived."""
@@ -128,13 +130,11 @@ class Network:
             if not data or end.under_way > _UNDER_WAY_MAX:
                 self._read(end, on=False)
 
-    def hold(self, node: Node, duration_ns: int) -> int:
-        """Hold what a node sends to its peers on the connections that it has now; return their number."""
-        ends = [end for end in self._ends.values() if end.node is node]
-        ends = [end for end in ends if self.is_peer(end.other.address[0], node)]
-        for end in ends:
-            end.held_until_ns = self._scheduler.clock[NOW] + duration_ns
-        return len(ends)
+    def hold(self, node: Node, duration_ns: int) -> None:
+        """Hold what a node sends to its peers from now on, on the connections that it has now."""
+        for end in self._ends.values():
+            if end.node is node and self.is_peer(end.other.address[0], node):
+                end.held_until_ns = self._scheduler.clock[NOW] + duration_ns
 
     def enter(self, node: Node) -> None:
         """Make the next sockets of the supervisor in the network namespace of `node`."""

@@ -85,6 +85,13 @@ class Scheduler:
             self._unpark(thread)
             self._ready.append(thread)
 
+    def stall(self, thread: Thread, duration_ns: int) -> None:
+        """Let the running thread stand still where it is, also if it has just been parked."""
+        again = thread.again
+        self._unpark(thread)
+        self.park(thread, self.clock[NOW] + duration_ns)
+        thread.again, thread.suspended = again, True
+
     def add(self, thread: Thread) -> None:
         """Let a new thread run when it is drawn."""
         self._ready.append(thread)
@@ -134,7 +141,7 @@ class Scheduler:
             clock[NOW] = timers[0][0]
 
     def _unpark(self, thread: Thread) -> None:
-        thread.parked = False
+        thread.parked = thread.suspended = False
         if thread.timer is not None:
             thread.timer[2] = thread.timer[3] = None
             thread.timer = None

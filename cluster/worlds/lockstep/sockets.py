@@ -9,11 +9,11 @@ import errno
 import os
 import select
 import socket
-import stat
 from collections import Counter
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from struct import pack, unpack
+from typing import Any
 
 from cluster.worlds.lockstep.datagrams import DATAGRAM_BYTES_MAX, Datagrams
 from cluster.worlds.lockstep.guests import Node, Thread
@@ -44,12 +44,12 @@ class Sockets:
         When the timeout of a socket ends, the call is answered.
         """
         until_ns = NEVER
-        with _borrowed(thread, descriptor) as one:
-            if one is not None:
-                option = socket.SO_RCVTIMEO if event == select.POLLIN else socket.SO_SNDTIMEO
-                seconds, micros = unpack("qq", one.getsockopt(socket.SOL_SOCKET, option, 16))
-                if seconds or micros:
-                    until_ns = self._waits.after(thread, (seconds * 10**6 + micros) * 1000)
+        one = _borrowed(thread, descriptor)
+        if one is not None:
+            option = socket.SO_RCVTIMEO if event == select.POLLIN else socket.SO_SNDTIMEO
+            seconds, micros = unpack("qq", one.getsockopt(socket.SOL_SOCKET, option, 16))
+            if seconds or micros:
+                until_ns = self._waits.after(thread, (seconds * 10**6 + micros) * 1000)
         ending = self._waits.wait_for(thread, [(descriptor, event)], until_ns)
         if ending == TIMED_OUT:
             thread.answer(-errno.EAGAIN)
@@ -57,10 +57,10 @@ class Sockets:
 
     def leads_to_peer(self, thread: Thread, descriptor: int) -> bool:
         """Return whether a descriptor is a connection to another node of the system, or a UDP socket."""
-        with _borrowed(thread, descriptor) as one:
-            if one is None or _is_udp(one):
-                return one is not None
-            found = _peer(one)
+        one = _borrowed(thread, descriptor)
+        if one is None or _is_udp(one):
+            return one is not None
+        found = _peer(one)
         return found is not None and self._network.is_peer(found[0][0], thread.node)
 
     def send_datagram(
@@ -69,11 +69,11 @@ class Sockets:
         """Carry out a call that sends to the address at `pointer`, or without one to the socket's peer, if
         that is UDP to another node. Return whether it is; `read` returns the data.
         """
-        with _borrowed(thread, descriptor) as one:
-            if one is None or not _is_udp(one):
-                return False
-            port = self._port_of(thread.node, one)
-            target = _address_at(thread, pointer) if pointer else _udp_peer(one)
+        one = _borrowed(thread, descriptor)
+        if one is None or not _is_udp(one):
+            return False
+        port = self._port_of(thread.node, one)
+        target = _address_at(thread, pointer) if pointer else _udp_peer(one)
         if target is None or self._network.node_at(target[0], thread.node) in (None, thread.node):
             return False
         if len(data := read()) > DATAGRAM_BYTES_MAX:
@@ -95,49 +95,49 @@ class Sockets:
     @handles("bind")
     def _bind(self, thread: Thread, descriptor: int, pointer: int, *_: int) -> None:
         address = _address_at(thread, pointer)
-        with _borrowed(thread, descriptor) as one:
-            if address is None or one is None or not (_is_unix(one) or _is_udp(one)):
-                return
-            if self._network.node_at(address[0], thread.node) is not thread.node:
-                thread.answer(-errno.EADDRNOTAVAIL)
-                return
-            try:
-                self._name(thread.node, one, address)
-                thread.answer(0)
-            except OSError as error:
-                thread.answer(-(error.errno or errno.EINVAL))
+        one = _borrowed(thread, descriptor)
+        if address is None or one is None or not (_is_unix(one) or _is_udp(one)):
+            return
+        if self._network.node_at(address[0], thread.node) is not thread.node:
+            thread.answer(-errno.EADDRNOTAVAIL)
+            return
+        try:
+            self._name(thread.node, one, address)
+            thread.answer(0)
+        except OSError as error:
+            thread.answer(-(error.errno or errno.EINVAL))
 
     @handles("connect")
     def _connect(self, thread: Thread, descriptor: int, pointer: int, *_: int) -> None:
         target, node = _address_at(thread, pointer), thread.node
-        with _borrowed(thread, descriptor) as one:
-            if target is None or one is None:
-                return
-            if not _is_unix(one):
-                if _is_udp(one):
-                    self._port_of(node, one)
-                    self.connects_datagrams |= self._network.node_at(target[0], node) is not node
-            elif _peer(one) is not None:
-                thread.answer(-(self._state(one) or errno.EISCONN))
-            elif self._network.node_at(target[0], node) is None:
-                thread.answer(-errno.ENETUNREACH)
-            else:
-                target = (LOOPBACK if target[0] == ANY else target[0], target[1])
-                own = LOOPBACK if target[0][0] == LOOPBACK[0] else socket.inet_aton(node.address)
-                bound = addresses_in(one.getsockname())
-                host, port = bound[0] if bound else self._name(node, one, (own, 0))
-                self._network.connect(node, one, (own if host == ANY else host, port), target)
-                thread.handler = self._connected
-                self._connected(thread, descriptor)
+        one = _borrowed(thread, descriptor)
+        if target is None or one is None:
+            return
+        if not _is_unix(one):
+            if _is_udp(one):
+                self._port_of(node, one)
+                self.connects_datagrams |= self._network.node_at(target[0], node) is not node
+        elif _peer(one) is not None:
+            thread.answer(-(self._state(one) or errno.EISCONN))
+        elif self._network.node_at(target[0], node) is None:
+            thread.answer(-errno.ENETUNREACH)
+        else:
+            target = (LOOPBACK if target[0] == ANY else target[0], target[1])
+            own = LOOPBACK if target[0][0] == LOOPBACK[0] else socket.inet_aton(node.address)
+            bound = addresses_in(one.getsockname())
+            host, port = bound[0] if bound else self._name(node, one, (own, 0))
+            self._network.connect(node, one, (own if host == ANY else host, port), target)
+            thread.handler = self._connected
+            self._connected(thread, descriptor)
 
     def _connected(self, thread: Thread, descriptor: int, *_: int) -> None:
         copy = thread.borrow(descriptor)
         blocks = os.get_blocking(copy)
         ending = self.block(thread, descriptor, select.POLLOUT) if blocks else TIMED_OUT
         if ending == READY:
-            with _borrowed(thread, descriptor) as one:
-                assert one is not None
-                thread.answer(-self._state(one))
+            one = _borrowed(thread, descriptor)
+            assert one is not None
+            thread.answer(-self._state(one))
         elif ending != PARKED:
             thread.answer(-errno.EINTR if ending == SIGNALLED else -errno.EINPROGRESS)
 
@@ -146,9 +146,9 @@ class Sockets:
         copy, room = thread.borrow(listener), thread.integer(length, 4)
 
         def returned(descriptor: int) -> None:
-            with _borrowed(thread, descriptor) as one:
-                if one is not None and (found := _peer(one)):
-                    _give_address(thread, found[0], pointer, length, room)
+            one = _borrowed(thread, descriptor)
+            if one is not None and (found := _peer(one)):
+                _give_address(thread, found[0], pointer, length, room)
 
         blocks = copy >= 0 and os.get_blocking(copy)
         if blocks and self.block(thread, listener, select.POLLIN) != READY:
@@ -160,18 +160,18 @@ class Sockets:
     def _get_name(
         self, thread: Thread, descriptor: int, pointer: int, length: int, *_: int
     ) -> None:
-        with _borrowed(thread, descriptor) as one:
-            own = addresses_in(one.getsockname()) if one else None
-            if one is None or own is None:
-                return
-            peer = _peer(one)
-            if thread.number == NUMBERS["getsockname"]:
-                address = peer[1] if peer else own[0]
-            elif peer is None or self._state(one):
-                thread.answer(-errno.ENOTCONN)
-                return
-            else:
-                address = peer[0]
+        one = _borrowed(thread, descriptor)
+        own = addresses_in(one.getsockname()) if one else None
+        if one is None or own is None:
+            return
+        peer = _peer(one)
+        if thread.number == NUMBERS["getsockname"]:
+            address = peer[1] if peer else own[0]
+        elif peer is None or self._state(one):
+            thread.answer(-errno.ENOTCONN)
+            return
+        else:
+            address = peer[0]
         _give_address(thread, address, pointer, length, thread.integer(length, 4))
         thread.answer(0)
 
@@ -183,17 +183,16 @@ class Sockets:
     @handles("getsockopt")
     def _get_option(self, thread: Thread, descriptor: int, level: int, *more: int) -> None:
         option, pointer, length = int32(more[0]), more[1], more[2]
-        value = 0
-        if int32(level) == socket.SOL_SOCKET:
-            with _borrowed(thread, descriptor) as one:
-                if one is None or not addresses_in(one.getsockname()):
-                    return
-                if option == socket.SO_ERROR and self._state(one) == errno.ECONNREFUSED:
-                    value = errno.ECONNREFUSED
-                elif option == socket.SO_DOMAIN:
-                    value = socket.AF_INET
-                else:
-                    return
+        if int32(level) != socket.SOL_SOCKET:
+            value = 0
+        elif (copy := thread.borrow(descriptor)) < 0:
+            return
+        elif option == socket.SO_ERROR and os.fstat(copy).st_ino in self._network.refused:
+            value = errno.ECONNREFUSED
+        elif option == socket.SO_DOMAIN and _peer(_borrowed(thread, descriptor)):
+            value = socket.AF_INET
+        else:
+            return
         room = min(thread.integer(length, 4), 256)
         thread.poke(pointer, pack("i", value).ljust(room, b"\0")[:room])
         thread.answer(0)
@@ -225,18 +224,18 @@ class Sockets:
                 return host, port
 
 
-@contextmanager
-def _borrowed(thread: Thread, descriptor: int) -> Iterator[socket.socket | None]:
-    """Yield a guest's socket; None if the descriptor is none."""
-    copy = thread.borrow(descriptor) if descriptor >= 0 else -1
-    if copy < 0 or not stat.S_ISSOCK(os.fstat(copy).st_mode):
-        yield None
-        return
-    one = socket.SocketType(-1, socket.SOCK_STREAM, 0, copy)
+class _Borrowed(socket.SocketType):
+    """A socket that does not close its descriptor."""
+
+    __del__ = socket.SocketType.detach
+
+
+def _borrowed(thread: Thread, descriptor: int) -> Any:
+    """Return a guest's socket; None if the descriptor is none."""
     try:
-        yield one  # type: ignore[misc]  # the base class of `socket`, which is made faster
-    finally:
-        one.detach()
+        return _Borrowed(-1, socket.SOCK_STREAM, 0, thread.borrow(descriptor))
+    except (OSError, ValueError):
+        return None
 
 
 def _is_unix(one: socket.socket) -> bool:
@@ -257,7 +256,7 @@ def _udp_peer(one: socket.socket) -> Address | None:
 
 def _peer(one: socket.socket) -> tuple[Address, Address] | None:
     """Return the other and the own address of a TCP connection."""
-    with suppress(OSError):
+    with suppress(OSError, AttributeError):
         return addresses_in(one.getpeername())
     return None
 

@@ -27,6 +27,7 @@ from cluster.worlds.lockstep.fixed_world import RUN, Facts, FixedWorld
 from cluster.worlds.lockstep.guests import Node, Program, Thread
 from cluster.worlds.lockstep.links import CLIENTS, Links
 from cluster.worlds.lockstep.linux import read_file
+from cluster.worlds.lockstep.moments import ArmedMoment
 from cluster.worlds.lockstep.names import Names
 from cluster.worlds.lockstep.network import Network
 from cluster.worlds.lockstep.scheduler import NOW, Scheduler
@@ -92,6 +93,7 @@ class Supervisor:
         sockets = Sockets(self._network, Datagrams(scheduler, self._links, self._network), waits)
         parts = [Streams(scheduler, sockets, files), Names(files, world, page), Facts(page.clock)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
+        self._moment = ArmedMoment(scheduler, self._network, self._links, self._nodes, self._report)
         self._deadline: list[Any] = []
         self.set_deadline(_FIRST_DEADLINE_S * SECOND_NS)
         self.began_ns = 0
@@ -153,6 +155,19 @@ class Supervisor:
     def _draws(self, purpose: str) -> Callable[[], float]:
         return Random(f"{self._simulation.seed}/{purpose}").random  # noqa: S311 - it must repeat
 
+    def _report(self, descriptor: int) -> Callable[[bytes], None]:
+        """Return a function that writes to a pipe of the runner, once."""
+        assert self._running is not None
+        pipe = self._running.process.copy(descriptor)
+
+        def tell(data: bytes) -> None:
+            with suppress(BrokenPipeError):
+                os.write(pipe, data)
+            os.close(pipe)
+            self._scheduler.changed[self._clients] = None
+
+        return tell
+
     @handles("order", timed=False)
     def _order(self, thread: Thread, address: int, size: int, *_: int) -> None:
         """Carry out an order and answer with the size of its reply; without a `size`, hand that over."""
@@ -197,21 +212,18 @@ class Supervisor:
         time, and the crash of the disk that ended it or None.
         """
         node = self._nodes[name]
-        assert self._running is not None
-        pipe = self._running.process.copy(report)
+        tell = self._report(report)
 
         def ended(code: int) -> None:
             if not code and program.left_processes:
                 with open(f"{RUN}/nodes/{name}/node.log", "a") as log:
                     log.write(f"\n{LEFT_RUNNING}\n")
             if not node.processes:
+                self._scheduler.resume(node)
                 self._disks[name].forget_mappings()
                 shutil.rmtree(programs.shared_memory(node), ignore_errors=True)
             struck = self._crashed and (self._crashed.crash, self._crashed.strike)
-            with suppress(BrokenPipeError):
-                os.write(pipe, pickle.dumps((code, self.clock[NOW], struck)))
-            os.close(pipe)
-            self._scheduler.changed[self._clients] = None
+            tell(pickle.dumps((code, self.clock[NOW], struck)))
 
         self._world.show_named(" ".join([*command.words, *command.environment.values()]))
         self.tracer.executed |= dict.fromkeys(command.words)
@@ -224,7 +236,6 @@ class Supervisor:
         node = self._nodes[name]
         if pid in node.processes:
             self.tracer.kill(node.processes[pid])
-        self._scheduler.resume(node)
 
     def pause(self, name: str) -> None:
         """Let no thread of a node run."""
@@ -250,6 +261,10 @@ class Supervisor:
     def on_disk(self, name: str, method: str, *arguments: Any) -> Any:
         """Call a method of the node's `Disk`."""
         return getattr(self._disks[name], method)(*arguments)
+
+    def on_moments(self, method: str, *arguments: Any) -> None:
+        """Call a method of `ArmedMoment`."""
+        getattr(self._moment, method)(*arguments)
 
     def on_links(self, method: str, *arguments: Any) -> None:
         """Call a method of `Links`."""

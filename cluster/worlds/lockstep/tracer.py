@@ -113,10 +113,9 @@ class Tracer:
             self._reap(process)
 
     def kill_node(self, node: Node) -> None:
-        """Kill all processes of a node, and end its pause."""
+        """Kill all processes of a node."""
         for process in [*node.processes.values()]:
             self.kill(process)
-        self._scheduler.resume(node)
 
     def kill_all(self) -> None:
         """Kill every guest and wait for its end, without telling anybody."""
@@ -254,7 +253,6 @@ class Tracer:
     def _release_parent(self, process: Process) -> None:
         parent, process.suspends = process.suspends, None
         if parent is not None:
-            parent.suspended = False
             self._scheduler.wake(parent)
 
 

@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
+import os
+from collections.abc import Sequence
+from contextlib import suppress
+
 from cluster.worlds.lockstep.clocks import SECOND_NS
 from cluster.worlds.lockstep.hosts import order
 from cluster.worlds.system.world import PREPARE_TIMEOUT_S, SystemWorld
+from cluster.worlds.world import Moment
 
 __all__ = ["SimulatedWorld"]
 
@@ -33,3 +39,24 @@ class SimulatedWorld(SystemWorld):
         """See `ClockFaults`."""
         order("set_clock", node, "set_rate", drift_ppm)
         self._fault("clock-rate", node)
+
+    async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
+        """See `Moments`."""
+        loop, reached = asyncio.get_running_loop(), asyncio.Event()
+        report, reporting = os.pipe()
+        order("on_moments", "arm", nodes, moment, reporting)
+        os.close(reporting)
+        loop.add_reader(report, reached.set)
+        try:
+            with suppress(TimeoutError):
+                await asyncio.wait_for(reached.wait(), timeout_ns / SECOND_NS)
+        finally:
+            order("on_moments", "disarm")
+            loop.remove_reader(report)
+            node = os.read(report, 256).decode()
+            os.close(report)
+        if node and moment.then in ("kill", "power", "hold"):
+            await (self.power_loss if moment.then == "power" else self.kill)(node)
+        if node and moment.then in ("hold", "stall"):
+            self._fault(moment.then, node)
+        return node

@@ -71,6 +71,7 @@ def abilities(nodes: int, versions: int = 0, world: str = "local") -> frozenset[
     links = {"cut", "link-faults"} if nodes > 1 else set()
     clocks = {"realtime"} if platform.machine() == "x86_64" else set()
     able = _ABILITIES | links | clocks | upgrades | ({"minority"} if nodes > 2 else set())
+    able |= {"clock-rate", "moments"} if world == "sim" else set()
     return frozenset(able - _LACKING.get(world, frozenset()))
 
 

@@ -21,6 +21,7 @@ from commands.campaign.run.places import Say, ignore, prepare_place
 from commands.campaign.run.storing import command_of, store_finished
 from commands.campaign.search.attempt import Attempt, finish
 from commands.campaign.search.dask_pool import dask_pool
+from commands.campaign.search.determinism_check import NotDeterministic
 from commands.campaign.search.many_seeds import (
     NOTHING_YET,
     PLAIN,
@@ -97,8 +98,10 @@ def run_seeds(
     """
 
     def keep(attempt: Attempt) -> str:
-        folder = store.create(subject_of(scenario.system).run_name(scenario), start_time)
-        return store_finished(finish(attempt), folder).run
+        subject = subject_of(scenario.system)
+        folder = store.create(subject.run_name(attempt.scenario), start_time)
+        finished = subject.simulate_into(attempt.scenario, attempt.recorded, folder)
+        return store_finished(finished, folder).run
 
     cores = jobs or os.cpu_count() or 1
     runner = None
@@ -119,6 +122,7 @@ def run_seeds(
             runner=runner,
         )
     if runner is None:
+        _require_same_again(scenario, found, mode)
         run = found.first.run if found.first else keep(_most_replayed(scenario, found, mode))
         summary = _summed_summary(scenario, found, open_run(Path(run)))
         tested = [fresh_attempt(scenario, number, mode) for number in range(len(mode.workloads))]
@@ -131,6 +135,18 @@ def run_seeds(
         kept = [run for run in newest_passed(found.briefs) if run.exists()]
         others = [open_run(run).read_results() for run in kept]
     return _passed_summary(scenario, summary, found, others) if found.valid is True else summary
+
+
+def _require_same_again(scenario: Scenario, found: Search, mode: SearchMode) -> None:
+    """Raise NotDeterministic if the stored run of the first failure, its second, differs from its first."""
+    first = found.first
+    if first is not None and first.run and first.fingerprint:
+        again = open_run(Path(first.run)).read_results().fingerprint
+        if again != first.fingerprint:
+            failed = fresh_attempt(scenario, first.seed - scenario.seed, mode).scenario
+            call = subject_of(scenario.system).first_different_call(failed)
+            problem = f"seed {first.seed} was not valid ({first.cause}), but its second run differs: {first.run}"
+            raise NotDeterministic(f"{problem}; {call}" if call else problem)
 
 
 def _passed_summary(

@@ -38,6 +38,8 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True):
     draws: dict[str, list[int]]
     replayable: bool = False
     """Whether ``reprise replay`` repeats it although it ran in real time."""
+    cpu_s: float = 0.0
+    """The processor time of the other processes of a simulation."""
 
     def __post_init__(self) -> None:
         """Accept `results` as a plain dict too."""

@@ -150,8 +150,7 @@ def _refuse_impossible(scenario: Scenario) -> None:
     """
     if scenario.system != REFERENCE:
         raise UserMistake(
-            f"{scenario.system} cannot be simulated: only the reference cluster can; reprise replay repeats a "
-            "failing run of it, and reprise shrink makes it smaller"
+            f"{scenario.system} is a system: this works for the reference cluster only"
         )
     one_group = WORKLOADS[scenario.workload].one_group
     if scenario.groups > 1 and one_group:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -9,10 +10,10 @@ import msgspec
 
 from cluster.command_name import CALLED
 from cluster.worlds.tape import Tape
+from commands.campaign.run.outcome import Finished
 from commands.campaign.run.plan import Plan, make_plan
 from commands.campaign.run.simulation import simulate
 from harness.checkers.checker import verdict_word
-from harness.code_version import environment
 from harness.errors import UserMistake
 from harness.records.failure_cause import Cause, main_cause
 from harness.scenario import Known, Scenario, load_scenario
@@ -39,7 +40,9 @@ def recorded_plan(run: RunFolder, scenario: Scenario) -> Plan:
     return make_plan(scenario, Tape(scenario.seed, run.read_tape() if scenario.simulated else None))
 
 
-def replay(folder: RunFolder, known: Known) -> dict[str, Any]:
+def replay(
+    folder: RunFolder, known: Known, simulate: Callable[..., Finished] = simulate
+) -> dict[str, Any]:
     """Run the folder's scenario from its tape again and compare fingerprint, verdict, history and
     trace.
 
@@ -69,7 +72,7 @@ def replay(folder: RunFolder, known: Known) -> dict[str, Any]:
         )
         if not same
     ]
-    now_versions = environment()
+    now_versions = now.environment
     old_versions = {"code": "an earlier release", **before.environment}
     other_versions = {
         name: [version, now_versions.get(name, "gone")]

@@ -23,6 +23,7 @@ from commands.campaign.run.outcome import Finished
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate_plan
 from commands.campaign.search.attempt import Attempt, finish
+from commands.campaign.subjects.catalogue import subject_of
 from harness.errors import RunFailed
 from harness.history.operation import Operation
 
@@ -85,6 +86,8 @@ def check_determinism(attempt: Attempt, first: Finished) -> None:
     if before == now:
         return
     problem = f"seed {attempt.scenario.seed} ran twice and gave {before} and {now}"
+    if call := subject_of(attempt.scenario.system).first_different_call(attempt.scenario):
+        raise NotDeterministic(f"{problem}; {call}")
     for _ in range(WATCHED_MAX):
         difference = first_difference(attempt, first)
         if difference is not None:

@@ -112,7 +112,7 @@ def _simulate(attempt: Attempt, *, checked: bool, until: float) -> AttemptResult
         valid=results.valid,
         fingerprint=results.fingerprint,
         facts=results.facts,
-        cpu_s=time.process_time() - began_s,
+        cpu_s=time.process_time() - began_s + finished.cpu_s * (2 if checked else 1),
         how=attempt.how,
         cause=cause_of(results),
         checked=checked,

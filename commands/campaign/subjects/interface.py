@@ -51,6 +51,34 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
     """What is printed even with ``--json --quiet``."""
     write_pages: Callable[[], object] = lambda: None
 
+    @classmethod
+    def of_replay(cls, again: dict[str, Any]) -> Conclusion:
+        """Return the conclusion of `commands.campaign.run.replay.replay`."""
+        same_verdict = again["valid"] == again["valid_before"]
+        return cls(
+            summary=again,
+            text=again["words"],
+            quiet_text=again["words"],
+            end="not deterministic"
+            if again["same_code"] and not again["identical"]
+            else ("confirmed" if same_verdict else "unconfirmed"),
+        )
+
+    @classmethod
+    def of_shrinking(
+        cls, summary: dict[str, Any], text: str, write_pages: Callable[[], object]
+    ) -> Conclusion:
+        """Return the conclusion of shrinking in simulation."""
+        identical = summary["identical"] == summary["replays"]
+        return cls(
+            summary=summary,
+            text=text,
+            end="interrupted"
+            if summary["interrupted"]
+            else ("confirmed" if identical else "not deterministic"),
+            write_pages=write_pages,
+        )
+
 
 class Subject(Protocol):
     """The reference cluster, or a system. Methods raise UserMistake for what the subject cannot do.
@@ -59,6 +87,8 @@ class Subject(Protocol):
     """
 
     default_world: str
+    quick_seeds: bool = False
+    """Whether a simulated seed takes so little time that commands run many of them by default."""
 
     # Complete and check a scenario.
 
@@ -127,7 +157,16 @@ class Subject(Protocol):
         interrupt: Callable[[], None] | None = None,
     ) -> Finished:
         """Plan, simulate and judge one seed of a search, see `commands.campaign.run.simulation`."""
-        raise UserMistake(f"{scenario.system} cannot be simulated")
+
+    def simulate_into(
+        self, scenario: Scenario, recorded: Mapping[str, Sequence[int]], folder: RunFolder
+    ) -> Finished:
+        """Like `simulate`, for a run that is stored in `folder`."""
+        return self.simulate(scenario, recorded=recorded)
+
+    def first_different_call(self, scenario: Scenario) -> str:
+        """Simulate twice and say at which system call the runs differ; ``""``: it makes no such calls."""
+        return ""
 
     def needed_facts(self, scenario: Scenario, seeds: int) -> Mapping[str, int]:
         """Return the smallest sums of facts with which a simulated search of so many seeds passes."""
@@ -137,6 +176,10 @@ class Subject(Protocol):
 
     def replay(self, job: Job, times: int | None) -> Conclusion:
         """Repeat the run where it ran; `times` is how often, if the user says so."""
+
+    def look_into(self, job: Job, until_s: float | None, calls_of: str | None) -> Conclusion:
+        """Replay the run up to a time, and keep disks and logs, and the system calls of a node."""
+        raise UserMistake("--until and --calls are for runs with --system and --world sim")
 
     def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
         """Return the scenario that repeats `run`, which had `scenario`, in another `world`."""

@@ -59,6 +59,7 @@ class ReferenceCluster(Subject):
     """See `Subject`. `sizes` are the default sizes by world."""
 
     default_world = "sim"
+    quick_seeds = True
     simulate = staticmethod(simulate)
 
     def __init__(self, sizes: Mapping[str, Mapping[str, Any]]) -> None:
@@ -120,16 +121,7 @@ class ReferenceCluster(Subject):
             raise UserMistake(
                 "--times is for runs of systems: the reference cluster repeats exactly"
             )
-        again = replay(job.run, job.known)
-        same_verdict = again["valid"] == again["valid_before"]
-        return Conclusion(
-            summary=again,
-            text=again["words"],
-            quiet_text=again["words"],
-            end="not deterministic"
-            if again["same_code"] and not again["identical"]
-            else ("confirmed" if same_verdict else "unconfirmed"),
-        )
+        return Conclusion.of_replay(replay(job.run, job.known))
 
     def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
         plan = recorded_plan(run, scenario)
@@ -150,12 +142,4 @@ class ReferenceCluster(Subject):
                 write_report(open_run(Path(summary["passing"])))
             write_shrink_page(shrunk)
 
-        identical = summary["identical"] == summary["replays"]
-        return Conclusion(
-            summary=summary,
-            text=describe_shrunk(summary),
-            end="interrupted"
-            if summary["interrupted"]
-            else ("confirmed" if identical else "not deterministic"),
-            write_pages=write_pages,
-        )
+        return Conclusion.of_shrinking(summary, describe_shrunk(summary), write_pages)

@@ -1,27 +1,38 @@
-"""A system (``--system``) as a `Subject`. It runs in real time, so its failures are replayed and shrunk
-by repeats. Its default faults and their pace are in `commands.campaign.systems.faults`.
+"""A system (``--system``) as a `Subject`. In real time its failures are replayed and shrunk by repeats, in
+simulation exactly. Its default faults and their pace are in `commands.campaign.systems.faults`.
 """
 
+# ruff: noqa: PLC0415 - the simulator can be imported on Linux only, and workers need no pages
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from pathlib import Path
 from typing import Any, Final
 
+import msgspec
+
 from cluster.systems.placeholders import NAMES
+from cluster.worlds.platforms import require_simulator
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import Needs, Say, prepared_image
+from commands.campaign.run.world_errors import world_errors
 from commands.campaign.shrink.statistical import describe_shrunk, shrink_system
 from commands.campaign.subjects.interface import Conclusion, Job, Subject
 from commands.campaign.systems.catalogue import absolute_paths, load_system
-from commands.campaign.systems.execution import check_system, execute_system, unknown_placeholders
+from commands.campaign.systems.execution import (
+    check_system,
+    execute_system,
+    found_system,
+    unknown_placeholders,
+)
 from commands.campaign.systems.faults import system_faults
 from commands.campaign.systems.images import image_source
 from commands.campaign.systems.kinds_of_run import draw_kind
 from commands.campaign.systems.plan import system_with_options
+from commands.campaign.systems.recorded_faults import written_down
 from commands.campaign.systems.repeats import (
     TIMES,
     Failure,
@@ -32,13 +43,15 @@ from commands.campaign.systems.repeats import (
 from commands.campaign.systems.supported_workloads import supported_workloads
 from commands.campaign.systems.went_through import went_through
 from harness.errors import UserMistake
-from harness.scenario import Scenario
+from harness.scenario import Scenario, load_scenario
 from harness.store import RunFolder, folder_name, open_run
 from workloads.on_systems import ON_SYSTEMS
 
 __all__ = ["SystemUnderTest"]
 
 RATE_HZ: Final = 200.0
+SIMULATED_RATE_HZ: Final = 50.0
+"""A simulation costs processor time for each operation, and none for waiting."""
 TIME_LIMIT_S: Final = 10.0
 CLIENTS_MIN: Final = 5
 SHRINK_BUDGET_S: Final = 300.0
@@ -70,7 +83,7 @@ class SystemUnderTest(Subject):
         return {
             "nodes": nodes,
             "concurrency": clients,
-            "rate": RATE_HZ,
+            "rate": SIMULATED_RATE_HZ if world == "sim" else RATE_HZ,
             "time_limit_s": TIME_LIMIT_S,
         }
 
@@ -111,11 +124,13 @@ class SystemUnderTest(Subject):
 
     def execute(self, scenario: Scenario, folder: RunFolder, reach: SshAccess | None) -> Finished:
         if scenario.simulated:
-            return self.simulate(scenario, folder=folder)
+            from commands.campaign.systems.simulation import simulate_twice_if_invalid
+
+            return simulate_twice_if_invalid(scenario, folder)
         return execute_system(scenario, folder, reach)
 
     def simulate(self, scenario: Scenario, **more: Any) -> Finished:
-        from commands.campaign.systems.simulation import simulate_system  # noqa: PLC0415 - needs Linux
+        from commands.campaign.systems.simulation import simulate_system
 
         return simulate_system(scenario, **more)
 
@@ -132,7 +147,28 @@ class SystemUnderTest(Subject):
     ) -> Scenario:
         return draw_kind(scenario, load_system(self._name), chosen, tape.stream("kind of run"))
 
+    def simulate_into(
+        self, scenario: Scenario, recorded: Mapping[str, Sequence[int]], folder: RunFolder
+    ) -> Finished:
+        return self.simulate(scenario, recorded=recorded, folder=folder)
+
+    def first_different_call(self, scenario: Scenario) -> str:
+        from commands.campaign.systems.simulation import first_difference
+
+        return first_difference(scenario)
+
+    def look_into(self, job: Job, until_s: float | None, calls_of: str | None) -> Conclusion:
+        if not _is_simulated(job):
+            return super().look_into(job, until_s, calls_of)
+        from commands.campaign.systems.exact_repeats import look_into
+
+        return look_into(job, until_s, calls_of)
+
     def replay(self, job: Job, times: int | None) -> Conclusion:
+        if _is_simulated(job):
+            from commands.campaign.systems.exact_repeats import replay_exactly
+
+            return replay_exactly(job, times or 1)
         failure = _prepared_failure(job)
         with job.progress("repeating the run", times or TIMES) as bar:
             summary = repeat_failure(
@@ -143,17 +179,30 @@ class SystemUnderTest(Subject):
         return _concluded(summary, describe_repeats(summary), confirmed=summary["again"])
 
     def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
-        raise UserMistake(
-            f"only runs of the reference cluster move to another world: this run of {self._name} is "
-            "repeated where it ran, by reprise replay without --world"
-        )
+        history, trace = run.read_history().operations, run.read_trace()
+        written = written_down(scenario, run.read_results().plan, history, trace)
+        system = found_system(scenario.system, run.path)
+        return msgspec.structs.replace(written, system=system, world=world)
 
     def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:
+        if _is_simulated(job):
+            from commands.campaign.systems.exact_repeats import shrink_exactly
+
+            return shrink_exactly(job, budget_s or SHRINK_BUDGET_S, jobs)
         failure = _prepared_failure(job)
         with job.progress("shrinking", 0) as bar:
             budget_s = budget_s or SHRINK_BUDGET_S
             summary = shrink_system(failure, job.known, budget_s=budget_s, progress=bar.at)
         return _concluded(summary, describe_shrunk(summary), confirmed=summary["proved"])
+
+
+def _is_simulated(job: Job) -> bool:
+    """Return whether the run was simulated. Raises UserMistake if this machine cannot do that."""
+    simulated = load_scenario(job.run.read_scenario(), job.known).simulated
+    if simulated:
+        with world_errors():
+            require_simulator()
+    return simulated
 
 
 def _prepared_failure(job: Job) -> Failure:
@@ -164,7 +213,7 @@ def _prepared_failure(job: Job) -> Failure:
 
 def _concluded(summary: dict[str, Any], text: str, *, confirmed: bool) -> Conclusion:
     """Return the conclusion of repeats; their `summary` names the scenario of the one that was kept."""
-    from reports.loading import write_report  # noqa: PLC0415 - workers need no pages
+    from reports.loading import write_report
 
     return Conclusion(
         summary=summary,

@@ -40,6 +40,7 @@ _VERBS = {
     "partition": "cut",
     "packet": "slow-links",
     "realtime": "jump-clock",
+    "clock": "slow-clock",
 }
 """Nemesis -> the verb of episodes that makes its kind of fault."""
 
@@ -60,7 +61,7 @@ def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> Syste
     names = check_faults(scenario, system.versions, system.faults)
     if scenario.faults:
         return SystemFaults(names, with_ending([exact_package(scenario, nodes)], ending), {})
-    own = {"nodes": nodes, "versions": tuple(system.versions)}
+    own = {"nodes": nodes, "versions": tuple(system.versions), "kinds": (*system.faults, *names)}
     options = {"disk_paths": ("",), **scenario.options, **own}
     if EPISODES in names:
         options["scope"], names = _scope(scenario, system, names), [EPISODES]

@@ -16,6 +16,7 @@ from cluster.systems.system import System
 from cluster.worlds.tape import Stream
 from harness.scenario import ALL_NEMESES, NO_NEMESIS, PROFILE, SURVIVABLE, Scenario
 from nemesis.episodes.schedule import EPISODES
+from nemesis.timed import TIMED
 
 __all__ = ["CLUSTER_ROUND", "SINGLE_ROUND", "draw_kind"]
 
@@ -27,6 +28,21 @@ CLUSTER_ROUND: Final = (
 )  # fmt: skip
 SINGLE_ROUND: Final = (EPISODES, "full speed", EPISODES, "dense", "full speed", EPISODES, "quiet")
 """For programs that are no cluster. The lengths are primes, so that each workload meets each kind."""
+SIMULATED_ROUND: Final = (
+    EPISODES, TIMED, EPISODES, "one node", TIMED, EPISODES, "dense",
+    EPISODES, TIMED, "more nodes", EPISODES, "full speed", "quiet",
+)  # fmt: skip
+SIMULATED_SINGLE_ROUND: Final = (
+    EPISODES,
+    "full speed",
+    EPISODES,
+    "dense",
+    TIMED,
+    EPISODES,
+    "quiet",
+)
+SIMULATED_SHARE: Final = 0.2
+"""Of the drawn rates: a simulation costs processor time for each operation, and none for waiting."""
 
 RATES_HZ: Final = (100.0, 300.0, 300.0, 1000.0)
 FULL_SPEED_HZ: Final = 5000.0
@@ -48,7 +64,9 @@ def draw_kind(
     def pick(choices: Sequence[Item]) -> Item:
         return choices[draw.below(len(choices))]
 
-    kinds = CLUSTER_ROUND if scenario.nodes > 1 else SINGLE_ROUND
+    kinds: Sequence[str] = CLUSTER_ROUND if scenario.nodes > 1 else SINGLE_ROUND
+    if scenario.simulated and not scenario.nemesis:
+        kinds = SIMULATED_ROUND if scenario.nodes > 1 else SIMULATED_SINGLE_ROUND
     kind = kinds[scenario.seed % len(kinds)]
     upgrades = len(system.versions) > 1 or "versions" in scenario.options
     if upgrades or {*scenario.nemesis} - {ALL_NEMESES, SURVIVABLE}:
@@ -81,9 +99,11 @@ def draw_kind(
         fields["rate"] = min(fields["rate"], LARGE_VALUES_HZ)
     elif load == "slow operations":
         options["slow"] = True
+    if scenario.simulated and kind not in ("as named", "dense", "quiet"):
+        fields["rate"] *= SIMULATED_SHARE
     fields = {name: value for name, value in fields.items() if name not in chosen}
     if kind != "as named":
         options[PROFILE] = kind
-        nemesis = {"dense": scenario.nemesis, "full speed": [NO_NEMESIS]}
+        nemesis = {"dense": scenario.nemesis, "full speed": [NO_NEMESIS], TIMED: [TIMED]}
         fields["nemesis"] = nemesis.get(kind, [EPISODES, *scenario.nemesis])
     return msgspec.structs.replace(scenario, **fields, options={**options, **scenario.options})

@@ -22,11 +22,13 @@ from cluster.worlds.lockstep.world import SimulatedWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.extensions import reload
 from commands.campaign.run.shared_plan import node_names
+from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.catalogue import load_system
 from commands.campaign.systems.observation import Observed, observe
 from commands.campaign.systems.plan import SystemPlan, system_with_options
 from commands.campaign.systems.versions import first_versions
 from harness.errors import HarnessError, UserMistake
+from harness.history.journal import Journal
 from harness.scenario import Scenario
 from harness.store import RunFolder
 from harness.user_files import mistake_in_file
@@ -39,6 +41,8 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
 
     scenario: Scenario
     recorded: Mapping[str, Sequence[int]]
+    load: bool
+    """False: only start the nodes, and look at a client."""
     versions: Mapping[str, str]
     """The output of version commands."""
     files: tuple[list[str], list[str], dict[str, str]]
@@ -78,6 +82,17 @@ def _observe(task: Task) -> Observed:
         name=scenario.world,
         first_versions=first_versions(system, scenario),
     )
+
+    methods: list[str] = []
+
+    async def look_at_client() -> None:
+        await world.up()
+        methods.extend(await world.client_methods())
+
+    if not task.load:
+        with world_errors(f"{scenario.system} cannot run here: "):
+            world.run(look_at_client())
+        return Observed(methods=frozenset(methods), journal=Journal())
 
     def planned(plan: SystemPlan) -> None:
         world.expect_end(plan.test.time_limit_ns + plan.test.overtime_ns)

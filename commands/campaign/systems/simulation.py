@@ -34,12 +34,19 @@ from commands.campaign.systems.observation import Observed
 from commands.campaign.systems.plan import plan_system, system_with_options
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
+from harness.errors import UserMistake
 from harness.history.journal import Journal
 from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
 from workloads.on_systems import ON_SYSTEMS
 
-__all__ = ["first_difference", "run_simulator", "simulate_system"]
+__all__ = [
+    "client_methods",
+    "first_difference",
+    "run_simulator",
+    "simulate_system",
+    "simulate_twice_if_invalid",
+]
 
 Recorded = Mapping[str, Sequence[int]] | None
 
@@ -64,6 +71,8 @@ def run_simulator(
     scenario: Scenario,
     recorded: Recorded = None,
     interrupt: Callable[[], None] | None = None,
+    *,
+    load: bool = True,
     **wanted: Any,
 ) -> Ending:
     """Simulate `scenario`; `wanted` are fields of `Simulation`. Raises UserMistake and RunFailed."""
@@ -76,6 +85,7 @@ def run_simulator(
     task = runner.Task(
         scenario=scenario,
         recorded=recorded or {},
+        load=load,
         versions=versions,
         files=registered_files(),
         folder=str(Path.cwd()),
@@ -121,8 +131,8 @@ def simulate_system(
         )
         if folder is not None and folder.history.exists():
             observed.journal.operations = folder.read_history().operations
-    elif isinstance(observed := pickle.loads(ending.result), Exception):  # noqa: S301 - from our runner
-        raise observed
+    else:
+        observed = _observed(ending.result)
     if folder is not None:
         folder.begin()
     system = system_with_options(load_system(scenario.system), scenario)
@@ -134,17 +144,53 @@ def simulate_system(
     digest = blake2b(ending.fingerprint.encode(), digest_size=16)
     digest.update(msgspec.json.encode(observed.journal.operations if ending.result else ()))
     finished = judge_system(plan, system, observed, digest.hexdigest())
-    environment = finished.results.environment | _environment(ending)
+    environment = finished.results.environment | _environment(scenario, ending)
     results = finished.results.replace(environment=environment, events=ending.calls)
-    return msgspec.structs.replace(finished, results=results)
+    return msgspec.structs.replace(finished, results=results, cpu_s=ending.cpu_s)
 
 
-def first_difference(scenario: Scenario, recorded: Recorded = None) -> str:
-    """Simulate `scenario` twice, and return the first system call that differs; ``""``: none does."""
+def client_methods(scenario: Scenario) -> frozenset[str]:
+    """Start the system of `scenario` and return the names that its client has. Raises UserMistake and RunFailed."""
+    ending = run_simulator(scenario, load=False)
+    if ending.result is None:
+        raise UserMistake(
+            f"{scenario.system} cannot be simulated: {ending.obstacle}; use --world local"
+        )
+    return _observed(ending.result).methods
+
+
+def _observed(result: bytes) -> Observed:
+    """Return what the runner has returned, or raise it."""
+    observed: Observed | Exception = pickle.loads(result)  # noqa: S301 - from our runner
+    if isinstance(observed, Exception):
+        raise observed
+    for (
+        operation
+    ) in observed.journal.operations:  # JSON leaves out a default only if it is that very object
+        msgspec.structs.force_setattr(operation, "type", sys.intern(operation.type))
+    return observed
+
+
+def simulate_twice_if_invalid(scenario: Scenario, folder: RunFolder) -> Finished:
+    """Like `simulate_system`. A failure that a second run does not repeat stays one, with a finding about that."""
+    finished = simulate_system(scenario, folder=folder)
+    results = finished.results
+    if (
+        results.valid is not False
+        or simulate_system(scenario).results.fingerprint == results.fingerprint
+    ):
+        return finished
+    what = f"a second run of this seed was not the same; {first_difference(scenario)}"
+    evidence = [*results.evidence, finding(_Obstacle.name, "stimulus", what)]
+    return msgspec.structs.replace(finished, results=results.replace(evidence=evidence))
+
+
+def first_difference(scenario: Scenario) -> str:
+    """Simulate `scenario` twice, and say which system call is the first that differs."""
     with tempfile.TemporaryFile("w+") as first, tempfile.TemporaryFile("w+") as second:
         for file in (first, second):
-            run_simulator(scenario, recorded, calls=f"/proc/{os.getpid()}/fd/{file.fileno()}")
-        return first_different_call(first, second)
+            run_simulator(scenario, calls=f"/proc/{os.getpid()}/fd/{file.fileno()}")
+        return first_different_call(first, second) or "two more runs made the same system calls"
 
 
 @cache
@@ -152,13 +198,16 @@ def _version(command: tuple[str, ...], _path: str | None) -> str:
     return version_of(command)
 
 
-def _environment(ending: Ending) -> dict[str, str]:
+def _environment(scenario: Scenario, ending: Ending) -> dict[str, str]:
     """Return what a run depends on besides Reprise: kernel, processor, and the hashes of the programs."""
     found = {"kernel": platform.release(), "processor": _processor()}
     for path in sorted(map(Path, ending.executed)):
         with suppress(OSError, ValueError):
             if path.is_absolute() and path.is_file():
                 found[path.name] = _hash(path, path.stat().st_mtime_ns)
+    if is_file(scenario.system):
+        file = Path(scenario.system)
+        found["the system's file"] = _hash(file, file.stat().st_mtime_ns)
     return found
 
 

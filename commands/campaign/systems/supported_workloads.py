@@ -13,7 +13,7 @@ from commands.campaign.run.places import make_hosts
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.catalogue import load_system, with_options
-from commands.campaign.systems.execution import client_class
+from commands.campaign.systems.execution import check_system, client_class
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 from workloads.on_systems import ON_SYSTEMS, variant_for
@@ -45,15 +45,19 @@ def _methods(scenario: Scenario, prepare: Callable[[Scenario], None]) -> Collect
     kind = load_system(scenario.system)
     own = {name: value for name, value in scenario.options.items() if name in kind.options}
     system = with_options(kind, own)
-    prepare(
-        Scenario(
-            workload="set",
-            system=scenario.system,
-            world=scenario.world,
-            nodes=scenario.nodes,
-            options=own,
-        )
+    plain = Scenario(
+        workload="set",
+        system=scenario.system,
+        world=scenario.world,
+        nodes=scenario.nodes,
+        options=own,
     )
+    if plain.simulated:
+        check_system(plain)
+        from commands.campaign.systems.simulation import client_methods  # noqa: PLC0415 - needs Linux
+
+        return client_methods(plain)
+    prepare(plain)
     methods: list[str] = []
 
     async def ask() -> None:

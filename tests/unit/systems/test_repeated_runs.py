@@ -304,9 +304,9 @@ def test_the_original_is_not_proved_if_a_smaller_scenario_fails_too_rarely(
 def test_other_commands_name_the_world_and_the_option(
     failed_run: RunFolder, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """A system is repeated in its own world; the reference cluster needs no repeats."""
-    assert main(["replay", str(failed_run.path), "--world", "docker"]) == 254
-    assert "this run of redis is repeated where it ran" in capsys.readouterr().err
+    """A run in real time cannot be stopped at a time; the reference cluster needs no repeats."""
+    assert main(["replay", str(failed_run.path), "--until", "1s"]) == 254
+    assert "are for runs with --system and --world sim" in capsys.readouterr().err
     failed_run.write_scenario(dump_scenario(Scenario(workload="set")))
     assert main(["replay", str(failed_run.path), "--times", "3"]) == 254
     assert "--times is for runs of systems" in capsys.readouterr().err

@@ -1,0 +1,235 @@
+"""Other people's programs in simulation: do runs repeat, do they find what real runs find, and how fast?
+
+    python benchmarks/simulated_systems.py PART... [--seeds N] [--only TEXT]
+
+repeats       each seed twice, the second time beside a busy loop: equal history, logs and system calls
+violations    the rows of docs/shipped-systems.md: a violation within 20 seeds, and a control that passes
+speed         simulated seconds per CPU second, and the supervisor's memory after a short and a long run
+redis         CPU seconds until `everysec` fails, and until that is shrunk
+term          CPU seconds until the default search finds PySyncObj 0.3.14's forgotten term; 20 replays
+safe          false alarms and unknown runs of the default search over the systems with safe settings
+
+The etcd that comes first in PATH runs; conda-forge's is a current Go program. tokio needs cargo.
+Ends with exit code 1 if a run does not repeat or a verdict is not the expected one.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import resource
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections import Counter
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import systems as tables
+
+from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.systems.simulation import first_difference, run_simulator, simulate_system
+from harness.scenario import Scenario
+
+ROOT = tables.ROOT
+SERVERS = ROOT / "benchmarks" / "set_servers"
+SHIPPED = (
+    "redis",
+    "etcd",
+    "pysyncobj",
+    "postgresql",
+    "mariadb",
+    "nats",
+    "redis-sentinel",
+    "zookeeper",
+)
+VIOLATION_SEEDS = 20
+
+
+def subjects(only: str) -> Iterator[tuple[str, str, dict[str, Any]]]:
+    """Yield the name, the system and the options of each program."""
+    broadcast = {"command": f"python3 {ROOT}/examples/maelstrom/broadcast.py", "set": "broadcast"}
+    found = [(name, name, {}) for name in SHIPPED] + [("maelstrom", "maelstrom", broadcast)]
+    built = Path(os.environ.get("CARGO_TARGET_DIR", SERVERS / "target")) / "debug" / "set-server"
+    for name, command in (("node.js", f"node {SERVERS}/server.js"), ("tokio", str(built))):
+        found.append((name, str(SERVERS / "system.py"), {"command": command}))
+    for one in found:
+        if one[0] in only.split(",") or not only:
+            if one[0] == "tokio" and not built.exists():
+                subprocess.run(["cargo", "build", "-q"], cwd=SERVERS, check=True)
+            yield one
+
+
+def scenario(system: str, options: dict[str, Any], seed: int, load_s: float) -> Scenario:
+    """Return a run of `set` at 20 operations a second, with the default faults."""
+    size = {**subject_of(system).usual_size("sim"), "rate": 20.0, "time_limit_s": load_s}
+    return Scenario(workload="set", system=system, seed=seed, options=options, **size)
+
+
+def reprise(*words: object) -> tuple[int, dict[str, Any], float]:
+    """Run a command; return its exit code, its summary and its CPU seconds."""
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    command = [sys.executable, "-P", str(ROOT / "commands/cli/__main__.py"), *map(str, words)]
+    done = subprocess.run(
+        [*command, "--json", "--quiet"], cwd=ROOT, capture_output=True, check=False
+    )
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    last = done.stdout.splitlines()[-1:] or [b""]
+    summary = (
+        json.loads(last[0]) if last[0].startswith(b"{") else {"error": done.stderr.decode()[-300:]}
+    )
+    return done.returncode, summary, sum(after[:2]) - sum(before[:2])
+
+
+def repeats(seeds: int, only: str, _store: str) -> bool:
+    """Run each seed twice."""
+    right = True
+    for name, system, options in subjects(only):
+        verdicts: Counter[object] = Counter()
+        for seed in range(seeds):
+            run = scenario(system, options, seed, 3.0)
+            first = simulate_system(run).results
+            with subprocess.Popen(["sh", "-c", "while kill -0 $PPID; do :; done"]) as load:
+                try:
+                    same = simulate_system(run).results.fingerprint == first.fingerprint
+                finally:
+                    load.kill()
+            verdicts.update([f"valid: {first.valid}", "equal" if same else "different"])
+            if not same:
+                right = False
+                print(f"  seed {seed}: {first_difference(run)}")
+        print(f"{name}: {seeds} seeds, {dict(verdicts)}", flush=True)
+    return right
+
+
+def violations(seeds: int, only: str, store: str) -> bool:
+    """Run the rows of the table whose system is one of `subjects`; a control has so many `seeds`."""
+    right = True
+    for fails, passes, *_ in tables.rows("fails"):
+        command = tables.code(fails)
+        text = " ".join(Path(ROOT, w).read_text() if w.endswith(".toml") else w for w in command)
+        named = [
+            f'system = "{name}"' in text or f"--system {name} " in f"{text} "
+            for name in (*SHIPPED, "maelstrom")
+        ]
+        if (
+            command[0] != "run"
+            or not any(named)
+            or not any(one in fails for one in only.split(","))
+        ):
+            continue
+        tables.install(command)
+        place = ["--world", "sim", "--store", store]
+        codes = (reprise(*command, *place, "--seed", seed)[0] for seed in range(VIOLATION_SEEDS))
+        found = next((seed for seed, code in enumerate(codes) if code == 1), None)
+        control = tables.control(command, tables.code(passes))
+        passed = [reprise(*control, *place, "--seed", (found or 0) + n)[0] for n in range(seeds)]
+        right &= found is not None and not any(passed)
+        print(
+            f"fails at seed {found}, control exits with {passed}: {shlex.join(command)}", flush=True
+        )
+    return right
+
+
+def speed(_seeds: int, only: str, _store: str) -> bool:
+    """Run 15 and 60 simulated seconds."""
+    for name, system, options in subjects(only):
+        short, long = (
+            run_simulator(scenario(system, options, 0, load_s)) for load_s in (15.0, 60.0)
+        )
+        print(
+            f"{name}: {long.simulated_ns / 1e9 / long.cpu_s:.1f} simulated seconds per CPU second, "
+            f"{long.calls} calls; supervisor {short.memory_bytes >> 20} MB, then {long.memory_bytes >> 20} MB",
+            flush=True,
+        )
+    return True
+
+
+def redis(seeds: int, _only: str, store: str) -> bool:
+    """Fail and shrink."""
+    right = True
+    for seed in range(seeds):
+        run = shlex.split("run set --system redis -o appendfsync=everysec --world sim")
+        code, failed, run_s = reprise(*run, "--seed", seed, "--store", store)
+        _, shrunk, shrink_s = reprise("shrink", failed["run"], "--jobs", 1)
+        right &= code == 1
+        print(
+            f"seed {seed}: exit code {code} after {run_s:.1f} CPU s; {shrunk.get('faults')} faults after {shrink_s:.1f}",
+            flush=True,
+        )
+    return right
+
+
+def term(seeds: int, _only: str, store: str) -> bool:
+    """Search from the seeds 0, 1000 ... on."""
+    tables.install(["examples/systems/pysyncobj-votes.toml"])
+    older = ROOT / "examples/systems/older"
+    right = True
+    for seed in range(0, 1000 * seeds, 1000):
+        with tempfile.NamedTemporaryFile("w", suffix=".py", dir=store) as file:
+            file.write(
+                "from cluster.systems import pysyncobj\n\n\nclass Older(pysyncobj.PySyncObj):\n"
+                f"    def environment(self, node):\n        return {{'PYTHONPATH': '{older}'}}\n"
+            )
+            file.flush()
+            search = ["search", "set", "--system", file.name, "--world", "sim", "--jobs", 1]
+            code, found, cpu_s = reprise(*search, "--seed", seed, "--seeds", 20, "--store", store)
+            print(
+                f"from seed {seed}: exit code {code}, {found.get('seeds')} seeds, {cpu_s:.0f} CPU s, {found.get('causes', found)}",
+                flush=True,
+            )
+            right &= code == 1
+            if code == 1 and not seed:
+                again = reprise("replay", found["run"], "--times", 20)[1]
+                print(f"  {again['words']}", flush=True)
+                right &= again["identical"]
+    return right
+
+
+def safe(seeds: int, only: str, store: str) -> bool:
+    """Search with the default options."""
+    right = True
+    for name, system, options in subjects(only):
+        given = [word for option in options.items() for word in ("-o", "=".join(option))]
+        search = ["search", "set", "--system", system, "--world", "sim", "--keep-going", *given]
+        code, found, cpu_s = reprise(
+            *search, "--seed", 0, "--seeds", seeds, "--self-check", 0, "--store", store
+        )
+        right &= code == 0
+        print(
+            f"{name}: {seeds} seeds, exit code {code}, {cpu_s:.0f} CPU s, {found.get('causes', found)}",
+            flush=True,
+        )
+    return right
+
+
+PARTS = {repeats: 20, violations: 1, speed: 1, redis: 3, term: 1, safe: 100}
+"""Part -> its default number of seeds."""
+
+
+def main() -> None:
+    """Run the parts that are named."""
+    parts = {part.__name__: part for part in PARTS}
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("parts", nargs="+", choices=parts)
+    parser.add_argument("--seeds", type=int)
+    parser.add_argument("--only", default="", help="systems, separated by commas")
+    parser.add_argument("--store", help="keep the runs here")
+    arguments = parser.parse_args()
+    store = arguments.store or tempfile.mkdtemp()
+    Path(store).mkdir(exist_ok=True)
+    try:
+        chosen = [parts[name] for name in arguments.parts]
+        right = [part(arguments.seeds or PARTS[part], arguments.only, store) for part in chosen]
+    finally:
+        if not arguments.store:
+            shutil.rmtree(store, ignore_errors=True)
+    sys.exit(not all(right))
+
+
+if __name__ == "__main__":
+    main()

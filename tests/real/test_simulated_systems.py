@@ -1,0 +1,146 @@
+"""A system in simulation through the commands: run, replay from elsewhere, look into, shrink, search."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+
+from commands.cli import main
+from commands.cli.doctor import _simulator
+from harness.store import open_run
+
+pytestmark = [pytest.mark.slow, pytest.mark.real]
+
+SMALL = ["--world", "sim", "--time-limit", "3", "--rate", "10", "--concurrency", "1"]
+EVERYSEC = ["set", "--system", "redis", "-o", "appendfsync=everysec", *SMALL]
+
+
+@pytest.fixture
+def reprise(capsys, tmp_path):
+    def call(*words: object) -> tuple[int, dict]:
+        code = main([*map(str, words), "--json", "--quiet", "--store", str(tmp_path / "store")])
+        out, error = capsys.readouterr()
+        return code, json.loads(out.splitlines()[-1]) if out else {"error": error}
+
+    return call
+
+
+@pytest.fixture(scope="module")
+def failed(require, tmp_path_factory) -> Path:
+    require("redis", "is simulated")
+    store = tmp_path_factory.mktemp("simulated")
+    assert main(["run", *EVERYSEC, "--seed", "2", "--quiet", "--store", str(store)]) == 1
+    return (store / "latest").resolve()
+
+
+@pytest.fixture
+def copied(failed: Path, tmp_path: Path) -> Path:
+    return shutil.copytree(failed, tmp_path / "a folder with a much longer name" / "run")
+
+
+def test_a_copied_run_replays_byte_for_byte_in_other_surroundings(
+    copied, reprise, monkeypatch
+) -> None:
+    """Folder, variables and the length of PATH are others; then the whole run also leaves the same log."""
+    monkeypatch.chdir(copied)
+    monkeypatch.setenv("PATH", "/no/such/folder:" + os.environ["PATH"])
+    monkeypatch.setenv("LANG", "de_DE")
+
+    code, again = reprise("replay", copied)
+    _, looked = reprise("replay", copied, "--calls", "n1")
+
+    assert (code, again["identical"], again["valid"]) == (0, True, False)
+    log = "nodes/n1/node.log"
+    assert Path(looked["folder"], log).read_bytes() == (copied / log).read_bytes()
+    assert "fdatasync(" in Path(looked["calls"]).read_text()
+
+
+def test_a_replay_names_a_program_that_has_changed(copied, reprise) -> None:
+    """It compares verdicts then, and does not call the simulator faulty."""
+    run = open_run(copied)
+    results = run.read_results()
+    [program] = [name for name in results.environment if name == "redis-server"]
+    run.write_results(
+        results.replace(fingerprint="0", environment=results.environment | {program: "older"})
+    )
+
+    code, again = reprise("replay", copied)
+
+    assert code == 0
+    assert "the same verdict" in again["words"]
+    assert "redis-server was older" in again["words"]
+
+
+def test_a_replay_stops_at_a_time_and_leaves_disks_and_logs(copied, reprise) -> None:
+    """The log is a beginning of that of the run; a time after the end is refused."""
+    code, looked = reprise("replay", copied, "--until", "0.4s")
+
+    node = Path(looked["folder"], "nodes/n1")
+    log, whole = (
+        folder.joinpath("node.log").read_bytes() for folder in (node, copied / "nodes/n1")
+    )
+    assert (code, looked["until_ns"]) == (0, 400_000_000)
+    assert whole.startswith(log)
+    assert whole != log
+    assert b"SADD" in next(node.glob("data/*/*.incr.aof")).read_bytes()
+    assert "the run has ended after" in reprise("replay", copied, "--until", "1h")[1]["error"]
+
+
+def test_shrinking_ends_in_one_fault_and_a_test(copied, reprise) -> None:
+    """The result repeats exactly."""
+    code, shrunk = reprise("shrink", copied)
+
+    assert (code, shrunk["faults"], shrunk["complete"]) == (0, 1, True)
+    assert 'f = "power-loss"' in Path(shrunk["test"]).read_text()
+    assert Path(shrunk["page"]).exists()
+
+
+def test_a_search_stores_its_failure_with_logs_and_the_control_passes(failed, reprise) -> None:
+    """Both have the same seed and the same faults."""
+    faults = ["--nemesis", "power", "--seed", 2, "--seeds", 1, "--self-check", 0, "--jobs", 1]
+
+    code, found = reprise("search", *EVERYSEC, *faults)
+
+    assert code == 1
+    assert "Ready to accept" in Path(found["run"], "nodes/n1/node.log").read_text()
+    assert reprise("run", "set", "--system", "redis", *SMALL, *faults[:4])[0] == 0
+
+
+UNMODELLED = """
+import sys
+from reprise import System
+
+class Queues(System):
+    port = 7000
+    def command(self, node):
+        return [sys.executable, "-ISc", "import ctypes; ctypes.CDLL(None).msgget(0, 0)"]
+    def client(self, node):
+        return None
+"""
+
+
+def test_a_call_that_is_not_modelled_makes_the_run_unknown(reprise, tmp_path: Path) -> None:
+    """The finding has its name, and the world in which the program can run."""
+    (tmp_path / "queues.py").write_text(UNMODELLED)
+
+    code, found = reprise("run", "set", "--system", tmp_path / "queues.py", *SMALL)
+
+    assert (code, found["valid"]) == (2, "unknown")
+    assert "msgget in thread" in found["evidence"][0]["what"]
+    assert "--world local" in found["evidence"][0]["what"]
+
+
+def test_another_processor_is_told_to_use_real_processes(reprise, monkeypatch) -> None:
+    """The error and the doctor say why."""
+    monkeypatch.setattr("platform.machine", lambda: "aarch64")
+
+    code, refused = reprise("run", *EVERYSEC)
+
+    assert code == 254
+    assert "needs an x86-64 processor, and this is aarch64; try: --world local" in refused["error"]
+    with pytest.raises(Exception, match="aarch64; use --world local"):
+        _simulator()
