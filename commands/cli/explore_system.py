@@ -192,6 +192,8 @@ def _describe(found: OperationCrashes, name: str, phase: str, *, power: bool) ->
     """Return the summary: the verdict, what was covered, and the findings."""
     operations = ", ".join(f"{count} {kind}s" for kind, count in found.operations.items())
     wrong = "all well" if found.struck else "so nothing was tested"
+    if found.struck and found.no_rename_in_s:
+        wrong = "all well, but none in a snapshot"
     if found.findings:
         wrong = f"{len(found.findings)} of them with findings"
     how = "power lost" if power else "killed"
@@ -199,6 +201,10 @@ def _describe(found: OperationCrashes, name: str, phase: str, *, power: bool) ->
         f"{verdict_word(found.valid).upper()}  {name}: {how} at {found.struck} points of {phase}, {wrong}",
         f"  without crashes: {operations}",
     ]
+    if found.no_rename_in_s:
+        lines.append(
+            f"  never: no file was renamed in {found.no_rename_in_s:g} s of load; make snapshots frequent with -o"
+        )
     if found.struck < found.crashes:
         lines.append(f"  {found.crashes - found.struck} operations did not come again")
     if found.left_out:

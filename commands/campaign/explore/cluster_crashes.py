@@ -51,6 +51,10 @@ RATE_HZ = 50.0
 """Operations per second of all clients together: at the end every element is read from every node."""
 RECORDED_S = 2.0
 """How long the operations under load are recorded."""
+RARE_S, RARE_SHARE = 30.0, 0.1
+"""If that has no rename, as a snapshot would: how long a second record waits for one, and its largest share
+of the budget.
+"""
 WARM_UP_S = 0.5
 """Load before the first crash, and before the record."""
 RUN_S = 30.0
@@ -145,6 +149,7 @@ class _Exploration:
         self._restart = restart
         self._power = power
         self._did_not_start = 0
+        self._rename_wait_s = RECORDED_S
         self.findings: list[CrashFinding] = []
         self.unknown: list[str] = []
         self.struck = 0
@@ -152,7 +157,13 @@ class _Exploration:
     def explore(
         self, crashes_max: int | None, end_s: float, progress: Callable[[int, int, int], None]
     ) -> OperationCrashes:
-        records, start_s = self._record()
+        records, start_s = self._record(RECORDED_S)
+        rare_s = min(RARE_S, RARE_SHARE * (end_s - time.monotonic()))
+        recorded_s = RECORDED_S
+        if not self._restart and rare_s > RECORDED_S and not _renames(records):
+            recorded_s, self._rename_wait_s = rare_s, rare_s
+            for target, renames in _renames(self._record(rare_s)[0]).items():
+                records.setdefault(target, []).extend(renames)
         crashes = cluster_crashes(records, power=self._power)
         waiting = crashes[:crashes_max]
         allowed = len(waiting)
@@ -178,9 +189,10 @@ class _Exploration:
             start_s=start_s,
             findings=self.findings,
             unknown=self.unknown,
+            no_rename_in_s=0.0 if self._restart or _renames(records) else round(recorded_s),
         )
 
-    def _record(self) -> tuple[dict[str, list[LedgerRecord]], float]:
+    def _record(self, recorded_s: float) -> tuple[dict[str, list[LedgerRecord]], float]:
         """Return what the disks do without crashes, and how long the first start took."""
         records: dict[str, list[LedgerRecord]] = {}
         start_s = 0.0
@@ -199,12 +211,12 @@ class _Exploration:
                 await world.start(node)
                 await until_ready(world, [node])
             else:
-                await world.sleep(round(RECORDED_S * SECOND_NS))
+                await world.sleep(round(recorded_s * SECOND_NS))
             for target, node in roles.items():
                 records[target] = world.disk_records(node, since[node])
 
         scenario = msgspec.structs.replace(
-            self._scenario, nemesis=[NO_NEMESIS], time_limit_s=WARM_UP_S + RECORDED_S + 1
+            self._scenario, nemesis=[NO_NEMESIS], time_limit_s=WARM_UP_S + recorded_s + 1
         )
         finished, folder = self._run(scenario, beside=watch)
         if finished.results.valid is not True:
@@ -257,11 +269,13 @@ class _Exploration:
     def _with_crashes(self, crashes: Collection[ClusterCrash], load_s: float) -> Scenario:
         """Return the scenario with these crashes, one after the other."""
         options = {"restart": True} if self._restart else {}
+        patient = {"wait_ns": round(self._rename_wait_s * SECOND_NS)}
         faults = [
             FaultEntry(
                 f="disk-crash",
                 targets=[one.target],
-                value={**msgspec.to_builtins(one.crash), REJOIN: True, **options},
+                value={**msgspec.to_builtins(one.crash), REJOIN: True, **options}
+                | (patient if one.crash.operation == "rename" else {}),
                 when=At(time_s=WARM_UP_S),
             )
             for one in crashes
@@ -278,6 +292,15 @@ class _Exploration:
                 self._did_not_start += 1
                 if beside or self._did_not_start == LOST_MAX:
                     raise
+
+
+def _renames(records: Mapping[str, list[LedgerRecord]]) -> dict[str, list[LedgerRecord]]:
+    """Return the renames of each target that has any."""
+    found = {
+        target: [one for one in done if one.operation == "rename"]
+        for target, done in records.items()
+    }
+    return {target: renames for target, renames in found.items() if renames}
 
 
 def _main_finding(finished: Finished) -> Mapping[str, Any]:

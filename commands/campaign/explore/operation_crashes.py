@@ -85,6 +85,8 @@ class OperationCrashes(msgspec.Struct, frozen=True, kw_only=True):
     """Crashes for which the limit or the budget left no time."""
     unknown: list[str] = []
     """Why runs with crashes had no verdict."""
+    no_rename_in_s: float = 0.0
+    """How long a cluster was recorded without renaming a file, as a snapshot would; 0: it did."""
 
 
 def crashes_of(records: Iterable[LedgerRecord], *, power: bool) -> list[tuple[DiskCrash, str]]:

@@ -1,0 +1,152 @@
+"""Published bugs of released databases, searched with nothing but the name of the system.
+
+    python benchmarks/published_bugs.py --programs DIR [--only etcd-3.5.1] [--searches 3] [--budget 300] [--controls] [-- OPTIONS]
+
+DIR has a folder for each release in `RELEASES`, with its programs in ``bin``, or with its Python package. A release
+without a folder is left out. A finding counts only if it shows the published symptom, so each search goes on after
+other findings (--keep-going) until it has shown all symptoms of its release. With --controls the fixed releases are
+searched for the same symptoms, and must not show them.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import signal
+import subprocess
+import time
+import tomllib
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+
+
+@dataclass(frozen=True)
+class Failure:
+    """An invalid run: its nodes, the checkers and words of its findings, and its faults as text."""
+
+    nodes: int
+    checkers: frozenset[str]
+    words: str
+    faults: str
+
+    @property
+    def lost_a_write(self) -> bool:
+        """Whether clients missed something that was acknowledged."""
+        return bool(self.checkers & {"set", "linearizable", "isolation", "counter"})
+
+
+SYMPTOMS: dict[str, Callable[[Failure], bool]] = {
+    "etcd #14370": lambda run: run.nodes == 1 and run.lost_a_write,
+    "etcd #13766": lambda run: (
+        run.nodes > 1
+        and "defragment" not in run.faults
+        and (run.lost_a_write or "missing on" in run.words)
+    ),
+    "etcd #14685": lambda run: (
+        run.nodes > 1
+        and "defragment" in run.faults
+        and "nodes" in run.checkers
+        and "missing on" not in run.words
+    ),
+    "etcd #17780": lambda run: (
+        "compact" in run.faults and not run.lost_a_write and "revision" in run.words
+    ),
+    "PostgreSQL G2-item": lambda run: "G2-item" in run.words,
+    "PySyncObj #201": lambda run: run.nodes > 1 and run.lost_a_write,
+    "NATS #7549": lambda run: run.lost_a_write and "damage" in run.faults,
+}
+
+RELEASES = {
+    "etcd-3.4.3": ("etcd", ["etcd #14370"]),
+    "etcd-3.5.1": ("etcd", ["etcd #13766", "etcd #14685"]),
+    "etcd-3.4.23": ("etcd", ["etcd #17780"]),
+    "postgresql-12.3": ("postgresql", ["PostgreSQL G2-item"]),
+    "pysyncobj-0.3.14": ("pysyncobj", ["PySyncObj #201"]),
+    "nats-2.12.1": ("nats --nemesis all", ["NATS #7549"]),
+}
+"""Release -> the words after --system, and its bugs."""
+
+CONTROLS = {
+    "etcd-3.4.23": ("etcd", ["etcd #14370", "etcd #13766", "etcd #14685"]),
+    "postgresql-13.2": ("postgresql", ["PostgreSQL G2-item"]),
+    "pysyncobj-0.3.17": ("pysyncobj", ["PySyncObj #201"]),
+    "nats-2.12.1": ("nats", ["NATS #7549"]),
+}
+
+
+def failure_in(run: Path) -> Failure | None:
+    """Return the failure of a stored run; None if it is not invalid, or was removed meanwhile."""
+    try:
+        results = json.loads((run / "results.json").read_text())
+        if results["valid"] is not False:
+            return None
+        nodes = tomllib.loads((run / "scenario.toml").read_text())["nodes"]
+        lines = (run / "history.jsonl").read_text().splitlines()
+    except FileNotFoundError:
+        return None
+    checkers = {name for name, one in results["checkers"].items() if one["valid"] is False}
+    words = "\n".join(found["what"] for found in results["evidence"])
+    faults = "\n".join(line for line in lines if '"f":"episode"' in line)
+    return Failure(nodes, frozenset(checkers), words, faults)
+
+
+def search(
+    release: Path, system: str, bugs: list[str], store: Path, more: list[str]
+) -> dict[str, str]:
+    """Search a release once; return when and in which run each of `bugs` showed."""
+    paths = {"PATH": f"{release / 'bin'}:{os.environ['PATH']}", "PYTHONPATH": str(release)}
+    command = [
+        str(ROOT / "reprise"),
+        "search",
+        "--system",
+        *system.split(),
+        "--keep-going",
+        "--quiet",
+    ]
+    found: dict[str, str] = {}
+    seen: set[Path] = set()
+    began_s = time.monotonic()
+    with subprocess.Popen(
+        [*command, "--store", str(store), *more], env=os.environ | paths, stdout=subprocess.DEVNULL
+    ) as process:
+        running = True
+        while running and len(found) < len(bugs):
+            running = process.poll() is None
+            for run in {file.parent for file in store.glob("*/2*/results.json")} - seen:
+                if failure := failure_in(run):
+                    seen.add(run)
+                    for bug in [bug for bug in bugs if SYMPTOMS[bug](failure)]:
+                        found.setdefault(bug, f"{time.monotonic() - began_s:.0f} s  {run}")
+            time.sleep(1)
+        process.send_signal(signal.SIGINT)
+    return found
+
+
+def main() -> None:
+    """Print a line for each bug and search."""
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("--programs", type=Path, required=True)
+    parser.add_argument("--only", default="")
+    parser.add_argument("--searches", type=int, default=3)
+    parser.add_argument("--budget", default="300")
+    parser.add_argument("--controls", action="store_true")
+    parser.add_argument("--store", type=Path, default=Path("store/published"))
+    parser.add_argument("options", nargs="*", help="more options of the search")
+    given = parser.parse_args()
+    for name, (system, bugs) in (CONTROLS if given.controls else RELEASES).items():
+        release = given.programs.absolute() / name
+        if not release.is_dir() or name not in (given.only or name).split(","):
+            continue
+        for _ in range(given.searches):
+            store = given.store / f"{name}-{time.time():.0f}"
+            found = search(release, system, bugs, store, ["--budget", given.budget, *given.options])
+            for bug in bugs:
+                print(f"{bug:20} {name:18} {found.get(bug, 'not shown')}", flush=True)
+
+
+if __name__ == "__main__":
+    main()
