@@ -15,6 +15,7 @@ import json
 import os
 import signal
 import subprocess
+import sys
 import time
 import tomllib
 from collections.abc import Callable
@@ -98,9 +99,9 @@ def search(
     release: Path, system: str, bugs: list[str], store: Path, more: list[str]
 ) -> dict[str, str]:
     """Search a release once; return when and in which run each of `bugs` showed."""
-    paths = {"PATH": f"{release / 'bin'}:{os.environ['PATH']}", "PYTHONPATH": str(release)}
+    paths = {"PATH": f"{release / 'bin'}:{os.environ['PATH']}", "PYTHONPATH": f"{ROOT}:{release}"}
     command = [
-        str(ROOT / "reprise"),
+        *(sys.executable, "-P", "-m", "commands.cli"),
         "search",
         "--system",
         *system.split(),

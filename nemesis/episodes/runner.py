@@ -147,7 +147,7 @@ class _Runner:
         await self._faults.stop(nodes, "kill")
         if not await self.await_writes(str(CALM_WRITES)):
             return
-        damage = FileDamage(kind="flip", count=int(bits), seed=int(seed), spread=True)
+        damage = FileDamage(kind="flip", count=int(bits), seed=int(seed), spread=int(seed) % 2 == 1)
         for node in nodes:
             with suppress(DamageImpossible):  # it has no files
                 done = await cast("FileFaults", self._world).damage(node, damage)

@@ -168,7 +168,7 @@ class _Author:
 
     def damaged_files(self) -> Steps:
         """Always the same node is damaged, so that a majority keeps good copies."""
-        steps = [self.writes()]
+        steps = ["await-writes 1000"]
         if self.scope.maintenance:
             steps += [f"maintain all {self.pick(*self.scope.maintenance)}", "await-maintenance"]
         node = self.scope.nodes[-1]
@@ -197,7 +197,8 @@ class _Author:
 
     def made_leader(self, role: str) -> Steps:
         """What is wrong with a node shows when it leads."""
-        able = self.scope.fails_over and self.scope.tells_leader and "cut" in self.scope.verbs
+        cuts = "cut" in self.scope.verbs or "damage" in self.scope.verbs
+        able = self.scope.fails_over and self.scope.tells_leader and cuts
         return [f"lead {role}", "await-writes 20", "await-calm"] if able else []
 
 

@@ -56,8 +56,17 @@ async def open_client(thread: CallThread, system: System, node: Node) -> Any:
 
 
 def keep_errors(system: System, file: Path) -> None:
-    """Append to `file` what the client programs of `system` write to standard error, when they end."""
+    """Append to `file` what the client programs of `system` write to standard error, when they end,
+    and what asyncio says about tasks of client libraries that a timeout left behind.
+    """
+
+    def note(_loop: object, context: dict[str, Any]) -> None:
+        with suppress(OSError), file.open("a", encoding="utf-8") as log:
+            log.write(f"{context['message']} {context.get('exception', '')}\n")
+
     _LOGS[system] = file
+    with suppress(RuntimeError):  # there is no event loop
+        asyncio.get_running_loop().set_exception_handler(note)
 
 
 def end_clients(system: System) -> None:

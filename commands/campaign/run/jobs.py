@@ -159,10 +159,18 @@ def _passed_summary(
         summary = summary.replace(workload=workloads, checkers=checkers, promise="")
     happened, never = subject_of(scenario.system).went_through(scenario, found.facts)
     if happened or never:
-        return summary.replace(
+        summary = summary.replace(
             facts=found.facts, seeds_with=found.seeds_with, happened=happened, never=never
         )
+        _store_totals(summary, "happened", "never")
     return summary
+
+
+def _store_totals(summary: Summary, *more: str) -> None:
+    """Add the totals of a search to the results of the run that it shows."""
+    folder = open_run(Path(summary.run))
+    totals = {name: summary[name] for name in (*_OF_ALL_SEEDS, *more)}
+    folder.write_results(folder.read_results().replace(search=totals))
 
 
 def _most_replayed(scenario: Scenario, found: Search, mode: SearchMode) -> Attempt:
@@ -220,8 +228,7 @@ def _summed_summary(scenario: Scenario, found: Search, folder: RunFolder) -> Sum
         coverage=str(page_file(folder)),
     )
     write_coverage(folder, found)
-    totals = {name: summary[name] for name in _OF_ALL_SEEDS}
-    folder.write_results(folder.read_results().replace(search=totals))
+    _store_totals(summary)
     return summary
 
 

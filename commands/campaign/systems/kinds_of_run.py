@@ -43,12 +43,16 @@ SIMULATED_SINGLE_ROUND: Final = (
 )
 SIMULATED_SHARE: Final = 0.2
 """Of the drawn rates: a simulation costs processor time for each operation, and none for waiting."""
+DAMAGE: Final = "damage"
+"""With ``--nemesis all`` every third seed of a cluster has nothing but damaged files. Its values are large,
+because damage matters most to data that has left the log.
+"""
 
 RATES_HZ: Final = (100.0, 300.0, 300.0, 1000.0)
 FULL_SPEED_HZ: Final = 5000.0
 LARGE_VALUES_HZ: Final = 100.0
 """The highest rate with large values."""
-VALUE_BYTES: Final = (4096, 32768)
+VALUE_BYTES: Final = (4096, 32768, 32768)
 
 
 def draw_kind(
@@ -71,6 +75,8 @@ def draw_kind(
     upgrades = len(system.versions) > 1 or "versions" in scenario.options
     if upgrades or {*scenario.nemesis} - {ALL_NEMESES, SURVIVABLE}:
         kind = "as named"
+    elif ALL_NEMESES in scenario.nemesis and scenario.nodes > 2 and scenario.seed % 3 == 0:
+        kind = DAMAGE
     sizes = {"one node": 1, "more nodes": max([scenario.nodes, *system.sizes])}
     nodes = sizes.get(kind, scenario.nodes)
     wrong_size = "nodes" in chosen or nodes not in system.sizes or nodes == scenario.nodes
@@ -93,8 +99,8 @@ def draw_kind(
         }.get(kind, {}),
     }
     options: dict[str, Any] = {name: pick(values) for name, values in system.draws.items()}
-    load = pick(("", "", "", "large values", "slow operations"))
-    if load == "large values" and kind != "full speed":
+    load = pick(("", "", "large values", "slow operations"))
+    if kind == DAMAGE or (load == "large values" and kind != "full speed"):
         options["value_bytes"] = pick(VALUE_BYTES)
         fields["rate"] = min(fields["rate"], LARGE_VALUES_HZ)
     elif load == "slow operations":
@@ -104,6 +110,11 @@ def draw_kind(
     fields = {name: value for name, value in fields.items() if name not in chosen}
     if kind != "as named":
         options[PROFILE] = kind
-        nemesis = {"dense": scenario.nemesis, "full speed": [NO_NEMESIS], TIMED: [TIMED]}
+        nemesis = {
+            "dense": scenario.nemesis,
+            "full speed": [NO_NEMESIS],
+            TIMED: [TIMED],
+            DAMAGE: [EPISODES, DAMAGE],
+        }
         fields["nemesis"] = nemesis.get(kind, [EPISODES, *scenario.nemesis])
     return msgspec.structs.replace(scenario, **fields, options={**options, **scenario.options})

@@ -66,7 +66,7 @@ def _circumstances(
         later = (one for one in reads if one.called > first.returned)
         last = next((one for one in later if found["element"] not in one.result), last)
     since_ns, until_ns = first.called_ns, max(last.called_ns, last.returned_ns)
-    words = " and ".join(f"{one.f} at {run.history[one.index].node}" for one in (first, last))
+    words = ", then ".join(f"{one.f} at {run.history[one.index].node}" for one in (first, last))
     faults = _faults(run.trace, since_ns, until_ns)
     if 0 < len(faults) <= _KINDS_MAX:
         words += f", with {' and '.join(faults)} in between"

@@ -181,6 +181,6 @@ def test_a_loss_names_only_what_can_explain_it(
     events = [*done(0, "add", 7), *done(1, "read", [7]), *done(2, "read", []), *done(0, "read", [])]
     [found] = WithCircumstances(SetFull()).check(run_of(events, *trace)).evidence
     assert (found["circumstances"], found["unsynced"]) == (
-        f"read at n2 and read at n3{faults}",
+        f"read at n2, then read at n3{faults}",
         unsynced,
     )

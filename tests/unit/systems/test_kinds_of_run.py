@@ -62,6 +62,7 @@ def test_all_nemeses_become_episodes_with_damage() -> None:
 
     assert all(("damage" in names) == (nodes > 1) for nodes, names in faults)
     assert sum("episodes" in names for _, names in faults) == 12
+    assert sum(names == ["episodes", "damage"] for _, names in faults) == 5
 
 
 def test_episodes_refuse_a_nemesis_that_they_cannot_be_made_of() -> None:
