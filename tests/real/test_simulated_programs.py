@@ -16,7 +16,7 @@ from lockstep_lab import NODES, ending_of, output, python, simulated, start
 from cluster.systems.system import System
 from cluster.worlds.lockstep.call_log import first_different_call
 from cluster.worlds.lockstep.fixed_world import RUN
-from cluster.worlds.lockstep.hosts import order
+from cluster.worlds.lockstep.hosts import SUPERVISOR
 from cluster.worlds.lockstep.world import SimulatedWorld
 from cluster.worlds.world import LinkFault, Moment
 
@@ -171,7 +171,7 @@ def test_datagrams_reach_other_nodes_unless_the_link_is_cut() -> None:
 async def with_wrong_clocks(hosts):
     began, host = time.time(), hosts.hosts["n1"]
     await host.set_realtime(3600 * 10**9, 0)
-    order("set_clock", "n1", "set_rate", 1_000_000)
+    SUPERVISOR.set_clock("n1", "set_rate", 1_000_000)
     code = "import time; a = time.monotonic(); time.sleep(10); print(time.monotonic() - a, time.time())"
     slept, wall = map(float, (await output(host, python(code))).split())
     return round(slept), round(time.time() - began), round(wall - time.time())
@@ -217,7 +217,7 @@ def test_what_cannot_be_simulated_ends_the_run_with_its_name(code: str, reason: 
 
 
 async def never_ends(_hosts):
-    order("set_deadline", 5 * 10**9)
+    SUPERVISOR.set_deadline(5 * 10**9)
     await asyncio.Event().wait()
 
 
@@ -240,7 +240,7 @@ def test_the_log_of_calls_names_the_first_difference_and_changes_nothing(tmp_pat
 
 
 async def endless(hosts, mark):
-    order("set_deadline", 10**18)
+    SUPERVISOR.set_deadline(10**18)
     await start(hosts.hosts["n1"], python("import time\nwhile True: time.sleep(0.001)", mark))
     await asyncio.Event().wait()
 

@@ -16,7 +16,7 @@ import textwrap
 import traceback
 from pathlib import Path
 
-from cluster.worlds.lockstep.hosts import SimulatedHosts, order
+from cluster.worlds.lockstep.hosts import SUPERVISOR, SimulatedHosts
 from cluster.worlds.lockstep.server import Ending, serve
 from cluster.worlds.lockstep.simulator import simulate
 from cluster.worlds.lockstep.supervisor import Simulation
@@ -60,13 +60,13 @@ async def output(host, command, user="") -> str:
 
 
 def _run() -> None:
-    file, name, arguments, seed, os.environ["PATH"] = pickle.loads(order("task"))
+    file, name, arguments, seed, os.environ["PATH"] = pickle.loads(SUPERVISOR.task())
     try:
         function = runpy.run_path(file)[name]
         outcome = "", asyncio.run(function(SimulatedHosts(NODES, seed, {}), *arguments))
     except Exception:  # noqa: BLE001 - raised again in the test
         outcome = traceback.format_exc(), None
-    order("finish", pickle.dumps(outcome))
+    SUPERVISOR.finish(pickle.dumps(outcome))
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ from cluster.worlds.system.programs import which
 if TYPE_CHECKING:
     from cluster.worlds.isolated.first import Order
 
-__all__ = ["Surroundings", "make_order"]
+__all__ = ["Surroundings", "find_account", "make_order"]
 
 _SHARED_MEMORY = "/dev/shm"  # noqa: S108 - not a file
 _INSTALLED = ("bin", "lib", "libexec", "sbin", "share")
@@ -56,7 +56,7 @@ def make_order(
     }
     owner, alias = None, False
     if user:
-        found = _account(user)
+        found = find_account(user)
         owner = found.pw_uid, found.pw_gid, os.getgrouplist(user, found.pw_gid)
         alias = not exists_here(found.pw_uid)
         if not alias:
@@ -85,7 +85,8 @@ def make_order(
     }
 
 
-def _account(user: str) -> pwd.struct_passwd:
+def find_account(user: str) -> pwd.struct_passwd:
+    """Return the account of `user`. Raises WorldFailed."""
     try:
         return pwd.getpwnam(user)
     except KeyError:

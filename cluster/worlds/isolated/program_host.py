@@ -34,7 +34,7 @@ from cluster.worlds.isolated.program_clock import ProgramClock
 from cluster.worlds.isolated.unprivileged import exists_here
 from cluster.worlds.world import DiskCrash, DiskFault, Limits
 
-__all__ = ["DiskCrash", "Ended", "ProgramHost", "Struck", "tears"]
+__all__ = ["DiskCrash", "Ended", "ProgramHost", "Struck"]
 
 Ended = Callable[[int, int], None]
 """Called in the event loop when all processes of a program have ended.
@@ -51,16 +51,6 @@ class Struck(msgspec.Struct, frozen=True):
     at_ns: int
     crash: DiskCrash
     strike: Strike
-
-
-def tears(seed: int, host: str) -> Iterator[int | None]:
-    """Yield for each power loss the seed of what it keeps; None, at every second one: nothing.
-
-    With an odd seed the first one keeps a part. Nodes that always lose their power together all lose
-    everything at the same time, which independent draws would make rare.
-    """
-    for number in itertools.count(seed):
-        yield crc32(f"{seed}/{host}/{number}".encode()) if number % 2 else None
 
 
 class ProgramHost(ABC):
@@ -233,8 +223,15 @@ class ProgramHost(ABC):
     # -- faults ------------------------------------------------------------------------------------
 
     def tear_by(self, seed: int) -> None:
-        """Let power losses keep a part of what was not fsynced, see `tears`."""
-        self._tears = tears(seed, self.name)
+        """Let every second power loss keep a part of what was not fsynced, drawn from `seed`.
+
+        With an odd seed the first one does. Nodes that always lose their power together all lose
+        everything at the same time, which independent draws would make rare.
+        """
+        self._tears = (
+            crc32(f"{seed}/{self.name}/{number}".encode()) if number % 2 else None
+            for number in itertools.count(seed)
+        )
 
     async def lose_power(self) -> None:
         """Kill the program, if it runs, and drop what was not fsynced; see `tear_by`."""

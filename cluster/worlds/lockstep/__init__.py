@@ -20,7 +20,7 @@ The first guest is the *runner*, which has the clients and gives orders (`hosts`
 `waits`          futexes, sleeps, polls, locks and children
 `signals`        signals, and timers that send them
 `streams`        reads and writes
-`sockets`        the system calls of sockets; `network` carries TCP, and `datagrams` UDP
+`sockets`        the system calls of sockets; `network` carries their bytes
 `files`, `names` the system calls of open files and of paths; `disk` and `mapped_files` keep a disk
 `moments`        faults that strike right after a system call; `world` has their side in the runner
 `fixed_world`    folders, /proc and randomness, as guests see them

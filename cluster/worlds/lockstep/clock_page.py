@@ -12,17 +12,11 @@ import os
 from functools import cache
 from struct import iter_unpack, pack
 
+from cluster.worlds.lockstep import linux
 from cluster.worlds.lockstep.clocks import EPOCH_NS, START_NS
 from cluster.worlds.lockstep.fixed_world import HIDDEN
 from cluster.worlds.lockstep.guests import ARGUMENTS, POINTER, RESULT, STACK, Registers, Thread
-from cluster.worlds.lockstep.linux import (
-    ALL_THREADS,
-    CONTINUE,
-    GET_REGISTERS,
-    SET_REGISTERS,
-    ptrace,
-    read_file,
-)
+from cluster.worlds.lockstep.linux import ptrace, read_file
 from cluster.worlds.lockstep.scheduler import MONOTONIC, NOW, WALL
 from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled
 
@@ -81,7 +75,7 @@ class ClockPage:
 
     def install(self, thread: Thread) -> None:
         """Give the pages to a process that is stopped outside a system call and has only this thread."""
-        ptrace(GET_REGISTERS, thread.tid, None, thread.pointer)
+        ptrace(linux.GET_REGISTERS, thread.tid, None, thread.pointer)
         auxiliary = _auxiliary(str(thread.tid))
         if thread.registers[POINTER + 1] != 0x33 or _AT_VDSO not in auxiliary:
             raise NotModelled(f"{thread}: a program of 32 bits, or one without a vDSO")
@@ -103,7 +97,7 @@ class ClockPage:
 
     def answer_instruction(self, thread: Thread) -> bool:
         """Carry out the instruction at which `thread` has faulted; False if it is none of ours."""
-        ptrace(GET_REGISTERS, thread.tid, None, thread.pointer)
+        ptrace(linux.GET_REGISTERS, thread.tid, None, thread.pointer)
         registers = thread.registers
         code = thread.peek(registers[POINTER], 3)
         if code[:2] == b"\x0f\xa2":
@@ -128,12 +122,12 @@ def _inject(thread: Thread, name: str, *arguments: int) -> int:
     registers = Registers.from_buffer_copy(thread.registers)
     for place, value in zip((RESULT, *ARGUMENTS), (NUMBERS[name], *arguments), strict=False):
         registers[place] = value
-    ptrace(SET_REGISTERS, thread.tid, None, registers)
+    ptrace(linux.SET_REGISTERS, thread.tid, None, registers)
     while True:
-        ptrace(CONTINUE, thread.tid, None, None)
-        status = os.waitpid(thread.tid, ALL_THREADS)[1]
+        ptrace(linux.CONTINUE, thread.tid, None, None)
+        status = os.waitpid(thread.tid, linux.ALL_THREADS)[1]
         if status == _TRAPPED:
-            ptrace(GET_REGISTERS, thread.tid, None, registers)
+            ptrace(linux.GET_REGISTERS, thread.tid, None, registers)
             return int(registers[RESULT])
         if not status >> 16:
             raise NotModelled(f"{thread}: the program got a signal while it was loaded")

@@ -25,7 +25,6 @@ from cluster.worlds.lockstep.fixed_world import HIDDEN, RUN, memory_folder
 from cluster.worlds.lockstep.guests import Node
 from cluster.worlds.lockstep.linux import BIND, mount
 from cluster.worlds.lockstep.mapped_files import MappedFile
-from cluster.worlds.world import DiskCrash
 
 __all__ = ["Crashed", "Disk"]
 
@@ -33,11 +32,7 @@ _RECORDS_MAX = 20_000
 
 
 class Crashed(Exception):
-    """A guest has reached the armed crash of a disk."""
-
-    def __init__(self, node: Node, crash: DiskCrash, strike: Strike) -> None:
-        super().__init__(strike)
-        self.node, self.crash, self.strike = node, crash, strike
+    """The running thread has reached the armed crash of its disk; the arguments are crash and `Strike`."""
 
 
 class _Ledger(Recorder):
@@ -105,7 +100,7 @@ class Disk:
 
         def end() -> None:
             if crash is not None:
-                raise Crashed(self.node, crash, Strike(operation, paths[-1]))
+                raise Crashed(crash, Strike(operation, paths[-1]))
 
         if crash is not None and not crash.after:
             end()
@@ -142,15 +137,11 @@ class Disk:
             self.catch_up(inode)
         self.volume.settle()
 
-    def power_loss(self, seed: int | None) -> None:
+    def power_loss(self, seed: int | None, *, in_order: bool = True) -> None:
         """Drop what was not synced, but for a part drawn from `seed`; the node must be down."""
         self.forget_mappings()
         below = None if seed is None else Random(seed).randrange  # noqa: S311 - it must repeat
-        self.volume.power_loss(below, in_order=True)
-
-    def arm(self, crash: DiskCrash | None) -> None:
-        """Replace the armed crash."""
-        self.gate.arm(crash)
+        self.volume.power_loss(below, in_order=in_order)
 
     def fault(self, fault: DeviceFault) -> None:
         """Add a fault of the device."""

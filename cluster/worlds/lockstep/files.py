@@ -12,7 +12,7 @@ from mmap import MAP_ANONYMOUS, PROT_WRITE
 from cluster.worlds.host.power_disk.spans import Span
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.disk import Disk
-from cluster.worlds.lockstep.guests import Thread
+from cluster.worlds.lockstep.guests import CALL, Thread
 from cluster.worlds.lockstep.linux import read_file
 from cluster.worlds.lockstep.mapped_files import MappedFile
 from cluster.worlds.lockstep.scheduler import NOW, WALL, Scheduler
@@ -77,8 +77,7 @@ class Files:
 
         self.carry_out(thread, disk.begin(thread.node, "write", path), write)
         if flags & os.O_DSYNC and (count := thread.result) > 0:
-            data_only, span = flags & os.O_SYNC != os.O_SYNC, (offset, offset + count)
-            self._sync(thread, copy, data_only=data_only, span=span, result=count)
+            self._sync(thread, copy, flags & os.O_SYNC, (offset, offset + count))
 
     @handles("ftruncate", "fallocate")
     def _resize(self, thread: Thread, descriptor: int, *arguments: int) -> None:
@@ -88,15 +87,9 @@ class Files:
         if not stat.S_ISREG(found.st_mode) or not fcntl(copy, F_GETFL) & os.O_ACCMODE:
             return
         disk = self.disks[found.st_dev]
-        path = disk.path_of(copy)
-        change: tuple[int, ...] | None
-        if thread.number == NUMBERS["fallocate"]:
-            mode, offset, length = arguments[:3]
-            change = None if offset < 0 or length <= 0 else (mode & 0xFFFF, offset, length)
-        else:
-            change = None if arguments[0] < 0 else (arguments[0],)
-        if change is not None:
-            end = disk.begin(thread.node, "truncate", path)
+        change = arguments[:3] if thread.number == NUMBERS["fallocate"] else arguments[:1]
+        if min(change) >= 0:
+            end = disk.begin(thread.node, "truncate", disk.path_of(copy))
             self.carry_out(thread, end, lambda: self.resize(disk, copy, *change))
 
     def resize(self, disk: Disk, descriptor: int, *change: int) -> None:
@@ -121,7 +114,7 @@ class Files:
         if stat.S_IFMT(found.st_mode) not in (stat.S_IFREG, stat.S_IFDIR):
             return
         if self.on_disk(found):
-            self._sync(thread, copy, data_only=thread.number == NUMBERS["fdatasync"])
+            self._sync(thread, copy, os.O_SYNC if thread.number == NUMBERS["fsync"] else os.O_DSYNC)
         else:
             thread.answer(0)
 
@@ -133,17 +126,9 @@ class Files:
                 disk.settle()
         thread.answer(0)
 
-    def _sync(
-        self,
-        thread: Thread,
-        copy: int,
-        *,
-        data_only: bool,
-        span: Span | None = None,
-        result: int = 0,
-    ) -> None:
-        """Park the thread for as long as the device takes, then sync, and answer with `result`."""
-        found = os.fstat(copy)
+    def _sync(self, thread: Thread, copy: int, flags: int, span: Span | None = None) -> None:
+        """Park the thread for as long as the device takes, then sync as for the `flags` of open."""
+        found, result = os.fstat(copy), thread.result if thread.registers[CALL] == -1 else 0
         disk, is_folder = self.disks[found.st_dev], stat.S_ISDIR(found.st_mode)
         usual_ns = thread.began_ns + _SYNC_MIN_NS + thread.began_ns**2 // 7919 % _SYNC_SPREAD_NS
 
@@ -153,7 +138,7 @@ class Files:
                 return result
             disk.catch_up(found.st_ino, *([span] if span else []))
             with disk.opened(copy) as handle:
-                disk.volume.fsync(path, handle, data_only=data_only, span=span)
+                disk.volume.fsync(path, handle, data_only=flags != os.O_SYNC, span=span)
             return result
 
         def go_on(*_: object) -> None:
@@ -203,7 +188,7 @@ class Files:
             raise NotModelled(f"{thread}, over several files, is not modelled")
         for (disk, inode), span in spans.items():
             thread.copies[-1] = copy = os.dup(disk.mapped[inode].descriptor)
-            self._sync(thread, copy, data_only=True, span=span)
+            self._sync(thread, copy, os.O_DSYNC, span)
 
     def _mappings(self, thread: Thread, address: int, length: int) -> list[tuple[Disk, int, Span]]:
         """Return disk, inode and bytes of the files that are shared at these addresses."""

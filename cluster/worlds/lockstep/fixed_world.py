@@ -15,7 +15,7 @@ from cluster.worlds.lockstep.clocks import MILLISECOND_NS, SECOND_NS
 from cluster.worlds.lockstep.guests import PAIR, Thread
 from cluster.worlds.lockstep.linux import AT_CWD, BIND, PRIVATE, RECURSIVE, call, int32, mount
 from cluster.worlds.lockstep.scheduler import MONOTONIC, NOW, WALL
-from cluster.worlds.lockstep.system_calls import NUMBERS, handles
+from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, handles
 from cluster.worlds.lockstep.waits import WALL_CLOCKS
 
 __all__ = ["HIDDEN", "RUN", "Facts", "FixedWorld", "memory_folder"]
@@ -45,6 +45,14 @@ _PROC = {
     "{}/status": "Name:\tguest\nState:\tS (sleeping)\nPid:\t{}\nVmSize:\t100000 kB\nVmRSS:\t4000 kB\n",
 }
 """The content of files in /proc; ``{}`` is the id of a process. The others that are not real are empty."""
+_ANSWERS = {
+    "getcpu": (0, {0: bytes(4), 1: bytes(4)}),
+    "getpriority": (20, {}),
+    "getrusage": (0, {1: bytes(144)}),
+    "sched_getaffinity": (8, {2: pack("Q", 1)}),
+    "sysinfo": (0, {0: pack("Q24xQQ56xQ", 1000, _MEMORY_BYTES, _MEMORY_BYTES // 2, 1)}),
+}
+"""Call -> its result, and what it writes to the addresses in its arguments."""
 
 
 def memory_folder(path: str) -> int:
@@ -152,31 +160,16 @@ class Facts:
         data = thread.node.entropy.randbytes(min(size, 1 << 20))
         _give(thread, address, data, len(data))
 
-    @handles("getrusage")
-    def _usage(self, thread: Thread, _: int, address: int, *__: int) -> None:
-        _give(thread, address, bytes(144))
-
     @handles("times")
     def _times(self, thread: Thread, address: int, *_: int) -> None:
         _give(thread, address, bytes(32), self._clock[NOW] // (10 * MILLISECOND_NS))
 
-    @handles("sysinfo")
-    def _system(self, thread: Thread, address: int, *_: int) -> None:
-        seconds = self._clock[NOW] // SECOND_NS
-        _give(thread, address, pack("Q24xQQ56xQ", seconds, _MEMORY_BYTES, _MEMORY_BYTES // 2, 1))
-
-    @handles("sched_getaffinity")
-    def _processors(self, thread: Thread, _: int, __: int, address: int, *___: int) -> None:
-        _give(thread, address, pack("Q", 1), 8)
-
-    @handles("getcpu")
-    def _processor(self, thread: Thread, processor: int, memory: int, *_: int) -> None:
-        thread.poke(processor, bytes(4))
-        _give(thread, memory, bytes(4))
-
-    @handles("getpriority")
-    def _priority(self, thread: Thread, *_: int) -> None:
-        thread.answer(20)  # which means 0
+    @handles(*_ANSWERS)
+    def _constant(self, thread: Thread, *arguments: int) -> None:
+        result, written = _ANSWERS[NAMES[thread.number]]
+        for at, data in written.items():
+            thread.poke(arguments[at], data)
+        thread.answer(result)
 
 
 def _give(thread: Thread, address: int, data: bytes, result: int = 0) -> None:

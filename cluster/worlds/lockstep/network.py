@@ -1,7 +1,8 @@
-"""Carries the bytes of TCP between guests, late and in order.
+"""Carries the bytes of TCP between guests, late and in order, and the datagrams of UDP.
 
 A guest's TCP socket is a Unix socket, connected to one of the supervisor. Its abstract name holds the
 address that the guest sees. What the supervisor reads there travels as packets to the other end.
+A UDP socket is real: what it sends to another node is put into the network namespace of that node.
 """
 
 from __future__ import annotations
@@ -12,7 +13,8 @@ import select
 import socket
 from collections import deque
 from contextlib import suppress
-from struct import Struct
+from struct import Struct, pack
+from typing import Any
 
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.guests import Node
@@ -130,21 +132,37 @@ class Network:
             if not data or end.under_way > _UNDER_WAY_MAX:
                 self._read(end, on=False)
 
+    def send_datagram(self, sender: Node, port: int, target: Address, data: bytes) -> None:
+        """Send `data` from a `port` of `sender` to the address of another node."""
+        source, receiver = socket.inet_aton(sender.address), self._nodes[target[0]]
+        link = (sender.name, receiver.name)
+        packet = pack("!B7xBB2x4s4s", 0x45, 64, socket.IPPROTO_UDP, source, target[0])
+        packet += pack("!HHH2x", port, target[1], 8 + len(data)) + data
+
+        def deliver(_: None) -> None:
+            if not self._links.loses(link):
+                with self._socket(
+                    receiver, socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW
+                ) as raw:
+                    raw.sendto(packet, (receiver.address, 0))
+                self._scheduler.changed[receiver] = None
+
+        for _ in range(self._links.copies(link)):
+            due_ns = self._links.arrival_ns(link, self._scheduler.clock[NOW], len(data))
+            self._scheduler.at(due_ns, deliver, None)
+
     def hold(self, node: Node, duration_ns: int) -> None:
         """Hold what a node sends to its peers from now on, on the connections that it has now."""
         for end in self._ends.values():
             if end.node is node and self.is_peer(end.other.address[0], node):
                 end.held_until_ns = self._scheduler.clock[NOW] + duration_ns
 
-    def enter(self, node: Node) -> None:
-        """Make the next sockets of the supervisor in the network namespace of `node`."""
+    def _socket(self, node: Node, *kind: int) -> socket.socket:
+        """Return a new socket in the network namespace of `node`; by default a Unix socket."""
         if node is not self._inside:
             call("setns", node.network, NEW_NETWORK)
             self._inside = node
-
-    def _socket(self, node: Node) -> socket.socket:
-        self.enter(node)
-        return socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        return socket.socket(*kind or (socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK))
 
     def _read(self, end: _End, *, on: bool) -> None:
         if end.socket is not None and on != end.reading:
@@ -172,11 +190,8 @@ class Network:
             elif due_ns <= now_ns:
                 end.losses = 0
                 self._scheduler.changed[end.other.node] = None
-                if (
-                    self._write(end, packet)
-                    if isinstance(packet, bytes)
-                    else self._tell(end, packet)
-                ):
+                hand_over: Any = self._write if isinstance(packet, bytes) else self._tell
+                if hand_over(end, packet):
                     continue
                 due_ns = now_ns + _FULL_NS
             self._scheduler.at(due_ns, self._deliver, end)

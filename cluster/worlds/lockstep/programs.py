@@ -14,20 +14,10 @@ from typing import NoReturn
 
 import msgspec
 
+from cluster.worlds.lockstep import linux
 from cluster.worlds.lockstep.fixed_world import HIDDEN, RUN
 from cluster.worlds.lockstep.guests import Node
-from cluster.worlds.lockstep.linux import (
-    BIND,
-    NEW_HOST_NAME,
-    NEW_IPC,
-    NEW_MOUNTS,
-    NEW_NETWORK,
-    TRACE_ME,
-    call,
-    libc,
-    mount,
-    stand_for,
-)
+from cluster.worlds.lockstep.linux import call, libc, mount, stand_for
 from cluster.worlds.lockstep.system_calls import NUMBERS, seccomp_filter
 
 __all__ = ["Command", "become_guest", "limit_files", "make_network", "shared_memory", "start"]
@@ -47,7 +37,7 @@ class Command(msgspec.Struct, frozen=True):
 
 def make_network(address: str) -> int:
     """Enter a new network namespace whose loopback device also has `address`; return its descriptor."""
-    call("unshare", NEW_NETWORK)
+    call("unshare", linux.NEW_NETWORK)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
         fcntl.ioctl(control, _SET_FLAGS, pack("16sH22x", b"lo", _UP))
         for request, value in ((_SET_ADDRESS, address), (_SET_MASK, "255.255.255.0")):
@@ -71,7 +61,7 @@ def become_guest(*, everything: bool) -> None:
     """Stop until the supervisor has adopted this child; from then on its system calls are simulated."""
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     call("syscall", NUMBERS["close_range"], 3, -1, 0)
-    call("ptrace", TRACE_ME, 0, None, None)
+    call("ptrace", linux.TRACE_ME, 0, None, None)
     os.kill(os.getpid(), signal.SIGSTOP)
     call("prctl", 26, 2, 0, 0, 0)  # PR_SET_TSC: rdtsc faults
     call("prctl", 38, 1, 0, 0, 0)  # PR_SET_NO_NEW_PRIVS
@@ -96,9 +86,9 @@ def _execute(node: Node, command: Command, *, everything: bool) -> NoReturn:
         os.dup2(log, 1)
         os.dup2(log, 2)
         os.setsid()
-        call("setns", node.network, NEW_NETWORK)
-        call("unshare", NEW_MOUNTS | NEW_HOST_NAME | NEW_IPC)
-        mount(shared_memory(node), "/dev/shm", flags=BIND)  # noqa: S108 - not a file
+        call("setns", node.network, linux.NEW_NETWORK)
+        call("unshare", linux.NEW_MOUNTS | linux.NEW_HOST_NAME | linux.NEW_IPC)
+        mount(shared_memory(node), "/dev/shm", flags=linux.BIND)  # noqa: S108 - not a file
         socket.sethostname(node.name)
         os.chdir(f"{folder}/data")
         limit_files(0, node.open_files)

@@ -16,7 +16,7 @@ import socket
 import subprocess
 import traceback
 from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from hashlib import blake2b
 from pathlib import Path
 from typing import NoReturn
@@ -25,46 +25,37 @@ import msgspec
 
 from cluster.worlds.errors import WorldMissing
 from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS
-from cluster.worlds.lockstep import programs
+from cluster.worlds.lockstep import linux, programs
 from cluster.worlds.lockstep.clocks import START_NS
 from cluster.worlds.lockstep.fixed_world import RUN, FixedWorld
-from cluster.worlds.lockstep.linux import (
-    NEW_HOST_NAME,
-    NEW_IPC,
-    NEW_MOUNTS,
-    NEW_PROCESSES,
-    call,
-    libc,
-    stand_for,
-)
+from cluster.worlds.lockstep.linux import call, libc, stand_for
 from cluster.worlds.lockstep.scheduler import NOW
 from cluster.worlds.lockstep.supervisor import Simulation, Stopped, Supervisor
 from cluster.worlds.lockstep.system_calls import NotModelled
+from cluster.worlds.platforms import no_simulator
 
 __all__ = ["Ending", "serve"]
 
 _CHECK_S = 0.5
 _SET_DEATH_SIGNAL = 1
+_LIMITS = {resource.RLIMIT_CORE: 0, resource.RLIMIT_NOFILE: 1 << 20, resource.RLIMIT_STACK: 8 << 20}
 
 
 class Ending(msgspec.Struct, kw_only=True):
-    """How a simulation has ended. At most one of the first four is set; none at `Simulation.until_ns`."""
+    """How a simulation has ended. At most one of the first three is set; none at `Simulation.until_ns`."""
 
     result: bytes | None = None
     """What the runner has returned."""
     obstacle: str = ""
     """Why the run proves nothing."""
-    missing: str = ""
-    """Why this machine cannot simulate."""
-    defect: str = ""
-    """The traceback of an error in the simulator."""
+    error: Exception | None = None
+    """Why this machine cannot simulate, or a defect of the simulator."""
     fingerprint: str = ""
     """A hash of the timed system calls and of the logs of the nodes."""
     executed: list[str] = []
     """The files that guests have executed, and the words of their commands."""
-    began: bool = False
     load_ns: int = 0
-    """The time since the load began, or since the start."""
+    """The time since the load began; 0: it has not."""
     simulated_ns: int = 0
     calls: int = 0
     cpu_s: float = 0.0
@@ -80,7 +71,7 @@ def serve(runner: Callable[[], None]) -> None:
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     for number in signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP, signal.SIGPIPE}:
         signal.signal(number, signal.SIG_DFL)
-    for limit, value in ((resource.RLIMIT_CORE, 0), (resource.RLIMIT_NOFILE, 1 << 20)):
+    for limit, value in _LIMITS.items():
         hard = resource.getrlimit(limit)[1]
         resource.setrlimit(limit, (min(value, hard) if hard >= 0 else value, hard))
     os.umask(0o022)
@@ -101,7 +92,9 @@ def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
         claim = _choose_processor()
         if os.geteuid():
             stand_for(0, 0)
-        call("unshare", NEW_MOUNTS | NEW_PROCESSES | NEW_IPC | NEW_HOST_NAME)
+        call(
+            "unshare", linux.NEW_MOUNTS | linux.NEW_PROCESSES | linux.NEW_IPC | linux.NEW_HOST_NAME
+        )
         if libc.fork():
             claim.close()
             os._exit(bool(os.wait()[1]))
@@ -109,20 +102,20 @@ def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
         socket.sethostname("clients")
         network, world = programs.make_network(BRIDGE_ADDRESS), FixedWorld()
     except OSError as error:
-        _reply(Ending(missing=f"it may not make its namespaces ({error.strerror})"), code=1)
+        reason = f"it may not make namespaces ({error.strerror}); a container needs --privileged"
+        _reply(Ending(error=no_simulator(reason)))
     try:
-        if not (
-            pid := libc.fork()
-        ):  # before the request is read, whose paths would change its memory
+        pid = libc.fork()  # before the request is read, whose paths would change its memory
+        if not pid:
             _be_runner(runner, logged=logged)
         with open(0, "rb", closefd=False) as requests:
             simulation = pickle.load(requests)  # noqa: S301 - from the harness
-        ending = _supervise(simulation, world, outside, lambda one: one.run(pid, network))
+        ending = _supervise(simulation, world, outside, pid, network)
     except WorldMissing as missing:
-        ending = Ending(missing=str(missing))
+        ending = Ending(error=missing)
     except BaseException:  # noqa: BLE001 - this copy of the server must not go on
-        ending = Ending(defect=traceback.format_exc())
-    _reply(ending, code=0)
+        ending = Ending(error=RuntimeError(f"the simulator has failed:\n{traceback.format_exc()}"))
+    _reply(ending)
 
 
 def _choose_processor() -> socket.socket:
@@ -153,21 +146,16 @@ def _be_runner(runner: Callable[[], None], *, logged: bool) -> NoReturn:
         os._exit(1)
 
 
-def _supervise(
-    simulation: Simulation, world: FixedWorld, outside: str, run: Callable[[Supervisor], None]
-) -> Ending:
+def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner: int) -> Ending:
     """Run the simulation, end its guests and copy its files. `outside` leads to the real root folder."""
     ending = Ending()
-    with ExitStack() as stack:
-        calls = (
-            stack.enter_context(open(outside + simulation.calls, "w")) if simulation.calls else None
-        )
-        supervisor = Supervisor(simulation, world, calls)
+    with open(outside + (simulation.calls or os.devnull), "w") as calls:
+        supervisor = Supervisor(simulation, world, calls if simulation.calls else None)
         signal.signal(signal.SIGALRM, lambda *_: _check(supervisor))
         signal.setitimer(signal.ITIMER_REAL, _CHECK_S, _CHECK_S)
         gc.set_threshold(100_000)
         try:
-            run(supervisor)
+            supervisor.run(*runner)
         except Stopped as stopped:
             ending.result = stopped.args[0]
         except NotModelled as obstacle:
@@ -180,10 +168,7 @@ def _supervise(
     for log in sorted(Path(RUN).glob("nodes/*/node.log")):
         digest.update(log.read_bytes())
     ending.fingerprint, ending.executed = digest.hexdigest(), [*tracer.executed]
-    ending.began, ending.load_ns = (
-        bool(supervisor.began_ns),
-        now_ns - (supervisor.began_ns or START_NS),
-    )
+    ending.load_ns = now_ns - supervisor.began_ns if supervisor.began_ns else 0
     ending.simulated_ns, ending.calls = now_ns - START_NS, tracer.calls
     own, guests = map(resource.getrusage, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
     ending.cpu_s, ending.memory_bytes = sum(own[:2]) + sum(guests[:2]), own.ru_maxrss * 1024
@@ -207,7 +192,7 @@ def _copy_files(folder: int) -> None:
     subprocess.run(command, pass_fds=[folder], check=True, capture_output=True)
 
 
-def _reply(ending: Ending, *, code: int) -> NoReturn:
+def _reply(ending: Ending) -> NoReturn:
     with suppress(OSError), open(0, "wb") as replies:
         pickle.dump(ending, replies)
-    os._exit(code)
+    os._exit(0)

@@ -30,6 +30,7 @@ _ENVIRONMENT = {
     "GLIBC_TUNABLES": "glibc.pthread.rseq=0",  # the threads of the runner cannot have it
     "LANG": "C.UTF-8",
     "TZ": "UTC",
+    **{name: value for name, value in os.environ.items() if name == "LD_LIBRARY_PATH"},
 }
 _own = threading.local()
 
@@ -43,17 +44,14 @@ class _Server:
         personality = ctypes.CDLL(None).personality
         before = personality(_FIXED_ADDRESSES)
         if before < 0:
-            raise no_simulator(
-                "it may not switch off random addresses; a container needs --privileged"
-            )
+            raise no_simulator("it may not fix addresses; a container needs --privileged")
         try:
             with theirs:
                 self._process = subprocess.Popen(
                     [sys.executable, "-P", "-m", module],
                     stdin=theirs.fileno(),
                     stdout=subprocess.DEVNULL,
-                    env=_ENVIRONMENT
-                    | {k: v for k, v in os.environ.items() if k == "LD_LIBRARY_PATH"},
+                    env=_ENVIRONMENT,
                     cwd="/",
                     start_new_session=True,
                 )
@@ -86,14 +84,12 @@ def simulate(
     server = server or _Server(module)
     try:
         ending = _ask(server.socket, simulation, interrupt)
-        if ending.missing:
-            raise no_simulator(f"{ending.missing}; a container needs --privileged")  # noqa: TRY301
+        if ending.error is not None:
+            raise ending.error  # noqa: TRY301 - the server may not be fit for another
     except BaseException:
         server.close(at_once=True)
         raise
     _own.server = server
-    if ending.defect:
-        raise RuntimeError(f"the simulator has failed:\n{ending.defect}")
     return ending
 
 

@@ -15,7 +15,6 @@ from contextlib import suppress
 from struct import pack, unpack
 from typing import Any
 
-from cluster.worlds.lockstep.datagrams import DATAGRAM_BYTES_MAX, Datagrams
 from cluster.worlds.lockstep.guests import Node, Thread
 from cluster.worlds.lockstep.linux import int32
 from cluster.worlds.lockstep.network import ANY, LOOPBACK, Address, Network, addresses_in, name_of
@@ -25,17 +24,17 @@ from cluster.worlds.lockstep.waits import PARKED, READY, SIGNALLED, TIMED_OUT, W
 
 __all__ = ["Sockets"]
 
-_FIRST_PORT, _PORTS = 32768, 28000
+_FIRST_PORT, _PORTS, _DATAGRAM_MAX = 32768, 28000, 65507
 _INET = pack("H", socket.AF_INET)
 
 
 class Sockets:
     """The handlers, and what `streams` asks about sockets."""
 
-    def __init__(self, network: Network, datagrams: Datagrams, waits: Waits) -> None:
-        self.connects_datagrams = False
+    def __init__(self, network: Network, waits: Waits) -> None:
+        self._connects_datagrams = False
         """Whether a guest has connected a UDP socket to another node."""
-        self._network, self._datagrams, self._waits = network, datagrams, waits
+        self._network, self._waits = network, waits
         self._ports: Counter[Node] = Counter()
 
     def block(self, thread: Thread, descriptor: int, event: int) -> int:
@@ -69,17 +68,17 @@ class Sockets:
         """Carry out a call that sends to the address at `pointer`, or without one to the socket's peer, if
         that is UDP to another node. Return whether it is; `read` returns the data.
         """
-        one = _borrowed(thread, descriptor)
+        one = _borrowed(thread, descriptor) if pointer or self._connects_datagrams else None
         if one is None or not _is_udp(one):
             return False
         port = self._port_of(thread.node, one)
         target = _address_at(thread, pointer) if pointer else _udp_peer(one)
         if target is None or self._network.node_at(target[0], thread.node) in (None, thread.node):
             return False
-        if len(data := read()) > DATAGRAM_BYTES_MAX:
+        if len(data := read()) > _DATAGRAM_MAX:
             thread.answer(-errno.EMSGSIZE)
             return True
-        self._datagrams.send(thread.node, port, target, data)
+        self._network.send_datagram(thread.node, port, target, data)
         thread.answer(len(data))
         if thread.node.watcher and self._network.is_peer(target[0], thread.node):
             thread.node.watcher(thread, "send")
@@ -116,7 +115,7 @@ class Sockets:
         if not _is_unix(one):
             if _is_udp(one):
                 self._port_of(node, one)
-                self.connects_datagrams |= self._network.node_at(target[0], node) is not node
+                self._connects_datagrams |= self._network.node_at(target[0], node) is not node
         elif _peer(one) is not None:
             thread.answer(-(self._state(one) or errno.EISCONN))
         elif self._network.node_at(target[0], node) is None:
@@ -135,9 +134,7 @@ class Sockets:
         blocks = os.get_blocking(copy)
         ending = self.block(thread, descriptor, select.POLLOUT) if blocks else TIMED_OUT
         if ending == READY:
-            one = _borrowed(thread, descriptor)
-            assert one is not None
-            thread.answer(-self._state(one))
+            thread.answer(-self._state(_borrowed(thread, descriptor)))
         elif ending != PARKED:
             thread.answer(-errno.EINTR if ending == SIGNALLED else -errno.EINPROGRESS)
 
@@ -146,8 +143,7 @@ class Sockets:
         copy, room = thread.borrow(listener), thread.integer(length, 4)
 
         def returned(descriptor: int) -> None:
-            one = _borrowed(thread, descriptor)
-            if one is not None and (found := _peer(one)):
+            if found := _peer(_borrowed(thread, descriptor)):
                 _give_address(thread, found[0], pointer, length, room)
 
         blocks = copy >= 0 and os.get_blocking(copy)
@@ -157,9 +153,7 @@ class Sockets:
             thread.then = returned
 
     @handles("getsockname", "getpeername")
-    def _get_name(
-        self, thread: Thread, descriptor: int, pointer: int, length: int, *_: int
-    ) -> None:
+    def _name_of(self, thread: Thread, descriptor: int, pointer: int, length: int, *_: int) -> None:
         one = _borrowed(thread, descriptor)
         own = addresses_in(one.getsockname()) if one else None
         if one is None or own is None:

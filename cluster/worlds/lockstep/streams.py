@@ -78,12 +78,11 @@ class Streams:
         if S_IFMT(found.st_mode) != S_IFREG:
             if not self._step(thread):
                 return
-            if self._sockets.connects_datagrams and self._sockets.send_datagram(
-                thread, descriptor, 0, partial(_gathered, thread, address, size)
-            ):
+            read = partial(_gathered, thread, address, size)
+            if self._sockets.send_datagram(thread, descriptor, 0, read):
                 return
             if not flags & os.O_NONBLOCK and S_IFMT(found.st_mode) != S_IFCHR:
-                self._send_all(thread, descriptor, data=_gathered(thread, address, size))
+                self._send_all(thread, descriptor, data=read())
             elif thread.node.watcher:
                 self._watch(thread, descriptor, "send")
         elif self._files.on_disk(found) and flags & os.O_ACCMODE and self._step(thread):
@@ -103,16 +102,13 @@ class Streams:
             flags, target = more[thread.number != _SENDMSG], thread.integer(address)
             plain = thread.number == _SENDMSG and not thread.integer(address + 40)
         read = partial(_message, thread, address, more[0])
-        sockets = self._sockets
-        if (target or sockets.connects_datagrams) and sockets.send_datagram(
-            thread, descriptor, target, read
-        ):
+        if self._sockets.send_datagram(thread, descriptor, target, read):
             return
         if flags & MSG_DONTWAIT or fcntl(copy, F_GETFL) & os.O_NONBLOCK:
             if thread.node.watcher:
                 self._watch(thread, descriptor, "send")
         elif target or not plain:
-            sockets.block(thread, descriptor, select.POLLOUT)
+            self._sockets.block(thread, descriptor, select.POLLOUT)
         else:
             self._send_all(thread, descriptor, data=read())
 

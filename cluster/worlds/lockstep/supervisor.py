@@ -10,17 +10,18 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from random import Random
+from signal import SIGCONT, SIGSTOP
 from typing import Any, TextIO
 
 import msgspec
 
 from cluster.worlds.isolated.first import LEFT_RUNNING
 from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS, addresses
+from cluster.worlds.isolated.program_host import Struck
 from cluster.worlds.lockstep import programs
 from cluster.worlds.lockstep.call_log import CallLog
 from cluster.worlds.lockstep.clock_page import ClockPage
 from cluster.worlds.lockstep.clocks import SECOND_NS
-from cluster.worlds.lockstep.datagrams import Datagrams
 from cluster.worlds.lockstep.disk import Crashed, Disk
 from cluster.worlds.lockstep.files import Files
 from cluster.worlds.lockstep.fixed_world import RUN, Facts, FixedWorld
@@ -70,7 +71,7 @@ class Stopped(Exception):
 
 
 class Supervisor:
-    """Its public methods but `run` and `check_progress` are the orders of the runner."""
+    """The runner calls its public methods and those of its `disks`, `links` and `moment`."""
 
     def __init__(self, simulation: Simulation, world: FixedWorld, calls: TextIO | None) -> None:
         self._simulation, self._world = simulation, world
@@ -82,24 +83,24 @@ class Supervisor:
         places = addresses(simulation.nodes)
         world.name_hosts(places)
         self._nodes = {name: Node(name, ip, simulation.seed) for name, ip in places.items()}
-        self._disks = {name: Disk(node, simulation.name_rule) for name, node in self._nodes.items()}
+        self.disks = {name: Disk(node, simulation.name_rule) for name, node in self._nodes.items()}
         for name, node in self._nodes.items():
             node.network = programs.make_network(node.address)
-            world.add_device(self._disks[name].number)
-        self._links = Links(self._draws("network"))
+            world.add_device(self.disks[name].number)
+        self.links = Links(self._draws("network"))
         self._clients = Node(CLIENTS, BRIDGE_ADDRESS, simulation.seed)
-        self._network = Network(scheduler, self._links, [self._clients, *self._nodes.values()])
-        waits, files = Waits(scheduler), Files(scheduler, [*self._disks.values()])
-        sockets = Sockets(self._network, Datagrams(scheduler, self._links, self._network), waits)
+        self._network = Network(scheduler, self.links, [self._clients, *self._nodes.values()])
+        waits, files = Waits(scheduler), Files(scheduler, [*self.disks.values()])
+        sockets = Sockets(self._network, waits)
         parts = [Streams(scheduler, sockets, files), Names(files, world, page), Facts(page.clock)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
-        self._moment = ArmedMoment(scheduler, self._network, self._links, self._nodes, self._report)
+        self.moment = ArmedMoment(scheduler, self._network, self.links, self._nodes, self._report)
         self._deadline: list[Any] = []
         self.set_deadline(_FIRST_DEADLINE_S * SECOND_NS)
         self.began_ns = 0
         """When the load began."""
-        self._crashed: Crashed | None = None
-        self._reply = b""
+        self._struck: Struck | None = None
+        self._replies: dict[Thread, bytes] = {}
         self._running: Thread | None = None
         self._progress = (0, 0.0, 0)
         """The time at the last check, the processor time since it moves, and checks with a blocked thread."""
@@ -112,19 +113,16 @@ class Supervisor:
         self._clients.network = network
         self._world.show_named(self._simulation.named)
         self._page.install(self.tracer.adopt(runner, Program(self._clients, _runner_ended)))
-        next_thread, run, sent = (
-            self._scheduler.next_thread,
-            self.tracer.run,
-            self._network.sent.poll,
-        )
+        sent = self._network.sent.poll
         while True:
-            self._running = next_thread()
+            self._running = self._scheduler.next_thread()
             try:
-                run(self._running)
+                self.tracer.run(self._running)
             except Crashed as crashed:
-                self._crashed = crashed
-                self.tracer.kill_node(crashed.node)
-                self._crashed = None
+                self._struck = Struck(self.clock[NOW], *crashed.args)
+                for process in [*self._running.node.processes.values()]:
+                    self.tracer.kill(process)
+                self._struck = None
             if events := sent(0, 1024):
                 self._network.collect(events)
 
@@ -173,12 +171,16 @@ class Supervisor:
         """Carry out an order and answer with the size of its reply; without a `size`, hand that over."""
         if thread.node is not self._clients:
             raise NotModelled(f"{thread} is not modelled")
-        if size:
-            name, arguments = pickle.loads(thread.peek(address, size))  # noqa: S301 - from the runner
-            self._reply = pickle.dumps(getattr(self, name)(*arguments))
-        else:
-            thread.poke(address, self._reply)
-        thread.answer(len(self._reply))
+        if not size:
+            thread.poke(address, self._replies.pop(thread))
+            thread.answer(0)
+            return
+        path, arguments, named = pickle.loads(thread.peek(address, size))  # noqa: S301 - from the runner
+        part: Any = self
+        for name in path:
+            part = part[name] if isinstance(part, dict) else getattr(part, name)
+        self._replies[thread] = pickle.dumps(part(*arguments, **named))
+        thread.answer(len(self._replies[thread]))
 
     # -- orders ------------------------------------------------------------------------------------
 
@@ -203,14 +205,11 @@ class Supervisor:
         if self._deadline:
             self._scheduler.cancel(self._deadline)
         late = f"the run is stuck: a method of the system or its client has not returned in {duration_ns // SECOND_NS} simulated seconds"
-        self._deadline = self._scheduler.at(
-            self.clock[NOW] + duration_ns, _raise, NotModelled(late)
-        )
+        end_ns = self.clock[NOW] + duration_ns
+        self._deadline = self._scheduler.at(end_ns, _raise, NotModelled(late))
 
     def start(self, name: str, command: programs.Command, report: int) -> int:
-        """Start a program and return its id. At its end the runner's pipe `report` gets the exit code, the
-        time, and the crash of the disk that ended it or None.
-        """
+        """Start a program and return its id. The runner's pipe `report` gets its exit code and `Struck`."""
         node = self._nodes[name]
         tell = self._report(report)
 
@@ -220,10 +219,9 @@ class Supervisor:
                     log.write(f"\n{LEFT_RUNNING}\n")
             if not node.processes:
                 self._scheduler.resume(node)
-                self._disks[name].forget_mappings()
+                self.disks[name].forget_mappings()
                 shutil.rmtree(programs.shared_memory(node), ignore_errors=True)
-            struck = self._crashed and (self._crashed.crash, self._crashed.strike)
-            tell(pickle.dumps((code, self.clock[NOW], struck)))
+            tell(pickle.dumps((code, self._struck)))
 
         self._world.show_named(" ".join([*command.words, *command.environment.values()]))
         self.tracer.executed |= dict.fromkeys(command.words)
@@ -231,19 +229,15 @@ class Supervisor:
         pid = programs.start(node, command, everything=self._log is not None)
         return self.tracer.adopt(pid, program).tid
 
-    def kill(self, name: str, pid: int) -> None:
-        """Kill a program with all its processes."""
+    def signal(self, name: str, pid: int, number: int) -> None:
+        """Kill a program with all its processes, or pause its node (SIGSTOP) or end that (SIGCONT)."""
         node = self._nodes[name]
-        if pid in node.processes:
+        if number == SIGCONT:
+            self._scheduler.resume(node)
+        elif number == SIGSTOP:
+            node.paused = pid in node.processes
+        elif pid in node.processes:
             self.tracer.kill(node.processes[pid])
-
-    def pause(self, name: str) -> None:
-        """Let no thread of a node run."""
-        self._nodes[name].paused = True
-
-    def resume(self, name: str) -> None:
-        """End a pause."""
-        self._scheduler.resume(self._nodes[name])
 
     def set_clock(self, name: str, method: str, *arguments: int) -> None:
         """Call a method of the node's `NodeClock`; its threads then compute their timeouts again."""
@@ -257,18 +251,6 @@ class Supervisor:
         node.cpu_percent, node.open_files = cpu_percent, open_files
         for pid in node.processes:
             programs.limit_files(pid, open_files)
-
-    def on_disk(self, name: str, method: str, *arguments: Any) -> Any:
-        """Call a method of the node's `Disk`."""
-        return getattr(self._disks[name], method)(*arguments)
-
-    def on_moments(self, method: str, *arguments: Any) -> None:
-        """Call a method of `ArmedMoment`."""
-        getattr(self._moment, method)(*arguments)
-
-    def on_links(self, method: str, *arguments: Any) -> None:
-        """Call a method of `Links`."""
-        getattr(self._links, method)(*arguments)
 
 
 def _raise(error: Exception) -> None:

@@ -9,22 +9,15 @@ from collections.abc import Iterable
 from contextlib import suppress
 from struct import Struct
 
-from cluster.worlds.errors import WorldMissing
+from cluster.worlds.lockstep import linux
 from cluster.worlds.lockstep.call_log import CallLog
 from cluster.worlds.lockstep.clock_page import ClockPage
-from cluster.worlds.lockstep.guests import RESULT, Node, Process, Program, Thread
-from cluster.worlds.lockstep.linux import (
-    ALL_THREADS,
-    CONTINUE,
-    GET_EVENT,
-    GET_REGISTERS,
-    SET_OPTIONS,
-    TO_RETURN,
-    ptrace,
-)
+from cluster.worlds.lockstep.guests import RESULT, Process, Program, Thread
+from cluster.worlds.lockstep.linux import ptrace
 from cluster.worlds.lockstep.scheduler import NEVER, NOW, Scheduler
 from cluster.worlds.lockstep.system_calls import HARMLESS, NUMBERS, Handler, NotModelled, handles
 from cluster.worlds.lockstep.waits import interrupt, wake_futex
+from cluster.worlds.platforms import no_simulator
 
 __all__ = ["Tracer"]
 
@@ -66,8 +59,8 @@ class Tracer:
     def adopt(self, pid: int, program: Program) -> Thread:
         """Take over a child that has asked to be traced and stops itself. Raises WorldMissing if it ends."""
         if not os.WIFSTOPPED(os.waitpid(pid, 0)[1]):
-            raise WorldMissing("it may not trace its programs (ptrace)")
-        ptrace(SET_OPTIONS, pid, None, _OPTIONS)
+            raise no_simulator("it may not trace its programs (ptrace)")
+        ptrace(linux.SET_OPTIONS, pid, None, _OPTIONS)
         program.pid = pid
         return self._new_thread(pid, Process(pid, program))
 
@@ -84,15 +77,15 @@ class Tracer:
                 log.going_on(thread)
             if thread.copies:
                 thread.release()
-            ptrace(TO_RETURN if thread.then else CONTINUE, tid, None, thread.signal)
+            ptrace(linux.TO_RETURN if thread.then else linux.CONTINUE, tid, None, thread.signal)
             if thread.signal or thread is self._ending:
                 status = self._wait_among_deaths(thread)
             else:
-                status = waitpid(tid, ALL_THREADS)[1]
+                status = waitpid(tid, linux.ALL_THREADS)[1]
             if status != _AT_CALL:
                 self._other_stop(thread, status)
                 continue
-            ptrace(GET_REGISTERS, tid, None, pointer)
+            ptrace(linux.GET_REGISTERS, tid, None, pointer)
             a3, a5, a4, a2, a1, a0, number = _read_call(registers)
             thread.number, thread.began_ns = number, 0
             thread.arguments = (a0, a1, a2, a3, a4, a5)
@@ -112,11 +105,6 @@ class Tracer:
             os.kill(process.pid, signal.SIGKILL)
             self._reap(process)
 
-    def kill_node(self, node: Node) -> None:
-        """Kill all processes of a node."""
-        for process in [*node.processes.values()]:
-            self.kill(process)
-
     def kill_all(self) -> None:
         """Kill every guest and wait for its end, without telling anybody."""
         for process in {thread.process: None for thread in self._threads.values()}:
@@ -124,7 +112,7 @@ class Tracer:
                 os.kill(process.pid, signal.SIGKILL)
         with suppress(ChildProcessError):
             while self._threads:
-                tid, status = os.waitpid(-1, ALL_THREADS)
+                tid, status = os.waitpid(-1, linux.ALL_THREADS)
                 if not os.WIFSTOPPED(status):
                     self._threads.pop(tid, None)
 
@@ -149,7 +137,7 @@ class Tracer:
         """Wait for a thread whose process may end: the kernel reports its first thread after the others."""
         thread.signal, self._ending = 0, None
         while True:
-            tid, status = os.waitpid(-1, ALL_THREADS)
+            tid, status = os.waitpid(-1, linux.ALL_THREADS)
             if tid == thread.tid:
                 return status
             if os.WIFSTOPPED(status):
@@ -159,7 +147,7 @@ class Tracer:
 
     def _other_stop(self, thread: Thread, status: int) -> None:
         if status == _AT_RETURN:
-            ptrace(GET_REGISTERS, thread.tid, None, thread.pointer)
+            ptrace(linux.GET_REGISTERS, thread.tid, None, thread.pointer)
             then, thread.then = thread.then, None
             if then is not None:
                 then(thread.registers[RESULT])
@@ -180,16 +168,16 @@ class Tracer:
         return thread
 
     def _cloned(self, parent: Thread, *, suspends: bool) -> None:
-        ptrace(GET_REGISTERS, parent.tid, None, parent.pointer)
+        ptrace(linux.GET_REGISTERS, parent.tid, None, parent.pointer)
         clears, _, _, _, _, flags, number = _read_call(parent.registers)
         parent.number, flags = number, flags if number == _CLONE else 0
         if flags & _NAMESPACES or (flags & _THREAD and not flags & _FILES):
             raise NotModelled(f"{parent}, with the flags {flags:#x}")
         message = ctypes.c_long()
-        ptrace(GET_EVENT, parent.tid, None, ctypes.byref(message))
+        ptrace(linux.GET_EVENT, parent.tid, None, ctypes.byref(message))
         tid, process = message.value, parent.process
         if tid != self._early:
-            os.waitpid(tid, ALL_THREADS)
+            os.waitpid(tid, linux.ALL_THREADS)
         if not flags & _THREAD:
             process = Process(tid, process.program)
             process.signal_descriptor = parent.process.signal_descriptor
@@ -201,8 +189,8 @@ class Tracer:
 
     def _executed(self, thread: Thread) -> None:
         process = thread.process
-        ptrace(TO_RETURN, thread.tid, None, None)
-        self._other_stop(thread, os.waitpid(thread.tid, ALL_THREADS)[1])
+        ptrace(linux.TO_RETURN, thread.tid, None, None)
+        self._other_stop(thread, os.waitpid(thread.tid, linux.ALL_THREADS)[1])
         os.close(process.memory)
         process.memory = os.open(f"/proc/{thread.tid}/mem", os.O_RDWR)
         process.futexes.clear()
@@ -225,7 +213,7 @@ class Tracer:
     def _reap(self, process: Process) -> None:
         """Wait for the threads of a process that is dying."""
         for thread in reversed([*process.threads.values()]):
-            while os.WIFSTOPPED(status := os.waitpid(thread.tid, ALL_THREADS)[1]):
+            while os.WIFSTOPPED(status := os.waitpid(thread.tid, linux.ALL_THREADS)[1]):
                 pass
             self._forget(thread, status)
 

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from cluster.worlds.lockstep.clocks import SECOND_NS
-from cluster.worlds.lockstep.hosts import order
+from cluster.worlds.lockstep.hosts import SUPERVISOR
 from cluster.worlds.system.world import PREPARE_TIMEOUT_S, SystemWorld
 from cluster.worlds.world import Moment
 
@@ -28,30 +28,30 @@ class SimulatedWorld(SystemWorld):
 
     def expect_end(self, duration_ns: int) -> None:
         """Let the simulation end as unknown if it lasts much longer than this from now on."""
-        order("set_deadline", duration_ns + _GRACE_NS)
+        SUPERVISOR.set_deadline(duration_ns + _GRACE_NS)
 
     def begin(self) -> None:
         """See `SystemWorld`."""
         super().begin()
-        order("begin", self.start_ns)
+        SUPERVISOR.begin(self.start_ns)
 
     async def clock_rate(self, node: str, drift_ppm: int) -> None:
         """See `ClockFaults`."""
-        order("set_clock", node, "set_rate", drift_ppm)
+        SUPERVISOR.set_clock(node, "set_rate", drift_ppm)
         self._fault("clock-rate", node)
 
     async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
         """See `Moments`."""
         loop, reached = asyncio.get_running_loop(), asyncio.Event()
         report, reporting = os.pipe()
-        order("on_moments", "arm", nodes, moment, reporting)
+        SUPERVISOR.moment.arm(nodes, moment, reporting)
         os.close(reporting)
         loop.add_reader(report, reached.set)
         try:
             with suppress(TimeoutError):
                 await asyncio.wait_for(reached.wait(), timeout_ns / SECOND_NS)
         finally:
-            order("on_moments", "disarm")
+            SUPERVISOR.moment.disarm()
             loop.remove_reader(report)
             node = os.read(report, 256).decode()
             os.close(report)

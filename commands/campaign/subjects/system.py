@@ -124,9 +124,7 @@ class SystemUnderTest(Subject):
 
     def execute(self, scenario: Scenario, folder: RunFolder, reach: SshAccess | None) -> Finished:
         if scenario.simulated:
-            from commands.campaign.systems.simulation import simulate_twice_if_invalid
-
-            return simulate_twice_if_invalid(scenario, folder)
+            return self.simulate(scenario, folder=folder, twice=True)
         return execute_system(scenario, folder, reach)
 
     def simulate(self, scenario: Scenario, **more: Any) -> Finished:

@@ -71,12 +71,10 @@ def look_into(job: Job, until_s: float | None, calls_of: str | None) -> Conclusi
             calls_of=calls_of or "",
             until_ns=None if until_s is None else round(until_s * 1e9),
         )
-    if not ending.began and not ending.obstacle:
+    if not ending.load_ns and until_s != 0 and not ending.obstacle:
         raise RunFailed(f"the nodes did not start this time; their logs are in {folder / 'nodes'}")
     history = RunFolder(folder).history
-    same = job.run.history.read_bytes().startswith(
-        history.read_bytes() if history.exists() else b""
-    )
+    same = not ending.obstacle and job.run.history.read_bytes().startswith(history.read_bytes())
     lines = [
         f"replayed up to {ending.load_ns / 1e9:.3f} s"
         + ("" if same else ", but not the same run: reprise replay says what differs"),

@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 
 from cluster.worlds.lockstep.fixed_world import RUN
-from cluster.worlds.lockstep.hosts import SimulatedHosts, order
+from cluster.worlds.lockstep.hosts import SUPERVISOR, SimulatedHosts
 from cluster.worlds.lockstep.server import serve
 from cluster.worlds.lockstep.world import SimulatedWorld
 from cluster.worlds.tape import Tape
@@ -54,13 +54,13 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
 def _run() -> None:
     result: Observed | Exception
     try:
-        result = _observe(pickle.loads(order("task")))  # noqa: S301 - from the harness
+        result = _observe(pickle.loads(SUPERVISOR.task()))  # noqa: S301 - from the harness
     except HarnessError as error:
         result = type(error)(str(error))
     except Exception as error:  # noqa: BLE001 - raised again outside
         line = mistake_in_file(error)
         result = UserMistake(line) if line else RuntimeError(traceback.format_exc())
-    order("finish", pickle.dumps(result))
+    SUPERVISOR.finish(pickle.dumps(result))
 
 
 def _observe(task: Task) -> Observed:
@@ -70,10 +70,8 @@ def _observe(task: Task) -> Observed:
     random.seed()  # the server has seeded it from the real machine
     reload(*task.files)
     scenario = task.scenario
-    system, nodes = (
-        system_with_options(load_system(scenario.system), scenario),
-        node_names(scenario.nodes),
-    )
+    system = system_with_options(load_system(scenario.system), scenario)
+    nodes = node_names(scenario.nodes)
     world = SimulatedWorld(
         system,
         nodes,

@@ -40,13 +40,7 @@ from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
 from workloads.on_systems import ON_SYSTEMS
 
-__all__ = [
-    "client_methods",
-    "first_difference",
-    "run_simulator",
-    "simulate_system",
-    "simulate_twice_if_invalid",
-]
+__all__ = ["client_methods", "first_difference", "run_simulator", "simulate_system"]
 
 Recorded = Mapping[str, Sequence[int]] | None
 
@@ -61,10 +55,8 @@ class _Obstacle:
 
     def check(self, run: Run) -> Verdict:
         what = f"{self._ending.obstacle}; use --world local"
-        time_ns = self._ending.load_ns if self._ending.began else 0
-        return Verdict(
-            valid="unknown", evidence=[finding(self.name, "stimulus", what, time_ns=time_ns)]
-        )
+        found = finding(self.name, "stimulus", what, time_ns=self._ending.load_ns)
+        return Verdict(valid="unknown", evidence=[found])
 
 
 def run_simulator(
@@ -91,13 +83,8 @@ def run_simulator(
         folder=str(Path.cwd()),
         environment={name: os.environ[name] for name in PASSED_ON if name in os.environ},
     )
-    named = [
-        dump_scenario(scenario),
-        task.folder,
-        *task.environment.values(),
-        *task.files[2].values(),
-    ]
-    named += [sys.executable, sys.base_prefix, __file__, *task.files[0], *task.files[1]]
+    named = [sys.executable, sys.base_prefix, __file__, dump_scenario(scenario), task.folder]
+    named += [*task.environment.values(), *task.files[0], *task.files[1], *task.files[2].values()]
     if is_file(scenario.system):
         named.append(Path(scenario.system).read_text(errors="replace"))
     simulation = Simulation(
@@ -118,17 +105,18 @@ def simulate_system(
     recorded: Recorded = None,
     interrupt: Callable[[], None] | None = None,
     folder: RunFolder | None = None,
+    twice: bool = False,
 ) -> Finished:
-    """Simulate `scenario` and judge the run; `folder` gets its files. Raises UserMistake and RunFailed."""
+    """Simulate `scenario` and judge the run; `folder` gets its files. Raises UserMistake and RunFailed.
+
+    A failure is run `twice` if asked; if the second run differs, it stays one, with a finding about that.
+    """
     if folder is not None:
         scenario = store_scenario(scenario, folder)
     ending = run_simulator(scenario, recorded, interrupt, folder=str(folder.path) if folder else "")
     if ending.result is None:
-        observed = Observed(
-            methods=frozenset(ON_SYSTEMS[scenario.workload][0].methods),
-            journal=Journal(),
-            duration_ns=ending.load_ns if ending.began else 0,
-        )
+        methods = frozenset(ON_SYSTEMS[scenario.workload][0].methods)
+        observed = Observed(methods=methods, journal=Journal(), duration_ns=ending.load_ns)
         if folder is not None and folder.history.exists():
             observed.journal.operations = folder.read_history().operations
     else:
@@ -146,6 +134,10 @@ def simulate_system(
     finished = judge_system(plan, system, observed, digest.hexdigest())
     environment = finished.results.environment | _environment(scenario, ending)
     results = finished.results.replace(environment=environment, events=ending.calls)
+    again = run_simulator(scenario) if twice and results.valid is False else ending
+    if again.fingerprint != ending.fingerprint:
+        what = f"a second run of this seed was not the same; {first_difference(scenario)}"
+        results.evidence.append(finding(_Obstacle.name, "stimulus", what))
     return msgspec.structs.replace(finished, results=results, cpu_s=ending.cpu_s)
 
 
@@ -164,25 +156,10 @@ def _observed(result: bytes) -> Observed:
     observed: Observed | Exception = pickle.loads(result)  # noqa: S301 - from our runner
     if isinstance(observed, Exception):
         raise observed
-    for (
-        operation
-    ) in observed.journal.operations:  # JSON leaves out a default only if it is that very object
+    for operation in observed.journal.operations:
+        # JSON leaves out a default only if it is that very object.
         msgspec.structs.force_setattr(operation, "type", sys.intern(operation.type))
     return observed
-
-
-def simulate_twice_if_invalid(scenario: Scenario, folder: RunFolder) -> Finished:
-    """Like `simulate_system`. A failure that a second run does not repeat stays one, with a finding about that."""
-    finished = simulate_system(scenario, folder=folder)
-    results = finished.results
-    if (
-        results.valid is not False
-        or simulate_system(scenario).results.fingerprint == results.fingerprint
-    ):
-        return finished
-    what = f"a second run of this seed was not the same; {first_difference(scenario)}"
-    evidence = [*results.evidence, finding(_Obstacle.name, "stimulus", what)]
-    return msgspec.structs.replace(finished, results=results.replace(evidence=evidence))
 
 
 def first_difference(scenario: Scenario) -> str:
