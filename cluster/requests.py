@@ -41,7 +41,6 @@ class Reply(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def definite(self) -> bool:
-        """Whether the outcome is known."""
         return self.status != "unknown"
 
 

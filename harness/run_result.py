@@ -31,7 +31,6 @@ class Record(dict[str, Any]):
 
     @classmethod
     def of(cls, fields: Mapping[str, Any]) -> Self:
-        """Return `fields` as a record of this class."""
         return fields if isinstance(fields, cls) else cls(fields)
 
     def replace(self, **changes: Any) -> Self:

@@ -82,7 +82,6 @@ class RunFolder:
 
     @property
     def test_name(self) -> str:
-        """The name of the test."""
         return self.path.parent.name
 
     @property
@@ -118,7 +117,6 @@ class RunFolder:
         write_atomically(self.scenario, text.encode())
 
     def open_history(self) -> BinaryIO:
-        """Open ``history.jsonl`` for a `Journal`."""
         return self.history.open("ab")
 
     def read_history(self) -> History:
@@ -154,7 +152,6 @@ class RunFolder:
             raise NotARunFolder(f"{self.tape}: the tape cannot be read: {error}") from None
 
     def write_results(self, results: dict[str, Any]) -> None:
-        """Write ``results.json``."""
         encoded = msgspec.json.format(msgspec.json.encode(results), indent=2)
         write_atomically(self.results, encoded + b"\n")
 

@@ -36,8 +36,6 @@ class FindingOperations(msgspec.Struct, frozen=True):
 
 
 class _Finding(msgspec.Struct, frozen=True, kw_only=True):
-    """One finding for the template."""
-
     number: int
     name: str
     lead: str

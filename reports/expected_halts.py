@@ -31,7 +31,6 @@ class PlannedHalt(msgspec.Struct, frozen=True, kw_only=True):
     text: str
 
     def caused(self, event: Halted) -> bool:
-        """Return whether `event` is one of these halts."""
         here = (self.group, self.index, self.error_class)
         return (event.group, event.index, event.error_class) == here
 

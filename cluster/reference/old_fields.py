@@ -13,6 +13,5 @@ class OldFields(msgspec.StructMeta):
     """The metaclass of a struct whose constructor also takes the old names of its fields."""
 
     def __call__(self, *values: Any, **keywords: Any) -> Any:
-        """Make an instance."""
         first = [base for base in self.__mro__ if isinstance(base, OldFields)][-1]
         return super().__call__(*values, **with_new_names(first.__module__, keywords))

@@ -76,7 +76,6 @@ class SilentProbe:
         """Never strike."""
 
     def armed(self, point: str) -> bool:
-        """Return False."""
         return False
 
     def claim(self, durable_id: str, path: str) -> None:

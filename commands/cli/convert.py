@@ -74,7 +74,6 @@ class _StandardOutput(io.RawIOBase):
     """Takes whole lines of UTF-8, and escapes their control characters as JSON and EDN do."""
 
     def write(self, lines: Any) -> int:
-        """Write `lines`."""
         return sys.stdout.buffer.write(printable(lines.decode()).encode())
 
 

@@ -82,7 +82,6 @@ def _verdict(found: list[MethodLint]) -> Any:
 
 
 def _lines(found: list[MethodLint], unchecked: list[str]) -> list[str]:
-    """Return one line for each method."""
     width = max([len(one.method) for one in found], default=0)
     lines = []
     for one in found:

@@ -45,7 +45,6 @@ class PlainProgress:
         self._phase = ""
 
     def at(self, done: int, note: str = "") -> None:
-        """See `Progress`."""
         now_ns = self._now_ns()
         before, self._phase = self._phase, re.sub(r"\d+", "", note)
         if now_ns < self._next_ns and done != self._total and self._phase == before:
@@ -56,7 +55,6 @@ class PlainProgress:
         self.say(f"{self._what} {done}{of_total}" + (f"  {note}" if note else ""))
 
     def say(self, line: str) -> None:
-        """See `Progress`."""
         print(line, file=self._stream, flush=True)
 
 

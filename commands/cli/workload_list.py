@@ -13,7 +13,6 @@ class WorkloadCommand(click.Command):
     """A command whose help ends with all workloads."""
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """See `click.Command`."""
         from workloads.catalogue import WORKLOADS
 
         with formatter.section("Workloads"):

@@ -138,7 +138,6 @@ class _Encoder:
         self._value[self._value == self._codes.get("", NIL)] = NIL
 
     def calls(self) -> Calls:
-        """Return the encoded rows."""
         columns, rows = self._columns, self._rows
         return Calls(
             called=columns.called[rows],

@@ -79,7 +79,6 @@ def _known(value: Any, others: Sequence[_Operation], read: _Operation) -> int | 
 
 
 def _seen(operation: _Operation) -> Any:
-    """Return the value that an operation saw."""
     if operation["f"] == "read":
         return operation["value"]
     if operation["f"] == "cas" and operation["type"] == "ok":

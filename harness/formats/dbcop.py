@@ -49,7 +49,6 @@ class _Content:
         self.position = 0
 
     def take(self, layout: struct.Struct) -> tuple[Any, ...]:
-        """Return the next values with this layout."""
         if self.position + layout.size > len(self._bytes):
             raise self._source.damage("is missing: the file ends before it")
         values = layout.unpack_from(self._bytes, self.position)
@@ -64,7 +63,6 @@ class _Content:
         return int(length)
 
     def skip(self, count: int) -> None:
-        """Skip `count` bytes."""
         self.position += count
 
     @property

@@ -222,7 +222,6 @@ class _Forms:
             raise
 
     def _add_shape(self, keys: tuple[Any, ...]) -> None:
-        """Add a shape for this order of keys."""
         if keys in self._shapes or len(self._shapes) == SHAPES_MAX:
             return
         if 0 < len(keys) <= _SHAPE_KEYS_MAX and all(type(key) is Keyword for key in keys):

@@ -118,7 +118,6 @@ class Source:
         return content.decode(errors="replace").removeprefix("\ufeff")
 
     def again(self) -> None:
-        """Start again from the beginning."""
         self._file.seek(0)
         self.line = 0
 

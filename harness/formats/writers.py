@@ -85,7 +85,6 @@ class _Numbers:
         self._codes: dict[Any, int] = {}
 
     def of(self, item: Any) -> int:
-        """Return the number of `item`."""
         if self._plain:
             return int(item)
         return self._codes.setdefault(frozen(item), len(self._codes) + 1)

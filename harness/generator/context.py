@@ -79,7 +79,6 @@ class Context(msgspec.Struct, frozen=True, gc=False):
         return _threads(self.all)
 
     def all_processes(self) -> list[int]:
-        """Return the processes of all threads of this context."""
         processes = self.processes
         return [processes[thread] for thread in _threads(self.all)]
 
@@ -93,7 +92,6 @@ class Context(msgspec.Struct, frozen=True, gc=False):
         return self.processes[(lowest & -lowest).bit_length() - 2]
 
     def at(self, time_ns: int) -> Context:
-        """Return this context at another time."""
         return Context(time_ns, self.free, self.all, self.processes, self.turn, self.random)
 
     def busy(self, time_ns: int, thread: int) -> Context:

@@ -119,7 +119,6 @@ class _Journal:
         self._file = file
 
     def write(self, line: Line) -> None:
-        """Write `line` and sync it to disk."""
         self._file.write(msgspec.json.encode(line) + b"\n")
         self._file.flush()
         os.fsync(self._file.fileno())

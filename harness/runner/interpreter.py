@@ -191,7 +191,6 @@ class _Loop:
         self.workers.hand(thread, item)
 
     def _complete(self, thread: int, item: Item) -> None:
-        """Record a completion."""
         now_ns = self.world.now_ns()
         del self.in_progress[thread]
         self.idle_since_ns = -1

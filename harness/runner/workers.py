@@ -56,7 +56,6 @@ class Workers:
         self._handlers[NEMESIS] = _NemesisHandler(test.nemesis, world)
 
     def start(self) -> None:
-        """Start all workers."""
         for thread in self._inboxes:
             self._running += 1
             self._world.spawn(self._serve(thread))

@@ -41,7 +41,6 @@ class Result:
         return f"<run {self.folder.parent.name}/{self.folder.name}: valid={self.valid!r}>"
 
     def __bool__(self) -> bool:
-        """Whether the run is valid."""
         return self.valid is True
 
     @cached_property

@@ -31,7 +31,6 @@ class Line(msgspec.Struct, frozen=True):
 
     @property
     def differs(self) -> bool:
-        """Whether the values are different."""
         return self.left != self.right
 
 

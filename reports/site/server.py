@@ -69,8 +69,6 @@ def make_app(root: Path) -> Flask:
 
 
 class _Site:
-    """The pages of one store."""
-
     def __init__(self, root: Path) -> None:
         self._root = root
         self._store = Store(root)

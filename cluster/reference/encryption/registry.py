@@ -59,7 +59,6 @@ class StateStoreRegistry:
         self._path = path
 
     def get_registry_row(self, key: bytes) -> bytes | None:
-        """See `WriterRegistryStore`."""
         if self.probe.armed("reg.get_error"):
             self.probe.reach("reg.get_error")
             raise RegistryStorageFailed("reading the row failed (injected: reg.get_error)")
@@ -74,7 +73,6 @@ class StateStoreRegistry:
         return value
 
     def get_row_index(self, key: bytes) -> int:
-        """See `WriterRegistryStore`."""
         try:
             value = self.store.get(index_key(key))
         except StoreFailed as error:
@@ -82,11 +80,9 @@ class StateStoreRegistry:
         return 0 if value is None else decode_index(value)
 
     def set_registry_row(self, key: bytes, value: bytes, index: int) -> None:
-        """See `WriterRegistryStore`."""
         self.set_rows([(key, value), (index_key(key), encode_index(index))], 1)
 
     def set_rows(self, puts: list[tuple[bytes, bytes]], rows: int) -> None:
-        """See `WriterRegistryStore`."""
         if self.probe.armed("reg.set_error"):
             self.probe.reach("reg.set_error")
             raise RegistryStorageFailed("writing the row failed (injected: reg.set_error)")

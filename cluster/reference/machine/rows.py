@@ -27,7 +27,6 @@ class StagedRows:
         return self._store.get(key)
 
     def put(self, key: bytes, value: bytes) -> None:
-        """Stage a value."""
         self._staged[key] = value
         self._state_hash.note_put(key, value)
 

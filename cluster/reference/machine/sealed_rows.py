@@ -63,7 +63,6 @@ class SealedRows:
         sync: bool,
         crash_point: str = "",
     ) -> None:
-        """See `StateStore.batch`."""
         try:
             sealed = [(key, self._seal(key, value)) for key, value in puts]
         except (EncryptionApplyError, OSError) as error:
@@ -73,12 +72,10 @@ class SealedRows:
         )
 
     def get(self, key: bytes) -> bytes | None:
-        """See `StateStore.get`."""
         stored = self._store.get(key)
         return None if stored is None else self._open(key, stored)
 
     def scan(self, prefix: bytes) -> list[tuple[bytes, bytes]]:
-        """See `StateStore.scan`."""
         return [(key, self._open(key, stored)) for key, stored in self._store.scan(prefix)]
 
     def _seal(self, key: bytes, value: bytes) -> bytes:

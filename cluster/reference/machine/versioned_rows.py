@@ -100,7 +100,6 @@ class VersionedRows(StagedRows):
         self.last_commit_ts = max(self.last_commit_ts, commit_ts)
 
     def get(self, key: bytes) -> bytes | None:
-        """See `StagedRows.get`."""
         return self.at(self._now, key) if key.startswith(USER_PREFIX) else super().get(key)
 
     def at(self, timestamp: int, key: bytes) -> bytes | None:
@@ -120,14 +119,12 @@ class VersionedRows(StagedRows):
         return [commit_ts for commit_ts, _ in self._versions.get(user_key, ())]
 
     def put(self, key: bytes, value: bytes) -> None:
-        """See `StagedRows.put`."""
         if key.startswith(USER_PREFIX):
             self._write(key, encode_cleartext(value, self._expires_at))
         else:
             super().put(key, value)
 
     def delete(self, key: bytes) -> None:
-        """See `StagedRows.delete`."""
         if key.startswith(USER_PREFIX):
             self._write(key, encode_tombstone())
         else:

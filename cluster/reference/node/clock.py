@@ -97,7 +97,6 @@ class TimestampSource:
         self._latest_ns = 0
 
     def take(self) -> NodeTimestamp:
-        """Return the next timestamp."""
         wall_ns = self._wall_ns()
         self._latest_ns = max(self._latest_ns + 1, wall_ns)
         return NodeTimestamp(wall_ns, self._latest_ns)

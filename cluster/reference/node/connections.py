@@ -146,7 +146,6 @@ class IncomingConnection(asyncio.Protocol):
             self._transport.close()
 
     def abort(self) -> None:
-        """Close the connection now."""
         if self._transport is not None:
             self._transport.abort()
 
@@ -268,6 +267,5 @@ class PeerConnection(asyncio.Protocol):
         self._transport.abort()
 
     def abort(self) -> None:
-        """Close the connection now."""
         if self._transport is not None:
             self._transport.abort()

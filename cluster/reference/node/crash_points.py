@@ -194,11 +194,9 @@ class NodeProbe:
         self._orders.append((order, [order.nth]))
 
     def disarm(self) -> None:
-        """Remove all orders."""
         self._orders.clear()
 
     def reach(self, point: str) -> None:
-        """See `cluster.reference.probe.Probe`."""
         if self._mark is not None:
             self._mark(point, f"g{self._group}/{self.index}")
         if self._watched and point in self._watched:
@@ -241,7 +239,6 @@ class NodeProbe:
             )
 
     def emit(self, event: Event) -> None:
-        """See `cluster.reference.probe.Probe`."""
         if self._sink is not None:
             self._sink(event)
 

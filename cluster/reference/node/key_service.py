@@ -74,11 +74,9 @@ class VaultTransit:
         self._certificates = environment.get(_CERTIFICATES)
 
     def wrap(self, key: bytes) -> str:
-        """See `KeyService`."""
         return str(self._ask("encrypt", "plaintext", b64encode(key).decode(), "ciphertext"))
 
     def unwrap(self, text: str) -> bytes:
-        """See `KeyService`."""
         answer = self._ask("decrypt", "ciphertext", text, "plaintext")
         try:
             return b64decode(answer, validate=True)

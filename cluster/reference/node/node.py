@@ -160,7 +160,6 @@ class Node:
             self.replicas[order.group].probe.arm(order)
 
     def disarm(self) -> None:
-        """Remove all orders."""
         for replica in self.replicas.values():
             replica.probe.disarm()
 

@@ -24,7 +24,6 @@ class Query(msgspec.Struct, frozen=True):
 
     @property
     def keys(self) -> tuple[str, ...]:
-        """The keys that are read."""
         return tuple(step.key for step in self.operations) if self.operations else (self.key,)
 
     def answer(self, machine: StateMachine) -> dict[str, Any]:

@@ -175,20 +175,17 @@ class Server:
     # -- owner of the connections ------------------------------------------------------------------
 
     def arrived(self, entrance: IncomingConnection) -> str:
-        """See `ConnectionOwner`."""
         self._entrances[entrance] = None
         if len(self._entrances) > ENTRANCES_MAX:
             return f"{ENTRANCES_MAX} connections are open already"
         return ""
 
     def left(self, entrance: IncomingConnection) -> None:
-        """See `ConnectionOwner`."""
         del self._entrances[entrance]
         if not self._entrances:
             self._all_closed.set()
 
     def hello_to(self, peer: str) -> Hello:
-        """See `ConnectionOwner`."""
         return Hello(
             version=PROTOCOL_VERSION,
             kind="peer",
@@ -200,7 +197,6 @@ class Server:
         )
 
     def refusal(self, hello: Hello) -> str:
-        """See `ConnectionOwner`."""
         if hello.version != PROTOCOL_VERSION:
             return f"protocol version {hello.version}, this node uses {PROTOCOL_VERSION}"
         if hello.cluster != self._config.cluster:
@@ -220,17 +216,14 @@ class Server:
         return ""
 
     def heard_from(self, peer: str) -> None:
-        """See `ConnectionOwner`."""
         self._peers[peer].try_now()
 
     def take_message(self, peer: str, group: int, message: Message) -> None:
-        """See `ConnectionOwner`."""
         if peer not in self._cuts.sender:
             self._inbox.append((None, group, message))
             self._request_turn()
 
     def take_request(self, entrance: IncomingConnection, number: int, request: Request) -> None:
-        """See `ConnectionOwner`."""
         self._last_request += 1
         self._open_requests[self._last_request] = (entrance, number)
         self._inbox.append((entrance, self._last_request, request))

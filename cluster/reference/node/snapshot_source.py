@@ -25,18 +25,15 @@ class StoredSnapshots:
             self._latest = meta
 
     def latest(self) -> SnapshotMeta | None:
-        """See `SnapshotSource`."""
         return self._latest
 
     def size(self, index: int) -> int:
-        """See `SnapshotSource`."""
         try:
             return self.files.size(index)
         except SnapshotMissing as error:
             raise KeyError(index) from error
 
     def read(self, index: int, offset: int, length: int) -> bytes:
-        """See `SnapshotSource`."""
         try:
             return self.files.read(index, offset, length)
         except SnapshotMissing as error:

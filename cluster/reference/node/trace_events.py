@@ -97,7 +97,6 @@ class TraceEmitter:
             )
 
     def configuration(self, configuration: Configuration, *, applied: bool) -> None:
-        """Emit a configuration."""
         self._probe.emit(
             reconfigured(
                 configuration,
@@ -109,7 +108,6 @@ class TraceEmitter:
         )
 
     def appended(self, entries: Sequence[Entry], *, durable: bool) -> None:
-        """Emit written entries."""
         self._probe.emit(
             Appended(
                 node=self._node,

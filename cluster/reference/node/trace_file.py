@@ -38,7 +38,6 @@ class TraceFile:
             written += os.write(self._descriptor, line[written:])
 
     def close(self) -> None:
-        """Close the file."""
         os.close(self._descriptor)
 
     def _cut_torn_line(self) -> None:

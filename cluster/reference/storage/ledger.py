@@ -86,7 +86,6 @@ class RecordingDisk:
     def open(
         self, path: str, *, create: bool = False, exclusive: bool = False, mode: int = 0o644
     ) -> File:
-        """See `Disk.open`."""
         fresh = create and not self.inner.exists(path)
         file = self.inner.open(path, create=create, exclusive=exclusive, mode=mode)
         tracked = self._unsynced.file(path)
@@ -96,11 +95,9 @@ class RecordingDisk:
         return _RecordedFile(self, file, tracked)
 
     def exists(self, path: str) -> bool:
-        """See `Disk.exists`."""
         return self.inner.exists(path)
 
     def rename(self, source: str, target: str) -> None:
-        """See `Disk.rename`."""
         self.inner.rename(source, target)
         if source == target:
             return
@@ -108,35 +105,29 @@ class RecordingDisk:
         self._record("rename", target, source=source)
 
     def unlink(self, path: str) -> None:
-        """See `Disk.unlink`."""
         self.inner.unlink(path)
         self._unsynced.removed(path)
         self._record("unlink", path)
 
     def mkdir(self, path: str) -> None:
-        """See `Disk.mkdir`."""
         self.inner.mkdir(path)
         self._unsynced.changed(path)
         self._record("mkdir", path)
 
     def rmdir(self, path: str) -> None:
-        """See `Disk.rmdir`."""
         self.inner.rmdir(path)
         self._unsynced.removed(path)
         self._record("rmdir", path)
 
     def list(self, path: str) -> Lines:
-        """See `Disk.list`."""
         return self.inner.list(path)
 
     def fsync_dir(self, path: str) -> None:
-        """See `Disk.fsync_dir`."""
         self.inner.fsync_dir(path)
         self._unsynced.directory_synced(path)
         self._record("fsync_dir", path)
 
     def lock(self, path: str) -> Lock:
-        """See `Disk.lock`."""
         return self.inner.lock(path)
 
     def unsynced(self, path: str) -> Lines:
@@ -157,7 +148,6 @@ class RecordingDisk:
         )
 
     def synced(self, tracked: TrackedFile) -> None:
-        """Record a successful fsync."""
         self._unsynced.synced(tracked)
         self._record("fsync", tracked.path or "", file=self._number(tracked))
 

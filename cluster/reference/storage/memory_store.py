@@ -14,7 +14,6 @@ class MemoryStore:
     """See `StateStore`. The crash points of batches are reached on `probe`, if there is one."""
 
     durable_rows = False
-    """See `StateStore`."""
 
     def __init__(self, probe: Probe | None = None) -> None:
         self._rows: dict[bytes, bytes] = {}
@@ -41,22 +40,18 @@ class MemoryStore:
             self._probe.reach(crash_point)
 
     def get(self, key: bytes) -> bytes | None:
-        """See `StateStore.get`."""
         self._require_open()
         return self._rows.get(key)
 
     def scan(self, prefix: bytes) -> list[tuple[bytes, bytes]]:
-        """See `StateStore.scan`."""
         self._require_open()
         return sorted(pair for pair in self._rows.items() if pair[0].startswith(prefix))
 
     def applied_index(self) -> int:
-        """See `StateStore.applied_index`."""
         self._require_open()
         return int.from_bytes(self._rows.get(APPLIED_INDEX_KEY, b""), "little")
 
     def load(self, pairs: Iterable[tuple[bytes, bytes]]) -> None:
-        """See `StateStore.load`."""
         self._require_open()
         self._rows = dict(pairs)
 
@@ -65,7 +60,6 @@ class MemoryStore:
         self._closed = True
 
     def abandon(self) -> None:
-        """See `StateStore.abandon`."""
         self._closed = True
 
     def _require_open(self) -> None:

@@ -28,7 +28,6 @@ class MountedDisk(RealDisk):
         self._mount = str(root)
 
     def lock(self, path: str) -> Lock:
-        """See `Disk.lock`."""
         fresh = not self.exists(path)
         lock = super().lock(path)
         if fresh:
@@ -36,7 +35,6 @@ class MountedDisk(RealDisk):
         return lock
 
     def unsynced(self, path: str) -> Lines:
-        """See `Disk.unsynced`."""
         report = Path(self._mount, UNSYNCED_FILE).read_bytes()
         work = msgspec.json.decode(report, type=UnsyncedWork)
         ledger = Unsynced()

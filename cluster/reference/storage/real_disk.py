@@ -140,7 +140,6 @@ class RealDisk:
     def open(
         self, path: str, *, create: bool = False, exclusive: bool = False, mode: int = 0o644
     ) -> File:
-        """See `Disk.open`."""
         if self._undo is None:
             flags = os.O_RDWR | os.O_CLOEXEC
             flags |= os.O_CREAT if create else 0
@@ -163,11 +162,9 @@ class RealDisk:
         return _UndoableFile(descriptor, path, self, self._undo)
 
     def exists(self, path: str) -> bool:
-        """See `Disk.exists`."""
         return self._at(path).exists()
 
     def rename(self, source: str, target: str) -> None:
-        """See `Disk.rename`."""
         old, new = self._at(source), self._at(target)
         if old.parent != new.parent:
             raise OSError(errno.EXDEV, "rename between two directories", source, None, target)
@@ -193,7 +190,6 @@ class RealDisk:
         self.ledger.moved(source, target)
 
     def unlink(self, path: str) -> None:
-        """See `Disk.unlink`."""
         if self._undo is None:
             self._call(os.unlink, self._at(path), path=path)
             return
@@ -202,7 +198,6 @@ class RealDisk:
         self._remove(self._undo, path)
 
     def mkdir(self, path: str) -> None:
-        """See `Disk.mkdir`."""
         self._call(os.mkdir, self._at(path), path=path)
         if self._undo is not None:
             inode = self._at(path).stat().st_ino
@@ -210,7 +205,6 @@ class RealDisk:
             self.ledger.changed(path)
 
     def rmdir(self, path: str) -> None:
-        """See `Disk.rmdir`."""
         if self._undo is None:
             self._call(os.rmdir, self._at(path), path=path)
             return
@@ -219,12 +213,10 @@ class RealDisk:
         self._remove(self._undo, path)
 
     def list(self, path: str) -> Lines:
-        """See `Disk.list`."""
         names = [at.name for at in self._at(path).iterdir()]
         return sorted(name for name in names if name != UNDO_DIRECTORY)
 
     def fsync_dir(self, path: str) -> None:
-        """See `Disk.fsync_dir`."""
         descriptor = self._open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC, 0)
         try:
             os.fsync(descriptor)
@@ -240,7 +232,6 @@ class RealDisk:
             self._release_removed(self._undo, inode)
 
     def lock(self, path: str) -> Lock:
-        """See `Disk.lock`."""
         descriptor = self._open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
         try:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)

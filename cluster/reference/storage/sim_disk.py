@@ -168,7 +168,6 @@ class SimDisk:
     def open(
         self, path: str, *, create: bool = False, exclusive: bool = False, mode: int = 0o644
     ) -> _SimFile:
-        """See `Disk.open`."""
         directory, name = self._parent(path)
         self.elapsed_ns += self.entry_ns
         node = directory.entries.get(name)
@@ -184,11 +183,9 @@ class SimDisk:
         return _SimFile(self, node)
 
     def exists(self, path: str) -> bool:
-        """See `Disk.exists`."""
         return self._find(path) is not None
 
     def rename(self, source: str, target: str) -> None:
-        """See `Disk.rename`."""
         directory, old = self._parent(source)
         other, new = self._parent(target)
         if directory is not other:
@@ -208,7 +205,6 @@ class SimDisk:
         self.elapsed_ns += self.entry_ns
 
     def unlink(self, path: str) -> None:
-        """See `Disk.unlink`."""
         directory, name = self._parent(path)
         node = directory.entries.get(name)
         if node is None:
@@ -220,7 +216,6 @@ class SimDisk:
         self.elapsed_ns += self.entry_ns
 
     def mkdir(self, path: str) -> None:
-        """See `Disk.mkdir`."""
         directory, name = self._parent(path)
         if name in directory.entries or not name:
             raise FileExistsError(errno.EEXIST, "the name is taken", path)
@@ -228,7 +223,6 @@ class SimDisk:
         self.elapsed_ns += self.entry_ns
 
     def rmdir(self, path: str) -> None:
-        """See `Disk.rmdir`."""
         node = self._directory(path)
         if node.entries:
             raise OSError(errno.ENOTEMPTY, "the directory is not empty", path)
@@ -238,11 +232,9 @@ class SimDisk:
         self.elapsed_ns += self.entry_ns
 
     def list(self, path: str) -> Lines:
-        """See `Disk.list`."""
         return sorted(self._directory(path).entries)
 
     def fsync_dir(self, path: str) -> None:
-        """See `Disk.fsync_dir`."""
         node = self._directory(path)
         self.elapsed_ns += self.fsync_ns
         if self.rules:
@@ -254,7 +246,6 @@ class SimDisk:
             del self.dirty[node]
 
     def lock(self, path: str) -> Lock:
-        """See `Disk.lock`."""
         directory, name = self._parent(path)
         if path in self.locks:
             raise LockHeld(errno.EWOULDBLOCK, "the lock is held", path)
@@ -264,7 +255,6 @@ class SimDisk:
         return _SimLock(self, path)
 
     def unsynced(self, path: str) -> Lines:
-        """See `Disk.unsynced`."""
         if not self.dirty:
             return []
         found: Lines = []

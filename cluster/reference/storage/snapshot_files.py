@@ -113,7 +113,6 @@ class SnapshotWriter:
         self._checksum = 0
 
     def write(self, chunk: bytes) -> None:
-        """Append `chunk` to the stream."""
         self._file.write(self._size, chunk)
         self._size += len(chunk)
         self._checksum = crc32c(chunk, self._checksum)
@@ -159,11 +158,9 @@ class SnapshotFiles:
         disk.fsync_dir(directory)
 
     def stream_path(self, index: int) -> str:
-        """Return the path of the stream file at `index`."""
         return f"{self.directory}/{index:016x}.fsm"
 
     def record_path(self, index: int) -> str:
-        """Return the path of the raft snapshot record at `index`."""
         return f"{self.directory}/{index:016x}.snap"
 
     def indexes(self) -> list[int]:

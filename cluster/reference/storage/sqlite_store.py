@@ -68,7 +68,6 @@ class SqliteStore:
     """See `StateStore`. Use `SqliteStore.open` to create one."""
 
     durable_rows = True
-    """See `StateStore`."""
 
     def __init__(self, opening: Opening, connection: apsw.Connection, probe: Probe) -> None:
         self._opening = opening
@@ -134,7 +133,6 @@ class SqliteStore:
         sync: bool,
         crash_point: str = "",
     ) -> None:
-        """See `StateStore.batch`."""
         opening = self._opening
         if opening.fenced:
             self._refuse()
@@ -161,7 +159,6 @@ class SqliteStore:
             self._applied_index = max(self._applied_index, applied_index)
 
     def get(self, key: bytes) -> bytes | None:
-        """See `StateStore.get`."""
         if self._opening.fenced:
             self._refuse()
         try:
@@ -187,13 +184,11 @@ class SqliteStore:
         return rows
 
     def applied_index(self) -> int:
-        """See `StateStore.applied_index`."""
         if self._opening.fenced:
             self._refuse()
         return self._applied_index
 
     def load(self, pairs: Iterable[tuple[bytes, bytes]]) -> None:
-        """See `StateStore.load`."""
         opening = self._opening
         if opening.fenced:
             self._refuse()
@@ -212,13 +207,11 @@ class SqliteStore:
             self._fail(error)
 
     def close(self) -> None:
-        """See `StateStore.close`."""
         _live.pop(self._opening.number, None)
         self._connection.close()
         self._opening.forget()
 
     def abandon(self) -> None:
-        """See `StateStore.abandon`."""
         _close_quietly(self._opening, self._connection)
 
     def _transaction(self, puts: Sequence[tuple[bytes, bytes]], deletes: Sequence[bytes]) -> None:

@@ -72,7 +72,6 @@ class StoreDirectory:
         return store
 
     def abandon(self) -> None:
-        """See `StateStore.abandon`."""
         if self._store is not None:
             self._store.abandon()
 

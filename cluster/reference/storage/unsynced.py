@@ -47,7 +47,6 @@ class Unsynced:
 
     @property
     def clean(self) -> bool:
-        """Whether everything is synced."""
         return not self._dirty and not self._entries
 
     def file(self, path: str) -> TrackedFile:
@@ -69,7 +68,6 @@ class Unsynced:
             file.end = max(file.end, end)
 
     def synced(self, file: TrackedFile) -> None:
-        """Record the fsync of a file."""
         self._dirty.pop(file, None)
 
     def changed(self, path: str) -> None:
@@ -78,7 +76,6 @@ class Unsynced:
         self._entries.setdefault(directory, {})[name] = None
 
     def directory_synced(self, path: str) -> None:
-        """Record the fsync of a directory."""
         self._entries.pop(path, None)
 
     def moved(self, source: str, target: str) -> None:
@@ -99,7 +96,6 @@ class Unsynced:
         self._forget(path)
 
     def lines(self, path: str) -> Lines:
-        """See `Disk.unsynced`."""
         if self.clean:
             return []
         found = [

@@ -25,11 +25,9 @@ class ContainerConnection:
         self._running = running
 
     async def call(self, request: Request, timeout_ns: int) -> Reply:
-        """See `Connection`."""
         if not self._running():
             return refused("Unavailable", f"{self.node} is down")
         return await self._connection.call(request, timeout_ns)
 
     def close(self) -> None:
-        """See `Connection`."""
         self._connection.close()

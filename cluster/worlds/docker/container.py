@@ -67,7 +67,6 @@ class ContainerProcess:
                 signal.pidfd_send_signal(self._descriptor, number)
 
     async def wait(self, timeout_s: float | None = None) -> int | None:
-        """See `ProcessHandle`."""
         try:
             await asyncio.wait_for(self._finished.wait(), timeout_s)
         except TimeoutError:

@@ -71,7 +71,6 @@ class DockerSite:
         return await asyncio.to_thread(self._create_hosts, folders)
 
     def close(self) -> None:
-        """See `Site`."""
         client = self._client
         if client is None:
             return
@@ -156,7 +155,6 @@ class DockerHost:
         self._moved = moved
 
     async def start(self, config: ProcessConfig, ended: ExitCallback) -> ContainerProcess:
-        """See `Host`."""
         await asyncio.to_thread(self._start, config)
         process = ContainerProcess(self.container, ended)
         place = NodeInterface(address=self.address[0], namespace=f"/proc/{process.pid}/ns/net")
@@ -164,11 +162,9 @@ class DockerHost:
         return process
 
     async def lose_power(self) -> None:
-        """See `Host`."""
         await asyncio.to_thread(self._disk.lose_power)
 
     async def dump(self) -> dict[str, Any]:
-        """See `Host`."""
         return await asyncio.to_thread(self._disk.dump)
 
     def _start(self, config: ProcessConfig) -> None:

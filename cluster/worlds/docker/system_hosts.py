@@ -82,7 +82,6 @@ class ContainerHosts:
         return self._network
 
     async def open(self) -> None:
-        """See `SystemHosts`."""
         require_host()
         require_fuse()
         self._client = connect()
@@ -109,7 +108,6 @@ class ContainerHosts:
         return portable(command)
 
     def version(self, command: Sequence[str]) -> str:
-        """See `SystemHosts`."""
         from docker.errors import DockerException  # noqa: PLC0415 - an extra
 
         if not command:
@@ -273,8 +271,6 @@ class ContainerHost(ProgramHost):
 
 
 class _Owners:
-    """The users of an image."""
-
     def __init__(self, client: DockerClient, image: str, run: str) -> None:
         self._client = client
         self._image = image

@@ -62,7 +62,6 @@ class ContainerProgram:
         self._send(self.pid, signal.SIGKILL)
 
     def signal_all(self, number: signal.Signals) -> None:
-        """See `RunningProgram`."""
         self._killed |= number == signal.SIGKILL
         reached: set[int] = set()
         while missed := {*self.members()} - reached:
@@ -71,15 +70,12 @@ class ContainerProgram:
             reached |= missed
 
     def members(self) -> list[int]:
-        """See `RunningProgram`."""
         return members_of(self._space)
 
     def end(self) -> int:
-        """See `RunningProgram`."""
         return os.dup(self._ended)
 
     def wait(self, timeout_s: float | None = None) -> int:
-        """See `RunningProgram`."""
         if not _await_readable(self._ended, timeout_s):
             raise subprocess.TimeoutExpired("", timeout_s or 0)
         os.close(self._ended)

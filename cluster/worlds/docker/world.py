@@ -80,19 +80,16 @@ class DockerWorld(SameHostWorld):
         self._fault("heal", "")
 
     async def degrade(self, links: Sequence[tuple[str, str]], fault: LinkFault) -> None:
-        """See `LinkFaults`."""
         self._fault("degrade", " ".join(f"{source}>{target}" for source, target in links))
         async with self._network_lock:
             await asyncio.to_thread(self._network.degrade, links, fault)
 
     async def cut_clients(self, nodes: Sequence[str]) -> None:
-        """See `ClientFaults`."""
         self._fault("cut-clients", " ".join(nodes))
         async with self._network_lock:
             await asyncio.to_thread(self._network.cut_clients, nodes)
 
     async def limit(self, node: str, limits: Limits) -> None:
-        """See `ResourceFaults`."""
         self._limits[node] = limits
         self._limit(node)
         self._fault("limit", node)

@@ -38,7 +38,6 @@ class DirectoryTree:
         }
 
     def flip(self, path: str, offset: int, bit: int) -> None:
-        """See `DamageTarget`."""
         with (self._root / path).open("r+b") as file:
             file.seek(offset)
             [byte] = file.read(1)
@@ -48,20 +47,17 @@ class DirectoryTree:
             os.fsync(file.fileno())
 
     def truncate(self, path: str, size: int) -> None:
-        """See `DamageTarget`."""
         with (self._root / path).open("r+b") as file:
             file.truncate(size)
             os.fsync(file.fileno())
 
     def keep(self, path: str) -> None:
-        """See `DamageTarget`."""
         copy = self._copy_of(path)
         _remove(copy)
         copy.parent.mkdir(parents=True, exist_ok=True)
         _copy(self._root / path, copy)
 
     def restore(self, path: str) -> None:
-        """See `DamageTarget`."""
         shutil.rmtree(self._root / UNDO_DIRECTORY, ignore_errors=True)
         self.remove(path)
         (self._root / path).parent.mkdir(parents=True, exist_ok=True)

@@ -101,12 +101,10 @@ class LoopDisk:
         self._image.unlink(missing_ok=True)
 
     def __enter__(self) -> Self:
-        """Start."""
         self.start()
         return self
 
     def __exit__(self, *_: object) -> None:
-        """Close."""
         self.close()
 
     def _attach(self) -> None:

@@ -109,7 +109,6 @@ class HostNetwork:
         return self._table.drops()
 
     def packets(self) -> Counts:
-        """Return the counts of the packet queue."""
         return self._queue.counts()
 
     def swallowed(self) -> dict[str, int]:

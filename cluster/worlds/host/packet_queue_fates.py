@@ -65,7 +65,6 @@ class DelayQueue(Generic[Item]):
         return len(self._heap)
 
     def hold(self, due_ns: int, item: Item) -> None:
-        """Add `item`, due at `due_ns`."""
         self._count += 1
         heapq.heappush(self._heap, (due_ns, self._count, item))
 

@@ -63,7 +63,6 @@ class LocalRunner:
         self.namespace = namespace
 
     def __call__(self, words: Sequence[str], text: str = "") -> str:
-        """See `Runner`."""
         command = [*elevation(), *in_namespace(self.namespace, words)]
         try:
             done = subprocess.run(
@@ -89,7 +88,6 @@ class LocalRunner:
         return done.stdout
 
     def exists(self) -> bool:
-        """Return whether the namespace still exists."""
         return not self.namespace or Path(self.namespace).exists()
 
     def is_elsewhere(self) -> bool:

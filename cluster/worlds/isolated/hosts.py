@@ -61,11 +61,9 @@ class IsolatedHosts:
         return self._network
 
     def command(self, command: Sequence[str], install: str) -> list[str]:
-        """Return `command` with the path of its program. Raises WorldMissing."""
         return find_program(command, install)
 
     def version(self, command: Sequence[str]) -> str:
-        """Return the first line that a version command prints, or ``""``."""
         return version_of(command)
 
     async def open(self) -> None:

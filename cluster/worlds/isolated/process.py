@@ -76,7 +76,6 @@ class Program:
         """The process that exits when everything of the program has ended."""
 
     def kill(self) -> None:
-        """Kill all processes of the program; `wait` returns when they have ended."""
         with self._asking:
             self._meet_first()
             if self._first >= 0:
@@ -84,7 +83,6 @@ class Program:
                     signal.pidfd_send_signal(self._first, signal.SIGKILL)
 
     def signal_all(self, number: signal.Signals) -> None:
-        """Send a signal to all processes of the program, in one step."""
         with self._asking:
             self._meet_first()
             if self._first >= 0:
@@ -92,7 +90,6 @@ class Program:
                 self._output.readline()
 
     def members(self) -> list[int]:
-        """Return the ids of the program's processes."""
         with self._asking:
             self._meet_first()
         if self._first < 0:
@@ -101,7 +98,6 @@ class Program:
         return [pid for pid in members_of(space) if pid != self._first_pid]
 
     def end(self) -> int:
-        """See `RunningProgram`."""
         return os.pidfd_open(self.pid)
 
     def wait(self, timeout_s: float | None = None) -> int:

@@ -212,7 +212,6 @@ class ProgramHost(ABC):
         await self._signal(signal.SIGCONT)
 
     async def wait(self, timeout_s: float | None = None) -> int | None:
-        """Wait for the end of the program; return its exit code, or None after the timeout."""
         if self._program is not None:
             try:
                 await asyncio.wait_for(self._gone.wait(), timeout_s)
@@ -239,7 +238,6 @@ class ProgramHost(ABC):
         await asyncio.to_thread(self._cut_power)
 
     async def lost_work(self) -> LostWork:
-        """Return what the program had not fsynced at the last power loss."""
         return (await asyncio.to_thread(self.disk.status)).lost
 
     async def settle(self) -> None:
@@ -273,7 +271,6 @@ class ProgramHost(ABC):
         await asyncio.to_thread(self._restore_disk, copy)
 
     async def disk_fault(self, fault: DiskFault) -> None:
-        """Let the disk fail from now on, besides earlier faults."""
         self.disk.fault(DeviceFault(fault.kind, fault.path, fault.extra_ns))
 
     async def disk_heal(self) -> None:
@@ -281,7 +278,6 @@ class ProgramHost(ABC):
         self.disk.heal()
 
     async def limit_disk(self, disk_bytes: int) -> None:
-        """Limit the size of all files; 0: no limit."""
         self.disk.limit(disk_bytes)
 
     async def limit(self, limits: Limits) -> None:

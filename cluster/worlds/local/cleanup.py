@@ -83,7 +83,6 @@ class ProcessList:
         self._write()
 
     def remove(self, pid: int) -> None:
-        """Remove a process that has ended."""
         self._processes.pop(pid, None)
         self._write()
 

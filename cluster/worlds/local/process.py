@@ -55,12 +55,10 @@ class NodeProcess:
         asyncio.get_running_loop().add_reader(self._descriptor, self._exited)
 
     async def signal(self, number: signal.Signals) -> None:
-        """See `ProcessHandle`."""
         if self.exit_code is None:
             self._popen.send_signal(number)
 
     async def wait(self, timeout_s: float | None = None) -> int | None:
-        """See `ProcessHandle`."""
         try:
             await asyncio.wait_for(self._has_ended.wait(), timeout_s)
         except TimeoutError:

@@ -38,7 +38,6 @@ class LocalSite:
         self._hosts: dict[str, _LocalHost] = {}
 
     async def open(self, cluster: str, folders: Mapping[str, Path]) -> Mapping[str, Host]:
-        """See `Site`."""
         lists = lists_directory()
         end_leftovers(lists)
         self._ports = HeldPorts(tuple(folders), self._listen)
@@ -54,7 +53,6 @@ class LocalSite:
         return self._hosts
 
     def close(self) -> None:
-        """See `Site`."""
         for host in self._hosts.values():
             host.destroy()
         self._surroundings.close()
@@ -83,7 +81,6 @@ class _LocalHost:
         self._process: NodeProcess | None = None
 
     async def start(self, config: ProcessConfig, ended: ExitCallback) -> NodeProcess:
-        """See `Host`."""
         config = self._disk.power_on(config)
         file = self._folder / "config.json"
         file.write_bytes(msgspec.json.format(msgspec.json.encode(config)))
@@ -98,11 +95,9 @@ class _LocalHost:
         return process
 
     async def lose_power(self) -> None:
-        """See `Host`."""
         self._disk.lose_power()
 
     async def dump(self) -> dict[str, Any]:
-        """See `Host`."""
         return self._disk.dump()
 
     def destroy(self) -> None:

@@ -70,7 +70,6 @@ class MountedDisks:
         self.ledgers[node].put_aside(disk)
 
     def fault(self, node: str, fault: DiskFault) -> None:
-        """See `cluster.worlds.world.DiskFaults`."""
         self.of(node).fault(DeviceFault(fault.kind, fault.path, fault.extra_ns))
 
     def close(self) -> None:
@@ -119,14 +118,12 @@ class NodeDisk:
         return msgspec.structs.replace(config, undo_log=False, mounted=True)
 
     def lose_power(self) -> None:
-        """Discard unsynced data of the stopped node."""
         if self._mounted is None:
             RealDisk.recover_power_loss(self._data, None)
         else:
             self._mounted.power_loss(self._node)
 
     def dump(self) -> dict[str, Any]:
-        """Return the disk content of the stopped node, without recovery."""
         if self._mounted is not None:
             self._mounted.power_on(self._node)
         return dump_disk(RealDisk(self._data))

@@ -114,7 +114,6 @@ class SameHostWorld(ProcessWorld):
         self._fault("clock-set" if offset_ns or drift_ppm else "clock-right", node)
 
     async def damage(self, node: str, damage: FileDamage) -> dict[str, Any]:
-        """See `FileFaults`."""
         affected = require_stopped(self, node, damage)
         if self._mounted:
             for name in affected:
@@ -131,7 +130,6 @@ class SameHostWorld(ProcessWorld):
         self._fault(f"disk-{fault.kind}", node)
 
     async def disk_heal(self, node: str) -> None:
-        """See `DiskFaults`."""
         self._surroundings.disks.of(node).heal()
         self._fault("disk-heal", node)
 
@@ -147,7 +145,6 @@ class SameHostWorld(ProcessWorld):
         return self._surroundings.disks.ledgers
 
     async def limit_files(self, node: str, open_files: int) -> None:
-        """See `FileLimits`."""
         limits = self._limits.get(node, Limits())
         self._limits[node] = msgspec.structs.replace(limits, open_files=open_files)
         self._limit(node)

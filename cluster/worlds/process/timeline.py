@@ -28,12 +28,10 @@ class RealMailbox(Generic[Item]):
         self._reader: asyncio.Future[None] | None = None
 
     def put(self, item: Item) -> None:
-        """Append `item` and wake the reader."""
         self._items.append(item)
         self._wake()
 
     async def get(self, until_ns: int | None) -> Item | None:
-        """Return the next item, or None at `until_ns`."""
         if not self._items and (until_ns is None or until_ns > self._timeline.now_ns()):
             loop = asyncio.get_running_loop()
             self._reader = loop.create_future()
@@ -65,11 +63,9 @@ class WallTimeline:
         self._failed: asyncio.Event | None = None
 
     def now_ns(self) -> int:
-        """See `Timeline`."""
         return time.monotonic_ns() - self.start_ns
 
     async def sleep(self, duration_ns: int) -> None:
-        """See `Timeline`."""
         await asyncio.sleep(max(0, duration_ns) / 1e9)
 
     def spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
@@ -79,7 +75,6 @@ class WallTimeline:
         task.add_done_callback(self._done)
 
     def mailbox(self) -> RealMailbox[Any]:
-        """See `Timeline`."""
         return RealMailbox(self)
 
     def run(self, main: Coroutine[Any, Any, None]) -> None:

@@ -133,7 +133,6 @@ class ProcessWorld(WallTimeline):
                     node.connection.close()
 
     def running(self, node: str) -> bool:
-        """See `World`."""
         return self._nodes[node].process is not None
 
     async def start(self, node: str, **changes: Any) -> None:
@@ -185,7 +184,6 @@ class ProcessWorld(WallTimeline):
             await process.wait(_STATUS_INTERVAL_S)
 
     async def kill(self, node: str) -> None:
-        """See `World`."""
         await self._end(self._nodes[node], "kill")
 
     async def power_loss(self, node: str) -> None:
@@ -195,7 +193,6 @@ class ProcessWorld(WallTimeline):
             await self._hosts[node].lose_power()
 
     async def pause(self, node: str) -> None:
-        """See `World`."""
         real = self._nodes[node]
         process = await real.alive()
         if process is not None:
@@ -204,7 +201,6 @@ class ProcessWorld(WallTimeline):
             self._fault("pause", node)
 
     async def resume(self, node: str) -> None:
-        """See `World`."""
         real = self._nodes[node]
         process = await real.alive()
         if process is not None and real.paused:
@@ -213,7 +209,6 @@ class ProcessWorld(WallTimeline):
             self._fault("resume", node)
 
     async def wait_exit(self, node: str, timeout_ns: int) -> int | None:
-        """See `World`."""
         real = self._nodes[node]
         process = await real.alive()
         return real.exit_code if process is None else await process.wait(timeout_ns / 1e9)
@@ -294,19 +289,16 @@ class ProcessWorld(WallTimeline):
     # -- faults of links, clocks, disks and code ---------------------------------------------------
 
     async def cut(self, links: Sequence[tuple[str, str]]) -> None:
-        """See `World`."""
         self._fault("cut", " ".join(f"{source}>{target}" for source, target in links))
         self._cut = tuple(links)
         await self._carry_out_cuts()
 
     async def heal(self) -> None:
-        """See `World`."""
         self._fault("heal", "")
         self._cut = ()
         await self._carry_out_cuts()
 
     async def arm(self, node: str, order: CrashOrder) -> None:
-        """See `World`."""
         check_order(order)
         real = self._nodes[node]
         down = await real.alive() is None
@@ -325,7 +317,6 @@ class ProcessWorld(WallTimeline):
         self._trace.append(armed)
 
     async def disarm(self, node: str) -> None:
-        """See `World`."""
         real = self._nodes[node]
         real.orders = []
         for group in range(self._config.groups):
@@ -343,7 +334,6 @@ class ProcessWorld(WallTimeline):
         await asyncio.gather(*(self._send_cuts(real) for real in self._nodes.values()))
 
     async def clock_rate(self, node: str, drift_ppm: int) -> None:
-        """See `cluster.worlds.world.ClockFaults`."""
         real = self._nodes[node]
         real.drift_ppm = drift_ppm
         await self._send_clock_rate(real)
@@ -376,7 +366,6 @@ class ProcessWorld(WallTimeline):
         return self._connect(node)
 
     async def inspect(self, node: str, group: int = 0) -> dict[str, Any] | None:
-        """See `World`."""
         real = self._nodes[node]
         if real.process is None or real.paused or real.connection is None:
             return None
@@ -384,11 +373,9 @@ class ProcessWorld(WallTimeline):
         return reply.value if reply.status == "ok" else None
 
     async def disk_dump(self, node: str) -> dict[str, Any]:
-        """See `World`."""
         return await self._hosts[node].dump()
 
     def trace(self) -> Sequence[Event]:
-        """See `World`."""
         self._trace += self._reader.read()
         self._trace.sort(key=lambda event: event.at_ns)
         return self._trace

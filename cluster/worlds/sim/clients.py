@@ -98,7 +98,6 @@ class SimConnection:
         self.node = node
 
     async def call(self, request: Request, timeout_ns: int) -> Reply:
-        """See `Connection`."""
         kernel = self._clients.kernel
         future: Future[Reply] = Future(kernel)
         self._clients.ask(self.node, request, future)

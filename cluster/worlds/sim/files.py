@@ -31,11 +31,9 @@ class SimTree:
         return {path: len(content) for path, content in found.items() if content is not None}
 
     def flip(self, path: str, offset: int, bit: int) -> None:
-        """See `DamageTarget`."""
         self._place.disk.flip_bit(path, offset, bit)
 
     def truncate(self, path: str, size: int) -> None:
-        """See `DamageTarget`."""
         with self._without_faults() as disk:
             file = disk.open(path)
             file.truncate(size)
@@ -43,12 +41,10 @@ class SimTree:
             file.close()
 
     def keep(self, path: str) -> None:
-        """See `DamageTarget`."""
         with self._without_faults() as disk:
             self._kept[path] = _contents_of(disk, path)
 
     def restore(self, path: str) -> None:
-        """See `DamageTarget`."""
         with self._without_faults() as disk:
             if disk.exists(path):
                 _remove(disk, path)

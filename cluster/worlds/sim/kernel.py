@@ -104,13 +104,11 @@ class SimMailbox(Generic[Item]):
         self._reader: Future[None] | None = None
 
     def put(self, item: Item) -> None:
-        """Append `item` and wake the reader."""
         self._items.append(item)
         if self._reader is not None:
             self._reader.resolve(None)
 
     async def get(self, until_ns: int | None) -> Item | None:
-        """Return the next item, or None at `until_ns`."""
         if not self._items and (until_ns is None or until_ns > self._kernel.now_ns):
             reader: Future[None] = Future(self._kernel)
             self._reader = reader

@@ -50,7 +50,6 @@ class _Link:
         self.set_model(model)
 
     def set_model(self, model: LinkModel) -> None:
-        """Use `model` from now on."""
         self.lossy = model.loss > 0.0 or model.duplication > 0.0
         self.drops_below = model.loss * FRACTION_STEPS
         """A drawn number below this is a loss, one from `twice_from` on a duplication."""
@@ -78,7 +77,6 @@ class Network:
         self.cuts = frozenset(links)
 
     def set_link(self, source: str, target: str, model: LinkModel) -> None:
-        """Give one link its own model."""
         link = self._link(source, target)
         link.set_model(model)
         link.bad = True

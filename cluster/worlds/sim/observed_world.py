@@ -73,15 +73,12 @@ class ObservedWorld(SimWorld):
         super().__init__(*arguments, **options)
 
     def make_disk(self, node: str) -> SimDisk:
-        """See `SimWorld`."""
         costs = {"fsync_ns": self._options.fsync_ns, "write_ns": self._options.write_ns}
         return _ObservedDisk(self, node, **costs)
 
     def make_outbox(self, place: NodeSlot) -> Outbox:
-        """See `SimWorld`."""
         return _ObservedOutbox(super().make_outbox(place), self.watcher)
 
     def open_node(self, local_ns: int, place: NodeSlot, config: NodeConfig) -> None:
-        """See `SimWorld`."""
         self.configs[place.name] = config
         super().open_node(local_ns, place, config)

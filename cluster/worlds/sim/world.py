@@ -154,7 +154,6 @@ class SimWorld:
     # -- hooks for subclasses ----------------------------------------------------------------------
 
     def make_disk(self, node: str) -> SimDisk:
-        """Return the empty disk of `node`."""
         return SimDisk(fsync_ns=self._options.fsync_ns, write_ns=self._options.write_ns)
 
     def make_outbox(self, place: NodeSlot) -> Outbox:
@@ -195,25 +194,20 @@ class SimWorld:
     # -- time --------------------------------------------------------------------------------------
 
     def now_ns(self) -> int:
-        """See `Timeline`."""
         return self.kernel.now_ns
 
     async def sleep(self, duration_ns: int) -> None:
-        """See `Timeline`."""
         await self.kernel.sleep(duration_ns)
 
     def spawn(self, coroutine: Coroutine[Any, Any, None]) -> None:
-        """See `Timeline`."""
         self.kernel.spawn(coroutine)
 
     def mailbox(self) -> SimMailbox[Any]:
-        """See `Timeline`."""
         return SimMailbox(self.kernel)
 
     # -- processes ---------------------------------------------------------------------------------
 
     async def up(self) -> None:
-        """Start every member."""
         for name in self.members:
             await self.start(name)
 
@@ -224,7 +218,6 @@ class SimWorld:
                 self._scheduler.end(slot, cause="stop", exit_code=0)
 
     def running(self, node: str) -> bool:
-        """See `World`."""
         return self._slots[node].node is not None
 
     async def start(self, node: str, **changes: Any) -> None:
@@ -236,7 +229,6 @@ class SimWorld:
             await self._start(node, changes)
 
     async def start_spare(self, node: str) -> None:
-        """See `cluster.worlds.world.SpareNodes`."""
         await self._start(node, {})
 
     async def _start(self, node: str, changes: Mapping[str, Any]) -> None:
@@ -262,7 +254,6 @@ class SimWorld:
         self._scheduler.act(slot, self.open_node, slot, config)
 
     async def kill(self, node: str) -> None:
-        """See `World`."""
         slot = self._slots[node]
         if slot.node is not None:
             slot.disk.kill()
@@ -276,7 +267,6 @@ class SimWorld:
             self._scheduler.end(slot, cause="power", exit_code=-9)
 
     async def pause(self, node: str) -> None:
-        """See `World`."""
         slot = self._slots[node]
         if slot.node is not None and not slot.paused:
             slot.paused = True
@@ -290,7 +280,6 @@ class SimWorld:
             self._scheduler.resume(slot)
 
     async def wait_exit(self, node: str, timeout_ns: int) -> int | None:
-        """See `World`."""
         slot = self._slots[node]
         if slot.node is None:
             return slot.exit_code
@@ -302,7 +291,6 @@ class SimWorld:
     # -- faults of links, clocks, disks and code ---------------------------------------------------
 
     async def cut(self, links: Sequence[tuple[str, str]]) -> None:
-        """See `World`."""
         self.network.cut(links)
         self._recorder.fault("cut", " ".join(f"{source}>{target}" for source, target in links))
 
@@ -316,7 +304,6 @@ class SimWorld:
         self._recorder.fault("heal", "")
 
     async def arm(self, node: str, order: CrashOrder) -> None:
-        """See `World`."""
         check_order(order)
         slot = self._slots[node]
         incarnation = slot.incarnation
@@ -336,14 +323,12 @@ class SimWorld:
         )
 
     async def disarm(self, node: str) -> None:
-        """See `World`."""
         slot = self._slots[node]
         slot.orders.clear()
         if slot.node is not None:
             slot.node.disarm()
 
     async def degrade(self, links: Sequence[tuple[str, str]], fault: LinkFault) -> None:
-        """See `cluster.worlds.world.LinkFaults`."""
         common = self._options.link
         model = LinkModel(
             delay_min_ns=common.delay_min_ns + fault.delay_ns,
@@ -356,26 +341,22 @@ class SimWorld:
         self._recorder.fault("degrade", " ".join(f"{source}>{target}" for source, target in links))
 
     async def cut_clients(self, nodes: Sequence[str]) -> None:
-        """See `cluster.worlds.world.ClientFaults`."""
         self._client_network.cut(
             [link for node in nodes for link in ((CLIENT, node), (node, CLIENT))]
         )
         self._recorder.fault("cut-clients", " ".join(nodes))
 
     async def clock_rate(self, node: str, drift_ppm: int) -> None:
-        """See `cluster.worlds.world.ClockFaults`."""
         slot = self._slots[node]
         slot.clock.set_drift(drift_ppm, self.kernel.now_ns)
         self._scheduler.clock_changed(slot)
         self._recorder.fault("clock-rate", node)
 
     async def set_realtime(self, node: str, offset_ns: int, drift_ppm: int) -> None:
-        """See `cluster.worlds.world.RealtimeFaults`."""
         self._slots[node].wall.set(offset_ns, drift_ppm, self.kernel.now_ns)
         self._recorder.fault("clock-set" if offset_ns or drift_ppm else "clock-right", node)
 
     async def damage(self, node: str, damage: FileDamage) -> dict[str, Any]:
-        """See `cluster.worlds.world.FileFaults`."""
         affected = require_stopped(self, node, damage)
         if damage.kind == "swap":
             first, second = (self._slots[name] for name in affected)
@@ -389,7 +370,6 @@ class SimWorld:
         return done
 
     async def disk_fault(self, node: str, fault: DiskFault) -> None:
-        """See `World`."""
         faults = self._slots[node].disk.faults
         if fault.kind == "eio":
             faults.fail_fsync(fault.path)
@@ -400,7 +380,6 @@ class SimWorld:
         self._recorder.fault(f"disk-{fault.kind}", node)
 
     async def disk_error(self, node: str, error: DiskError) -> None:
-        """See `cluster.worlds.world.DiskErrors`."""
         faults = self._slots[node].disk.faults
         if error.kind == "short":
             faults.shorten_reads(error.path, bytes_max=error.count)
@@ -409,7 +388,6 @@ class SimWorld:
         self._recorder.fault(f"disk-{error.kind}", node)
 
     async def disk_heal(self, node: str) -> None:
-        """See `World`."""
         self._slots[node].disk.faults.heal()
         self._recorder.fault("disk-heal", node)
 
@@ -426,7 +404,6 @@ class SimWorld:
     # -- clients -----------------------------------------------------------------------------------
 
     def connect(self, node: str) -> SimConnection:
-        """See `World`."""
         return SimConnection(self._clients, node)
 
     async def inspect(self, node: str, group: int = 0) -> dict[str, Any] | None:
@@ -435,15 +412,12 @@ class SimWorld:
         return None if running is None else running.state(group)
 
     async def disk_dump(self, node: str) -> dict[str, Any]:
-        """See `World`."""
         return dump_disk(self._slots[node].disk.image())
 
     # -- the trace ---------------------------------------------------------------------------------
 
     def trace(self) -> Sequence[Event]:
-        """See `World`."""
         return self._recorder.trace
 
     def fingerprint(self) -> str:
-        """See `Recorder.fingerprint`."""
         return self._recorder.fingerprint()

@@ -44,7 +44,6 @@ class HostAddress(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def shown(self) -> str:
-        """The host as text for messages."""
         return f"{self.user}@{self.host}:{self.port}"
 
 

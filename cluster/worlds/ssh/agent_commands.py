@@ -159,11 +159,9 @@ class AgentCommands(NodeCommands):
             await self._process.signal(signal.Signals(number))
 
     async def lose_power(self) -> None:
-        """See `Host`."""
         await opened(self._host).lose_power()
 
     async def dump(self) -> dict[str, Any]:
-        """See `Host`."""
         return await opened(self._host).dump()
 
     def _on_exit(self, exit_code: int, ended_ns: int) -> None:
@@ -189,17 +187,14 @@ class AgentCommands(NodeCommands):
         return await asyncio.to_thread(opened(self._directories).damage, [self._node], wanted)
 
     async def disk_fault(self, **fault: Any) -> None:
-        """Add a fault of the mounted disk."""
         opened(self._surroundings).disks.fault(self._node, msgspec.convert(fault, DiskFault))
 
     async def disk_heal(self) -> None:
-        """Remove all faults of the mounted disk."""
         opened(self._surroundings).disks.of(self._node).heal()
 
     # -- transfer of the disk ----------------------------------------------------------------------
 
     async def pack(self) -> None:
-        """See `NodeCommands`."""
         self._power_on()
         await super().pack()
 

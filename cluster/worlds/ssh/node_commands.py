@@ -55,7 +55,6 @@ class NodeCommands:
     NAMES: tuple[str, ...] = ("close", "cut_clients", "drops", "forget", "links", "open", "pack")
 
     def __init__(self, send: Send) -> None:
-        """`send` sends a message to the harness."""
         self._send = send
         self._folder = Path()
         self._port = 0

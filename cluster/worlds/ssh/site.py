@@ -67,12 +67,10 @@ class SshProcess:
             asyncio.get_running_loop().call_soon(self.finish, *self._early_exit)
 
     async def signal(self, number: signal.Signals) -> None:
-        """See `ProcessHandle`."""
         if self.exit_code is None:
             await self._client.ask("signal", number=int(number))
 
     async def wait(self, timeout_s: float | None = None) -> int | None:
-        """See `ProcessHandle`."""
         try:
             await asyncio.wait_for(self._finished.wait(), timeout_s)
         except TimeoutError:
@@ -135,11 +133,9 @@ class SshHost:
         return process
 
     async def lose_power(self) -> None:
-        """See `Host`."""
         await self.ask("lose_power")
 
     async def dump(self) -> dict[str, Any]:
-        """See `Host`."""
         dump: dict[str, Any] = await self.ask("dump")
         return dump
 
@@ -253,7 +249,6 @@ class SshSite:
         return {node: host.address[0] for node, host in self.hosts.items()}
 
     def close(self) -> None:
-        """See `Site`."""
         hosts, self.hosts = list(self.hosts.values()), {}
         on_each(SshHost.close, hosts)
 

@@ -88,7 +88,6 @@ class SystemCommands(NodeCommands):
     # -- the program -------------------------------------------------------------------------------
 
     async def version(self, command: list[str]) -> str:
-        """Return the first line that a version command prints."""
         return await asyncio.to_thread(version_of, command)
 
     async def write(self, name: str, data: bytes) -> str:
@@ -139,16 +138,13 @@ class SystemCommands(NodeCommands):
         return await getattr(opened(self._host), what)(*arguments)
 
     async def arm(self, crash: dict[str, Any] | None) -> None:
-        """Kill the program at an operation on its disk."""
         wanted = None if crash is None else msgspec.convert(crash, DiskCrash)
         await asyncio.to_thread(opened(self._host).arm, wanted)
 
     async def disk_fault(self, **fault: Any) -> None:
-        """Let the disk fail."""
         await opened(self._host).disk_fault(msgspec.convert(fault, DiskFault))
 
     async def limit(self, **limits: Any) -> None:
-        """Limit the program."""
         await opened(self._host).limit(msgspec.convert(limits, Limits))
 
     # -- private -----------------------------------------------------------------------------------

@@ -79,13 +79,11 @@ class RemoteHosts:
         return str(host.agent.call("system_version", command=portable(command))) if command else ""
 
     async def open(self) -> None:
-        """See `SystemHosts`."""
         for host in self.hosts.values():
             host.loop = asyncio.get_running_loop()
         await asyncio.to_thread(self._open)
 
     def close(self) -> None:
-        """See `SystemHosts`."""
         on_each(RemoteHost.close, list(self.hosts.values()))
 
     def _open(self) -> None:
@@ -146,7 +144,6 @@ class RemoteHost:
         return self._agent
 
     def connect(self, agent: AgentClient) -> None:
-        """Use `agent`."""
         self._agent, self.address = agent, agent.address
 
     def close(self) -> None:
@@ -176,7 +173,6 @@ class RemoteHost:
         environment: Mapping[str, str] = {},
         timeout_s: float = 60,
     ) -> None:
-        """See `SystemHost`."""
         self.agent.call(
             "system_run",
             _INSTALL_TIMEOUT_S,
@@ -190,7 +186,6 @@ class RemoteHost:
     async def launch(
         self, command: Sequence[str], *, user: str, environment: Mapping[str, str], ended: Ended
     ) -> None:
-        """See `SystemHost`."""
         self._ended, self.killed_by, self._exit_code = ended, None, None
         self._gone.clear()
         self.log.touch()
@@ -203,21 +198,17 @@ class RemoteHost:
         )
 
     async def kill(self) -> None:
-        """See `SystemHost`."""
         if self._ended is not None:
             await self._do("kill")
             await self._gone.wait()
 
     async def pause(self) -> None:
-        """See `SystemHost`."""
         await self._do("pause")
 
     async def resume(self) -> None:
-        """See `SystemHost`."""
         await self._do("resume")
 
     async def wait(self, timeout_s: float) -> int | None:
-        """See `SystemHost`."""
         with suppress(TimeoutError):
             await asyncio.wait_for(self._gone.wait(), timeout_s)
         return self._exit_code
@@ -225,15 +216,12 @@ class RemoteHost:
     # -- faults ------------------------------------------------------------------------------------
 
     async def lose_power(self) -> None:
-        """See `SystemHost`."""
         await self._do("lose_power")
 
     async def lost_work(self) -> LostWork:
-        """See `SystemHost`."""
         return msgspec.convert(await self._do("lost_work"), LostWork)
 
     async def settle(self) -> None:
-        """See `SystemHost`."""
         await self._do("settle")
 
     def arm(self, crash: DiskCrash | None) -> None:
@@ -242,23 +230,18 @@ class RemoteHost:
         self.agent.call("system_arm", crash=msgspec.to_builtins(crash))
 
     async def set_realtime(self, offset_ns: int, drift_ppm: int) -> None:
-        """See `SystemHost`."""
         await self._do("set_realtime", offset_ns, drift_ppm)
 
     async def limit(self, limits: Limits) -> None:
-        """See `SystemHost`."""
         await self.agent.ask("system_limit", **msgspec.to_builtins(limits))
 
     async def disk_fault(self, fault: DiskFault) -> None:
-        """See `SystemHost`."""
         await self.agent.ask("system_disk_fault", **msgspec.to_builtins(fault))
 
     async def disk_heal(self) -> None:
-        """See `SystemHost`."""
         await self._do("disk_heal")
 
     async def limit_disk(self, disk_bytes: int) -> None:
-        """See `SystemHost`."""
         await self._do("limit_disk", disk_bytes)
 
     # -- private -----------------------------------------------------------------------------------
@@ -312,7 +295,6 @@ class RemoteNetwork:
         self._shut: tuple[str, ...] = ()
 
     def cut(self, links: Sequence[tuple[str, str]]) -> None:
-        """Drop all packets from first to second node of each link; replaces earlier cuts."""
         self._cut = tuple(links)
         self._apply()
 
@@ -332,7 +314,6 @@ class RemoteNetwork:
         self._apply()
 
     def heal(self) -> None:
-        """Undo all faults."""
         self._cut, self._faults = (), {}
         self._apply()
         if self._shut:

@@ -127,7 +127,6 @@ class SshWorld(ProcessWorld):
             )
 
     async def degrade(self, links: Sequence[tuple[str, str]], fault: LinkFault) -> None:
-        """See `LinkFaults`."""
         self._fault("degrade", " ".join(f"{source}>{target}" for source, target in links))
         if "link-faults" not in self._ssh.able:
             raise WorldFailed(
@@ -159,19 +158,16 @@ class SshWorld(ProcessWorld):
         self._fault(f"disk-{fault.kind}", node)
 
     async def disk_heal(self, node: str) -> None:
-        """See `DiskFaults`."""
         await self._host(node).ask("disk_heal")
         self._fault("disk-heal", node)
 
     async def limit_files(self, node: str, open_files: int) -> None:
-        """See `FileLimits`."""
         limits = self._limits.get(node, Limits())
         self._limits[node] = msgspec.structs.replace(limits, open_files=open_files)
         await self._limit(node)
         self._fault("limit-files", node)
 
     async def limit(self, node: str, limits: Limits) -> None:
-        """See `ResourceFaults`."""
         self._limits[node] = limits
         await self._limit(node)
         self._fault("limit", node)

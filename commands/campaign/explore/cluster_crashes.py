@@ -138,8 +138,6 @@ def explore_cluster(
 
 
 class _Exploration:
-    """The state of one exploration."""
-
     def __init__(
         self, scenario: Scenario, store: Store, start_time: str, *, restart: bool, power: bool
     ) -> None:

@@ -38,8 +38,6 @@ _ROW_WRITTEN = ("insert", "advance")
 
 
 class _GroupPromises:
-    """The promises of one group of one node."""
-
     def __init__(self) -> None:
         self.term = 0
         self.vote_term = 0
@@ -60,7 +58,6 @@ class Promises:
         self._groups: dict[tuple[str, int], _GroupPromises] = {}
 
     def of(self, node: str, group: int) -> AcknowledgedState:
-        """Return the promises of `node` so far."""
         promises = self._of_group(node, group)
         return AcknowledgedState(
             term=promises.term,
@@ -92,7 +89,6 @@ class Promises:
             promises.up_to = max(promises.up_to, message.index)
 
     def observe(self, event: Event) -> None:
-        """Record a trace event."""
         promises = self._of_group(event.node, event.group)
         if type(event) is Appended:
             self._appended(promises, event)

@@ -115,7 +115,6 @@ class DaskPool:
 
     @property
     def jobs(self) -> int:
-        """How many calls can be carried out at the same time."""
         return len(self._workers)
 
     def submit(

@@ -61,7 +61,6 @@ class Step(msgspec.Struct, frozen=True):
 
     @property
     def words(self) -> str:
-        """The step as text."""
         return f"{self.stream} drew {self.value}" if self.stream else _event_words(self.value)
 
 
@@ -140,7 +139,6 @@ class _WatchedTape(Tape):
         self._steps = steps
 
     def make_stream(self, name: str, recorded: Sequence[int]) -> Stream:
-        """See `Tape`."""
         return _WatchedStream(self._steps, name, self.seed, recorded)
 
 
@@ -154,7 +152,6 @@ class _WatchedStream(Stream):
         self._steps = steps
 
     def below(self, bound: int) -> int:
-        """See `Stream`."""
         value = super().below(bound)
         where = _where(sys._getframe(1))  # noqa: SLF001 - the caller is recorded
         self._steps.append(Step(self.name, value, where))

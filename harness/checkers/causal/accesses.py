@@ -46,7 +46,6 @@ class Accesses(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def writes(self) -> list[int]:
-        """All writes."""
         return [access for access, saw in enumerate(self.saw) if saw == WRITE]
 
     def before(self, access: int) -> list[int]:

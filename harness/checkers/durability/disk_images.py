@@ -131,7 +131,6 @@ class ImageChecker:
     def _check_store(
         self, promised: AcknowledgedState, seen: CheckedImage
     ) -> list[tuple[str, str]]:
-        """Check the store."""
         store = seen.dump["store"]
         applied = store["applied"]
         model = self._models.get(seen.group)
@@ -227,7 +226,6 @@ class ImageChecker:
 
 
 def _check_hard_state(promised: AcknowledgedState, log: Mapping[str, Any]) -> list[tuple[str, str]]:
-    """Check term and vote."""
     if log["term"] < promised.term:
         what = f"the disk has term {log['term']}, but the node sent term {promised.term}"
         return [("votes-and-log-survive", what)]
@@ -239,7 +237,6 @@ def _check_hard_state(promised: AcknowledgedState, log: Mapping[str, Any]) -> li
 
 
 def _check_log(promised: AcknowledgedState, log: Mapping[str, Any]) -> list[tuple[str, str]]:
-    """Check the log."""
     actual = {index: (term, crc) for index, term, crc in log["entries"]}
     base = max(log["snapshot_index"], promised.snapshot)
     if log["snapshot_index"] < promised.snapshot and min(actual, default=0) > promised.snapshot + 1:
@@ -282,7 +279,6 @@ def _check_coverage(dump: Mapping[str, Any]) -> list[tuple[str, str]]:
 def _check_epochs(
     used: Mapping[int, int], noted: Mapping[str, Any], where: str
 ) -> list[tuple[str, str]]:
-    """Check that no epoch is forgotten."""
     return [
         (
             "epochs-never-repeat",

@@ -95,7 +95,6 @@ class Calls(msgspec.Struct, frozen=True, kw_only=True):
         return np.diff(self.begin) if len(self.begin) else np.zeros(len(self), dtype=np.int64)
 
     def items_of(self, row: int) -> tuple[int, ...]:
-        """Return the items of one row."""
         if not len(self.begin):
             return ()
         return tuple(self.items[self.begin[row] : self.begin[row + 1]].tolist())

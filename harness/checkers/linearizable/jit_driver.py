@@ -254,7 +254,6 @@ def _limited_by_memory(
 
 
 def _working_memory(encoded: Encoded, most_ever: int, starts: int, *, counts: bool) -> SearchMemory:
-    """Return the working memory for `most_ever` configurations."""
     steps, kinds = encoded.steps, len(encoded.steps.crash_need)
     sizes = _sizes(encoded, most_ever, starts, counts=counts)
     width, kept, pool, nodes = sizes

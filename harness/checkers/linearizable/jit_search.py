@@ -154,7 +154,6 @@ def _save(
 
 @compiled
 def _restore(room: SearchMemory, memory: Memory, save: int) -> None:
-    """Restore saved configurations."""
     width = room.now[WIDTH]
     share = len(memory.rows) // len(memory.count)
     for row in range(memory.count[save]):

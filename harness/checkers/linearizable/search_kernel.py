@@ -116,7 +116,6 @@ class Answers(NamedTuple):
 
 @compiled
 def _state_after(steps: Steps, state: int, lead: int, append: int, sink: int) -> int:
-    """Return the state after a step."""
     if append >= 0:
         for edge in range(steps.edge_begin[append], steps.edge_begin[append + 1]):
             if steps.edge_from[edge] == state:

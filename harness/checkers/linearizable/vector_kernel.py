@@ -174,7 +174,6 @@ def _set_pair(steps: Steps, work: Work, pair: int) -> int:
 
 @compiled
 def _take(steps: Steps, work: Work, step: int, definite: int) -> None:
-    """Take a step."""
     now = work.now
     if step < definite:
         before, after = work.preceding[step], work.following[step]

@@ -25,7 +25,6 @@ class CounterSums(CounterBounds):
     """Checks the bounds, and then the sums."""
 
     def check(self, run: Run) -> Verdict:
-        """See `CounterBounds`."""
         verdict = super().check(run)
         operations = paired(run.history)
         adds = [one for one in operations if one.f == "add" and one.possible]

@@ -41,7 +41,6 @@ class WithCircumstances:
         self._checker = checker
 
     def check(self, run: Run) -> Verdict:
-        """See `Checker`."""
         verdict = self._checker.check(run)
         if verdict.valid is not False:
             return verdict

@@ -209,7 +209,6 @@ def evidence(checker: str, anomaly: Anomaly, transactions: Transactions) -> dict
 
 
 def _operations(rows: Iterable[int], transactions: Transactions) -> list[dict[str, Any]]:
-    """Return transactions as data."""
     return [
         {
             "name": label(row),
@@ -231,7 +230,6 @@ def _operations(rows: Iterable[int], transactions: Transactions) -> list[dict[st
 
 
 def _step_as_data(step: Step, transactions: Transactions) -> dict[str, Any]:
-    """Return an edge as data."""
     data: dict[str, Any] = {
         "type": KIND_NAMES[step.kind],
         "from": label(step.source),

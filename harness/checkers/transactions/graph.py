@@ -53,7 +53,6 @@ class Edges(msgspec.Struct, frozen=True):
     target_position: Integers
 
     def where(self, chosen: Flags) -> Edges:
-        """Return the edges selected by `chosen`."""
         return Edges(
             self.source[chosen],
             self.target[chosen],

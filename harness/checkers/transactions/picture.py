@@ -52,12 +52,10 @@ def _quoted(text: str) -> str:
 
 
 def _head(row: int, transactions: Transactions) -> str:
-    """Return the name and process of a transaction."""
     return f"{label(row)} of process {transactions.process[row]}"
 
 
 def _operations(row: int, transactions: Transactions) -> str:
-    """Return the micro-operations of a transaction as text."""
     begin, end = transactions.begin[row : row + 2].tolist()
     micro_operations = [transactions.micro_operation(position) for position in range(begin, end)]
     return ", ".join(f"{f} {key} {value}" for f, key, value in micro_operations)
@@ -114,7 +112,6 @@ def _border(x: float, y: float, toward_x: float, toward_y: float) -> tuple[float
 
 
 def _box(row: int, centre: tuple[float, float], transactions: Transactions) -> str:
-    """Return the box of a transaction."""
     x, y = centre[0] - _BOX_WIDTH / 2, centre[1] - _BOX_HEIGHT / 2
     text = _operations(row, transactions)
     if len(text) > _CHARACTERS_MAX:
