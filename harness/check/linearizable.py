@@ -19,7 +19,7 @@ from harness.check.failed_writes import FailedWrites
 from harness.check.operations import ANY_INITIAL, Specs
 from harness.check.stale_read import find_stale_read
 from harness.checkers.checker import Valid, Verdict, merge_valid
-from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.evidence import EVIDENCE_MAX, finding, untested
 from harness.checkers.linearizable.calls import INFINITY, Calls, Column
 from harness.checkers.linearizable.certificate import monitor_for
 from harness.checkers.linearizable.judge import judge
@@ -280,7 +280,7 @@ def _with_outcomes(encoded: EncodedCalls, outcomes: Mapping[int, bool]) -> Encod
 
 def _nothing_judged(facts: dict[str, Any]) -> Verdict:
     what = "no operation is known to have taken effect"
-    return Verdict(valid="unknown", facts=facts, evidence=[finding(NAME, "stimulus", what)])
+    return untested(NAME, facts, what)
 
 
 def _counterexample(columns: Columns, rows: list[int], *, whatever_before: bool = False) -> str:

@@ -9,10 +9,11 @@ from __future__ import annotations
 from typing import Any
 
 from cluster.trace import Applied, Event, HitPoint, Started, Stopped
+from harness.checkers.checker import Verdict
 from harness.checkers.invariant_names import CODES
 from harness.history.shown import short_lines
 
-__all__ = ["EVIDENCE_MAX", "LastCrash", "finding", "prioritise_findings"]
+__all__ = ["EVIDENCE_MAX", "LastCrash", "concluded", "finding", "prioritise_findings", "untested"]
 
 EVIDENCE_MAX = 100
 """Findings kept by one checker. A broken run can have thousands, and the first ones show the cause."""
@@ -103,3 +104,17 @@ def finding(
             found["epoch_row"] = event.epoch_row
     found.update(fields)
     return found
+
+
+def untested(checker: str, facts: dict[str, Any], what: str) -> Verdict:
+    """Return the verdict unknown, for a run in which nothing could go wrong; `what` says why."""
+    return Verdict(valid="unknown", facts=facts, evidence=[finding(checker, "stimulus", what)])
+
+
+def concluded(
+    checker: str, facts: dict[str, Any], evidence: list[dict[str, Any]], *, idle: str
+) -> Verdict:
+    """Return invalid if there is evidence; else `untested` if `idle` gives a reason; else valid."""
+    if evidence:
+        return Verdict(valid=False, facts=facts, evidence=evidence[:EVIDENCE_MAX])
+    return untested(checker, facts, idle) if idle else Verdict(valid=True, facts=facts)

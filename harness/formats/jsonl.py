@@ -86,7 +86,8 @@ def read_events(source: Source, *, answers: bool = False) -> Events:
     """
     if scanning_pays(source, SCANNED_BYTES_MIN):
         try:
-            return _scan(source, _answered_shape if answers else _shape)
+            shape_of = _answered_shape if answers else _shape
+            return scan_events(source, b"null", shape_of, _read_line, _originals)
         except NotScannable:
             source.again()
     builder = EventsBuilder()
@@ -111,11 +112,6 @@ def _decode_all(texts: list[bytes | str]) -> list[Any]:
     """Decode values; errors and nodes are encoded first."""
     lines = [text if type(text) is bytes else _encoder.encode(text) for text in texts]
     return _any_decoder.decode_lines(b"\n".join(lines))
-
-
-def _scan(source: Source, shape_of: Callable[[bytes], Shape]) -> Events:
-    """Return the events of a large file. Raise NotScannable."""
-    return scan_events(source, b"null", shape_of, _read_line, _originals)
 
 
 def _read_line(line: bytes) -> Operation | None:

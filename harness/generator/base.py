@@ -43,6 +43,7 @@ __all__ = [
     "PENDING",
     "SECOND_NS",
     "Answer",
+    "Deaf",
     "Generator",
     "Generatorish",
     "Item",
@@ -113,20 +114,24 @@ class Wrapper(msgspec.Struct, frozen=True, gc=False):
         return self if inner is self.inner else msgspec.structs.replace(self, inner=inner)
 
 
-class _Nothing(msgspec.Struct, frozen=True, gc=False):
+class Deaf(msgspec.Struct, frozen=True, gc=False):
+    """Base of generators that ignore events."""
+
+    def update(self: Any, context: Context, event: Operation) -> Any:
+        return self
+
+
+class _Nothing(Deaf, frozen=True, gc=False):
     """The exhausted generator."""
 
     def operation(self, context: Context) -> Answer:
         return None
 
-    def update(self, context: Context, event: Operation) -> Generator:
-        return self
-
 
 NOTHING: Final[Generator] = _Nothing()
 
 
-class _Template(msgspec.Struct, frozen=True, gc=False):
+class _Template(Deaf, frozen=True, gc=False):
     """One operation; fields that are None come from the context."""
 
     f: str
@@ -151,9 +156,6 @@ class _Template(msgspec.Struct, frozen=True, gc=False):
             value=self.value,
         )
         return operation, NOTHING
-
-    def update(self, context: Context, event: Operation) -> Generator:
-        return self
 
 
 class _Sequence(msgspec.Struct, frozen=True, gc=False):
@@ -184,7 +186,7 @@ class _Sequence(msgspec.Struct, frozen=True, gc=False):
         return self if head is self.head else _Sequence(head, self.others, self.position)
 
 
-class _Function(msgspec.Struct, frozen=True):
+class _Function(Deaf, frozen=True, gc=True):
     """Everything of what `make` returns, again and again until it returns None."""
 
     make: Callable[[Context], Generatorish]
@@ -209,11 +211,8 @@ class _Function(msgspec.Struct, frozen=True):
             "it must return None to end"
         )
 
-    def update(self, context: Context, event: Operation) -> Generator:
-        return self
 
-
-class _Numbered(msgspec.Struct, frozen=True):
+class _Numbered(Deaf, frozen=True, gc=True):
     """`make(number)`, then `make(number + 1)` ... until one returns None or an exhausted generator."""
 
     make: Callable[[int], Generatorish]
@@ -229,9 +228,6 @@ class _Numbered(msgspec.Struct, frozen=True):
             return answer
         item, left = answer
         return item, rest if left is NOTHING else _Sequence(left, (rest,))
-
-    def update(self, context: Context, event: Operation) -> Generator:
-        return self
 
 
 def generator(what: Generatorish) -> Generator:

@@ -15,6 +15,7 @@ from harness.generator.base import (
     NOTHING,
     PENDING,
     Answer,
+    Deaf,
     Generator,
     Generatorish,
     Item,
@@ -101,7 +102,7 @@ class _AnyOf(msgspec.Struct, frozen=True, gc=False):
         return self
 
 
-class _Mix(msgspec.Struct, frozen=True, gc=False):
+class _Mix(Deaf, frozen=True, gc=False):
     """`place` is the position of the next generator, None before the first draw."""
 
     generators: tuple[Generator, ...]
@@ -128,9 +129,6 @@ class _Mix(msgspec.Struct, frozen=True, gc=False):
                 following = _replaced(generators, place, left)
                 return item, _Mix(following, random.below(len(following)))
         return PENDING if pending else None
-
-    def update(self, context: Context, event: Operation) -> Generator:
-        return self
 
 
 class _Limit(Wrapper, frozen=True, gc=False):
@@ -191,7 +189,7 @@ class _Synchronize(Wrapper, frozen=True, gc=False):
         return self.inner.operation(context) if context.free == context.all else PENDING
 
 
-class _FlipFlop(msgspec.Struct, frozen=True, gc=False):
+class _FlipFlop(Deaf, frozen=True, gc=False):
     generators: tuple[Generator, Generator]
     place: int = 0
 
@@ -202,9 +200,6 @@ class _FlipFlop(msgspec.Struct, frozen=True, gc=False):
         first, second = self.generators
         left = (answer[1], second) if self.place == 0 else (first, answer[1])
         return answer[0], _FlipFlop(left, 1 - self.place)
-
-    def update(self, context: Context, event: Operation) -> Generator:
-        return self
 
 
 class _UntilOk(msgspec.Struct, frozen=True, gc=False):

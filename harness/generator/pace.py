@@ -12,6 +12,7 @@ from harness.generator.base import (
     NOTHING,
     PENDING,
     Answer,
+    Deaf,
     Generator,
     Generatorish,
     Item,
@@ -22,7 +23,6 @@ from harness.generator.base import (
     retimed,
 )
 from harness.generator.context import Context
-from harness.history.operation import Operation
 
 __all__ = ["delay", "log", "sleep", "stagger", "time_limit"]
 
@@ -83,7 +83,7 @@ class _TimeLimit(Wrapper, frozen=True, gc=False):
         return (item, _TimeLimit(self.limit_ns, left, end_ns)) if item.time_ns < end_ns else None
 
 
-class _Aside(msgspec.Struct, frozen=True, gc=False):
+class _Aside(Deaf, frozen=True, gc=False):
     """One item that is not an operation; time and process come from the context."""
 
     item: Sleep | Log
@@ -94,9 +94,6 @@ class _Aside(msgspec.Struct, frozen=True, gc=False):
             return PENDING if context.all else None
         item: Item = msgspec.structs.replace(self.item, time_ns=context.time_ns, process=process)
         return item, NOTHING
-
-    def update(self, context: Context, event: Operation) -> Generator:
-        return self
 
 
 def stagger(interval_ns: int, inner: Generatorish) -> Generator:

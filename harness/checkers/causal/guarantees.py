@@ -23,7 +23,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import pairwise
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, get_args
 
 from harness.checkers.causal.accesses import (
     AMBIGUOUS,
@@ -44,12 +44,7 @@ Guarantee = Literal[
     "read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"
 ]
 
-GUARANTEES: Final[tuple[Guarantee, ...]] = (
-    "read-your-writes",
-    "monotonic-reads",
-    "monotonic-writes",
-    "writes-follow-reads",
-)
+GUARANTEES: Final[tuple[Guarantee, ...]] = get_args(Guarantee)
 
 Reason = tuple[str, int, int]
 """The guarantee that requires an edge, and the two accesses of a session that cause it."""

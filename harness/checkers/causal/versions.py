@@ -19,7 +19,7 @@ from collections import Counter
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.evidence import concluded, finding
 from harness.history.paired import Paired, paired, shown
 from harness.history.values import frozen
 
@@ -83,13 +83,8 @@ class SessionVersions:
             "session_compared": compared,
             "session_broken": dict(broken),
         }
-        if evidence:
-            return Verdict(valid=False, facts=facts, evidence=evidence[:EVIDENCE_MAX])
-        if not compared:
-            what = "no session accessed a key twice"
-            evidence = [finding(self.name, "stimulus", what)]
-            return Verdict(valid="unknown", facts=facts, evidence=evidence)
-        return Verdict(valid=True, facts=facts)
+        idle = "" if compared else "no session accessed a key twice"
+        return concluded(self.name, facts, evidence, idle=idle)
 
     def _broken(
         self, operation: Paired, key: Any, version: int, before: str, known: tuple[int, Paired]

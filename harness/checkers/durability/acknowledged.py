@@ -30,7 +30,7 @@ from cluster.reference.machine.entries import OPCODE_REGISTRATION
 from cluster.trace import Applied, Event, FalseClaim, Fault, HitPoint, Installed, Started, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.durability.disk_ledgers import LedgerChecker
-from harness.checkers.evidence import LastCrash, finding, prioritise_findings
+from harness.checkers.evidence import LastCrash, finding, prioritise_findings, untested
 from harness.checkers.invariant_names import writer_name
 from harness.checkers.raft.committed_log import (
     LostLogTail,
@@ -110,8 +110,7 @@ class Durability:
             )
         if not lost.acknowledged:
             what = "no write and no registration was ever acknowledged, so nothing could be lost"
-            evidence = [finding(self.name, "stimulus", what)]
-            return Verdict(valid="unknown", facts=facts, evidence=evidence)
+            return untested(self.name, facts, what)
         return Verdict(valid=True, facts=facts)
 
 

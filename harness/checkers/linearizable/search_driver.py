@@ -129,14 +129,6 @@ def _search_refusing(calls: Calls, keys: Column, budget: Budget) -> KeyResults:
     return KeyResults(keys=keys, valid=valid, steps=steps, explained=explained, orders=orders)
 
 
-def _search_vectors(calls: Calls, keys: Column, budget: Budget) -> KeyResults:
-    # Imported late, as in `_search_compiled`.
-    from harness.checkers.linearizable.vector_search import search_vectors  # noqa: PLC0415
-
-    found = search_vectors(calls, budget)
-    return KeyResults(keys=keys, **found._asdict())
-
-
 def _search_plain(calls: Calls, keys: Column, model: str, budget: Budget) -> KeyResults:
     by_key = np.argsort(calls.key, kind="stable")
     members = np.split(by_key, np.flatnonzero(np.diff(calls.key[by_key])) + 1)
@@ -158,7 +150,9 @@ def _search_plain(calls: Calls, keys: Column, model: str, budget: Budget) -> Key
 
 def _search_compiled(calls: Calls, keys: Column, model: str, budget: Budget) -> KeyResults:
     if model == VECTORS:
-        return _search_vectors(calls, keys, budget)
+        from harness.checkers.linearizable.vector_search import search_vectors  # noqa: PLC0415
+
+        return KeyResults(keys=keys, **search_vectors(calls, budget)._asdict())
     # Most histories need no search.
     from harness.checkers.linearizable.compiled_search import search_keys  # noqa: PLC0415
     from harness.checkers.linearizable.search_kernel import ILLEGAL, LEGAL  # noqa: PLC0415

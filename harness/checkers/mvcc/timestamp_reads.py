@@ -18,7 +18,7 @@ from typing import Any
 
 from cluster.trace import Applied
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.evidence import concluded, finding
 from harness.checkers.mvcc.version_model import VersionModel
 from harness.checkers.raft.committed_log import GroupLog, committed_logs
 from harness.history.operation import NEMESIS, Operation
@@ -48,17 +48,12 @@ class TimestampReads:
         judged = _History(self.name, model, _wrongly_stamped(run, model))
         judged.read(run)
         facts = {name: judged.facts[name] for name in _FACTS}
-        if judged.evidence:
-            return Verdict(valid=False, facts=facts, evidence=judged.evidence[:EVIDENCE_MAX])
         unknown = ""
         if not all(log.data(index) is not None for index in range(1, log.commit + 1)):
             unknown = "the trace lacks committed entries, so their versions are not known"
         elif not facts["reads_at_timestamps"]:
             unknown = "no read succeeded"
-        if unknown:
-            evidence = [finding(self.name, "stimulus", unknown)]
-            return Verdict(valid="unknown", facts=facts, evidence=evidence)
-        return Verdict(valid=True, facts=facts)
+        return concluded(self.name, facts, judged.evidence, idle=unknown)
 
 
 def _wrongly_stamped(run: Run, model: VersionModel) -> dict[int, Applied]:

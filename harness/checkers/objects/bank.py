@@ -26,7 +26,7 @@ from typing import Any
 import msgspec
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.evidence import EVIDENCE_MAX, finding, untested
 from harness.history.paired import NEVER, Paired, paired, shown
 from harness.history.values import frozen
 
@@ -73,8 +73,7 @@ class Bank:
         reads = [call for call in operations if call.f == "read" and call.ok]
         transfers = [call for call in operations if call.f == "transfer" and call.possible]
         if not reads:
-            evidence = [finding(self.name, "stimulus", "no read of the balances succeeded")]
-            return Verdict(valid="unknown", facts={"bank_reads": 0}, evidence=evidence)
+            return untested(self.name, {"bank_reads": 0}, "no read of the balances succeeded")
         expected = self._expected(reads)
         wrong = [(read, found) for read in reads if (found := self._problems(read, expected))]
         errors = Counter(name for _, problems in wrong for name, _ in problems)

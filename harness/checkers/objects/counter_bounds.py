@@ -17,7 +17,7 @@ from typing import Any
 import msgspec
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
 from harness.history.paired import Paired, paired, shown
 
 __all__ = ["CounterBounds"]
@@ -63,13 +63,9 @@ class CounterBounds:
             "counter_reads": len(readings),
             "counter_reads_wrong": len(wrong),
         }
-        if wrong:
-            evidence = [self._wrong(reading) for reading in wrong[:EVIDENCE_MAX]]
-            return Verdict(valid=False, facts=facts, evidence=evidence)
-        if not readings:
-            evidence = [finding(self.name, "stimulus", "the counter was never read")]
-            return Verdict(valid="unknown", facts=facts, evidence=evidence)
-        return Verdict(valid=True, facts=facts)
+        evidence = [self._wrong(reading) for reading in wrong[:EVIDENCE_MAX]]
+        idle = "" if readings else "the counter was never read"
+        return concluded(self.name, facts, evidence, idle=idle)
 
     def _wrong(self, reading: _Reading) -> dict[str, Any]:
         value, low, high = reading.read.result, reading.low, reading.high

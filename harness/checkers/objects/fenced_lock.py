@@ -25,7 +25,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.evidence import concluded, finding
 from harness.history.paired import Paired, paired, shown
 
 __all__ = ["FencedLock"]
@@ -61,13 +61,8 @@ class FencedLock:
             "lock_overlaps": _overlaps(operations),
             "lock_writes": len(writes),
         }
-        if evidence:
-            return Verdict(valid=False, facts=facts, evidence=evidence[:EVIDENCE_MAX])
-        if len(grants) < 2:
-            what = "the lock was not granted twice, so there are no tokens to compare"
-            evidence = [finding(self.name, "stimulus", what)]
-            return Verdict(valid="unknown", facts=facts, evidence=evidence)
-        return Verdict(valid=True, facts=facts)
+        what = "the lock was not granted twice, so there are no tokens to compare"
+        return concluded(self.name, facts, evidence, idle=what if len(grants) < 2 else "")
 
     def _new_grants(self, operations: list[Paired]) -> list[Paired]:
         """Return the grants, but for those that repeat the token which their process holds."""

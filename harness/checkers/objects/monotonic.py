@@ -16,7 +16,7 @@ from itertools import pairwise
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
+from harness.checkers.evidence import finding, untested
 from harness.checkers.objects.acyclic import topological_order
 from harness.history.paired import Paired, paired, shown
 from harness.history.values import frozen
@@ -46,8 +46,7 @@ class Monotonic:
             operations = [seen[node] for node in cycle if node < len(seen)]
             return Verdict(valid=False, facts=facts, evidence=[self._cycle(operations)])
         if not any(len(level) > 1 for level in levels.values()):
-            evidence = [finding(self.name, "stimulus", "no read shows an increased value")]
-            return Verdict(valid="unknown", facts=facts, evidence=evidence)
+            return untested(self.name, facts, "no read shows an increased value")
         return Verdict(valid=True, facts=facts)
 
     def _cycle(self, operations: list[Paired]) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.evidence import EVIDENCE_MAX, finding, untested
 from harness.history.operation import Operation
 
 __all__ = ["REVISION", "Revisions"]
@@ -43,9 +43,7 @@ class Revisions:
         facts = {"revisions_seen": seen, "revisions_wrong": len(wrong)}
         if not seen and any(one.f == REVISION for one in run.history):
             what = "the client has newest_revision, but no operation returned a revision"
-            return Verdict(
-                valid="unknown", facts=facts, evidence=[finding(self.name, "stimulus", what)]
-            )
+            return untested(self.name, facts, what)
         evidence = [self._finding(*pair) for pair in wrong[:EVIDENCE_MAX]]
         return Verdict(valid=not wrong, facts=facts, evidence=evidence)
 

@@ -24,7 +24,7 @@ from collections import Counter
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.evidence import concluded, finding
 from harness.checkers.run.stats import quantiles
 from harness.history.paired import NEVER, Paired, failed_words, paired, shown
 from harness.history.values import frozen, frozen_all, thawed
@@ -184,13 +184,8 @@ class SetFull:
         if self._linearizable:
             stale.sort(key=lambda element: -element.latency_ns(element.absent))
             evidence += [self._stale(element) for element in stale]
-        if evidence:
-            return Verdict(valid=False, facts=facts, evidence=evidence[:EVIDENCE_MAX])
-        if not stable:
-            what = "no element was added and then read"
-            evidence = [finding(self.name, "stimulus", what)]
-            return Verdict(valid="unknown", facts=facts, evidence=evidence)
-        return Verdict(valid=True, facts=facts)
+        idle = "" if stable else "no element was added and then read"
+        return concluded(self.name, facts, evidence, idle=idle)
 
     def _lost(self, element: _Element) -> dict[str, Any]:
         value = element.add.argument

@@ -13,7 +13,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
 from harness.history.paired import Paired, paired, shown
 
 __all__ = ["SubkeyOrder"]
@@ -50,13 +50,9 @@ class SubkeyOrder:
             "subkeys_none": len(nothing),
             "subkeys_bad": len(bad),
         }
-        if bad:
-            evidence = [self._bad(read) for read in bad[:EVIDENCE_MAX]]
-            return Verdict(valid=False, facts=facts, evidence=evidence)
-        if len(reads) == len(nothing):
-            evidence = [finding(self.name, "stimulus", "no read found a subkey")]
-            return Verdict(valid="unknown", facts=facts, evidence=evidence)
-        return Verdict(valid=True, facts=facts)
+        evidence = [self._bad(read) for read in bad[:EVIDENCE_MAX]]
+        idle = "no read found a subkey" if len(reads) == len(nothing) else ""
+        return concluded(self.name, facts, evidence, idle=idle)
 
     def _bad(self, read: Paired) -> dict[str, Any]:
         key, seen = read.result

@@ -21,7 +21,7 @@ from collections import Counter
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.evidence import EVIDENCE_MAX, finding, untested
 from harness.history.paired import Paired, failed_words, paired, shown
 from harness.history.values import frozen, frozen_all, thawed
 
@@ -120,8 +120,7 @@ class TotalQueue:
         if lost:
             return Verdict(valid="unknown", facts=facts, evidence=evidence[:EVIDENCE_MAX])
         if not counts.delivered:
-            evidence = [finding(self.name, "stimulus", "the queue delivered no element")]
-            return Verdict(valid="unknown", facts=facts, evidence=evidence)
+            return untested(self.name, facts, "the queue delivered no element")
         return Verdict(valid=True, facts=facts)
 
     def _lost(self, key: Any, counts: _Counts) -> dict[str, Any]:

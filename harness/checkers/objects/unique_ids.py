@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
 from harness.history.paired import Paired, paired, shown
 from harness.history.values import frozen, thawed
 
@@ -48,9 +48,5 @@ class UniqueIds:
             )
             for key, returned_by in list(duplicated.items())[:EVIDENCE_MAX]
         ]
-        if evidence:
-            return Verdict(valid=False, facts=facts, evidence=evidence)
-        if not by_id:
-            evidence = [finding(self.name, "stimulus", "no identifier was returned")]
-            return Verdict(valid="unknown", facts=facts, evidence=evidence)
-        return Verdict(valid=True, facts=facts)
+        idle = "" if by_id else "no identifier was returned"
+        return concluded(self.name, facts, evidence, idle=idle)

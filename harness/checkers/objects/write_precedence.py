@@ -15,7 +15,7 @@ from bisect import bisect_left
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.evidence import concluded, finding
 from harness.history.paired import Paired, paired, shown
 from harness.history.values import frozen, frozen_all, thawed
 
@@ -73,13 +73,8 @@ class WritePrecedence:
             "precedence_reads": len(reads),
             "precedence_reads_wrong": wrong,
         }
-        if evidence:
-            return Verdict(valid=False, facts=facts, evidence=evidence[:EVIDENCE_MAX])
-        if not compared:
-            what = "no read contains a write that another one preceded"
-            evidence = [finding(self.name, "stimulus", what)]
-            return Verdict(valid="unknown", facts=facts, evidence=evidence)
-        return Verdict(valid=True, facts=facts)
+        idle = "" if compared else "no read contains a write that another one preceded"
+        return concluded(self.name, facts, evidence, idle=idle)
 
     def _missing(self, read: Paired, last: Paired, missing: list[Paired]) -> dict[str, Any]:
         values = [write.argument for write in missing]

@@ -23,7 +23,7 @@ from cluster.reference.encryption.identity import node16
 from cluster.reference.machine.entries import ENCRYPTION_OPCODES, OPCODE_REGISTRATION
 from cluster.trace import Applied, Event, Fault, Halted, HitPoint, Installed, Started, Stopped
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import LastCrash, finding, prioritise_findings
+from harness.checkers.evidence import LastCrash, concluded, finding, prioritise_findings
 from harness.checkers.invariant_names import writer_name
 from harness.checkers.raft.memberships import members_at
 from harness.checkers.raft.replica_state import ReplicaState, corrupt_replicas
@@ -122,15 +122,10 @@ class _RunCheck:
         self._facts["concurrent_registrations"] = _concurrent_registrations(self._run)
         self._check_final_state()
         missing = self._check_expected_halts()
-        if self._evidence:
-            evidence = prioritise_findings(self._evidence)
-            return Verdict(valid=False, facts=dict(self._facts), evidence=evidence)
         if not missing and not self._facts["registrations_applied"] and not self._halted_replicas:
             missing = "no registration was applied by any node"
-        if missing:
-            evidence = [finding(self._checker, "stimulus", missing)]
-            return Verdict(valid="unknown", facts=dict(self._facts), evidence=evidence)
-        return Verdict(valid=True, facts=dict(self._facts))
+        evidence = prioritise_findings(self._evidence)
+        return concluded(self._checker, dict(self._facts), evidence, idle=missing)
 
     # -- events that only change the state of a replica ------------------------------------------
 

@@ -18,7 +18,7 @@ from cluster.reference.machine.entries import OPCODE_BOOTSTRAP, OPCODE_ROTATION
 from cluster.reference.machine.row_keys import VERSION_PREFIX, session_key, user_key
 from cluster.trace import Applied, EpochBegun, Event, Fault, Installed, KeysStored, Started, Stopped
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import LastCrash, finding, prioritise_findings
+from harness.checkers.evidence import LastCrash, concluded, finding, prioritise_findings
 from harness.checkers.raft.committed_log import GroupLog, committed_logs, kv_requests
 from harness.checkers.raft.replica_state import is_file_damage
 from harness.checkers.registry.key_model import KeyModel, KeyVersion
@@ -117,14 +117,12 @@ class _RunCheck:
         self._check_requests()
         self._check_final_states()
         facts = dict(self._facts)
-        if self._evidence:
-            return Verdict(valid=False, facts=facts, evidence=prioritise_findings(self._evidence))
-        if not self._facts["epochs_begun"]:
-            what = "no node began an epoch, so nothing was encrypted"
-            return Verdict(
-                valid="unknown", facts=facts, evidence=[finding(self._checker, "stimulus", what)]
-            )
-        return Verdict(valid=True, facts=facts)
+        idle = (
+            ""
+            if self._facts["epochs_begun"]
+            else "no node began an epoch, so nothing was encrypted"
+        )
+        return concluded(self._checker, facts, prioritise_findings(self._evidence), idle=idle)
 
     # -- events ------------------------------------------------------------------------------------
 

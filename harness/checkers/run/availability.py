@@ -15,7 +15,7 @@ from itertools import takewhile
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
+from harness.checkers.evidence import finding, untested
 from harness.history.operation import NEMESIS, Operation
 
 __all__ = [
@@ -106,16 +106,12 @@ class Availability:
             return Verdict(valid=False, facts=facts, evidence=refusals)
         if not tried:
             what = "no operation was invoked after the last fault was undone"
-            return Verdict(
-                valid="unknown", facts=facts, evidence=[finding(self.name, "stimulus", what)]
-            )
+            return untested(self.name, facts, what)
         if 0 <= first_ok_ns <= first_tried_ns + self._limit_ns:
             return Verdict(valid=True, facts=facts)
         if first_ok_ns < 0 and run.history[-1].time_ns < healed_ns + self._limit_ns:
             what = "the run ended before the time limit for recovery"
-            return Verdict(
-                valid="unknown", facts=facts, evidence=[finding(self.name, "stimulus", what)]
-            )
+            return untested(self.name, facts, what)
         seconds = self._limit_ns / _SECOND_NS
         what = f"no operation succeeded within {seconds:g} s after the last fault was undone ({tried} tried)"
         return Verdict(

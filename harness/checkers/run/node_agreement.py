@@ -12,7 +12,7 @@ from itertools import takewhile
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
+from harness.checkers.evidence import finding, untested
 from harness.history.operation import Operation
 
 __all__ = ["COMPARE", "NodeAgreement", "differences"]
@@ -54,19 +54,15 @@ class NodeAgreement:
         """See `Checker`; facts ``nodes_compared``, ``keys_compared``."""
         last = next(one for one in reversed(run.history) if one.f == COMPARE)
         if last.type != "ok":
-            return self._unknown(f"the nodes were not compared: {last.error}", {})
+            return untested(self.name, {}, f"the nodes were not compared: {last.error}")
         held = last.value["held"]
         keys = last.value["keys"] if len(held) > 1 else 0
         facts = {"nodes_compared": len(held), "keys_compared": keys}
         if last.value["differing"]:
             return Verdict(valid=False, facts=facts, evidence=[self._finding(last)])
         for node, error in last.value["silent"].items():
-            return self._unknown(f"{node} does not tell what it holds: {error}", facts)
+            return untested(self.name, facts, f"{node} does not tell what it holds: {error}")
         return Verdict(valid=True, facts=facts)
-
-    def _unknown(self, what: str, facts: dict[str, Any]) -> Verdict:
-        evidence = [finding(self.name, "stimulus", what)]
-        return Verdict(valid="unknown", facts=facts, evidence=evidence)
 
     def _finding(self, compared: Operation) -> dict[str, Any]:
         held, count = compared.value["held"], compared.value["differing"]

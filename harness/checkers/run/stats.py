@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
+from harness.checkers.evidence import untested
 from harness.history.operation import NEMESIS
 
 __all__ = ["Stats", "quantile", "quantiles"]
@@ -74,9 +74,7 @@ class Stats:
                 (f"; the first error: {errors[f]}" for f in never if f in errors), ""
             )
             what = f"never succeeded: {', '.join(never)}{first_error}"
-        return Verdict(
-            valid="unknown", facts=facts, evidence=[finding(self.name, "stimulus", what)]
-        )
+        return untested(self.name, facts, what)
 
 
 def _row(counts: dict[str, int], latencies: list[int]) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from collections import Counter
 
 from cluster.trace import Stopped, WorkLost
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
+from harness.checkers.evidence import untested
 
 __all__ = ["FILES", "NOT_FSYNCED", "SYNCFS", "UnusedDisks"]
 
@@ -44,4 +44,4 @@ class UnusedDisks:
             "nodes lost their power, but have no files on their disks: the program must keep them in "
             "the node's data folder; if it keeps everything in memory, choose --nemesis kill"
         )
-        return Verdict(valid="unknown", evidence=[finding(self.name, "stimulus", what)])
+        return untested(self.name, {}, what)

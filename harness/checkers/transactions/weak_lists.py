@@ -154,22 +154,20 @@ class _LaterAppends:
 
 def _precedence(candidates: _Candidates, *, with_process: bool) -> list[int]:
     """Return the predecessors of each candidate as a bit set; empty sets if the order is cyclic."""
-    sorter: TopologicalSorter[int] = TopologicalSorter()
-    for number, shown in enumerate(candidates.shown):
-        sorter.add(number, *shown)
-        if with_process and candidates.before[number] != NO_MICRO_OPERATION:
-            sorter.add(number, candidates.before[number])
+    earlier = {
+        number: [*shown, before] if with_process and before != NO_MICRO_OPERATION else [*shown]
+        for number, (shown, before) in enumerate(
+            zip(candidates.shown, candidates.before, strict=True)
+        )
+    }
     sets = [0] * len(candidates.rows)
     try:
-        order = list(sorter.static_order())
+        order = list(TopologicalSorter(earlier).static_order())
     except CycleError:
         return sets  # a G1c, which `cycles` reports
     for number in order:
-        earlier = list(candidates.shown[number])
-        if with_process and candidates.before[number] != NO_MICRO_OPERATION:
-            earlier.append(candidates.before[number])
         predecessors = 0
-        for predecessor in earlier:
+        for predecessor in earlier[number]:
             predecessors |= sets[predecessor] | 1 << predecessor
         sets[number] = predecessors
     return sets
