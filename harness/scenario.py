@@ -89,28 +89,19 @@ class ScenarioError(UserMistake):
     """
 
 
-class At(
-    msgspec.Struct,
-    frozen=True,
-    kw_only=True,
-    forbid_unknown_fields=True,
-    tag_field="kind",
-    tag="at",
+class _When(
+    msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True, tag_field="kind"
 ):
+    """The moment of a fault; the key ``kind`` tells which of them it is."""
+
+
+class At(_When, frozen=True, kw_only=True, tag="at"):
     """`time_s` seconds after the start of the run."""
 
     time_s: Seconds
 
 
-class After(
-    msgspec.Struct,
-    frozen=True,
-    kw_only=True,
-    forbid_unknown_fields=True,
-    omit_defaults=True,
-    tag_field="kind",
-    tag="after",
-):
+class After(_When, frozen=True, kw_only=True, tag="after"):
     """`delay_s` seconds after the `nth` event with this `f` and `type` in the history."""
 
     f: str
@@ -119,29 +110,13 @@ class After(
     delay_s: Seconds = 0.0
 
 
-class OnEvent(
-    Trigger,
-    frozen=True,
-    kw_only=True,
-    forbid_unknown_fields=True,
-    omit_defaults=True,
-    tag_field="kind",
-    tag="event",
-):
+class OnEvent(Trigger, frozen=True, kw_only=True, tag_field="kind", tag="event"):
     """`delay_s` seconds after a trigger fired (see `harness.triggers`)."""
 
     delay_s: Seconds = 0.0
 
 
-class InOrder(
-    msgspec.Struct,
-    frozen=True,
-    kw_only=True,
-    forbid_unknown_fields=True,
-    omit_defaults=True,
-    tag_field="kind",
-    tag="order",
-):
+class InOrder(_When, frozen=True, kw_only=True, tag="order"):
     """`delay_s` seconds after clients have `invoked` and `completed` so many operations, and so
     many faults have `begun` and are `done`.
 

@@ -28,7 +28,15 @@ from harness.history.journal import History, load_history
 from harness.run_result import RunResult
 from harness.version import FORMAT
 
-__all__ = ["NotARunFolder", "RunFolder", "Store", "folder_name", "open_run", "write_atomically"]
+__all__ = [
+    "NotARunFolder",
+    "RunFolder",
+    "Store",
+    "folder_name",
+    "open_run",
+    "replacing",
+    "write_atomically",
+]
 
 SAME_START_MAX = 1_000
 """How many runs of one test may have the same start time."""
@@ -325,6 +333,17 @@ def _is_link(folder: Path) -> bool:
 
 def write_atomically(path: Path, content: bytes) -> None:
     """Write a file so that readers see all of the new content or none of it."""
+    with replacing(path) as temporary:
+        temporary.write_bytes(content)
+
+
+@contextmanager
+def replacing(path: Path) -> Iterator[Path]:
+    """Yield a file to write, which takes the place of `path` unless an exception is raised."""
     temporary = path.with_name(f".{path.name}.part")
-    temporary.write_bytes(content)
-    temporary.replace(path)
+    try:
+        yield temporary
+        temporary.replace(path)
+    except BaseException:
+        temporary.unlink(missing_ok=True)
+        raise

@@ -5,11 +5,11 @@ messages name the line.
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
 from pkgutil import extend_path
-from types import ModuleType, TracebackType
+from traceback import walk_tb
+from types import ModuleType
 
 from cluster.systems.missing_library import with_remedy
 from harness.errors import UserMistake
@@ -62,17 +62,11 @@ def mistake_in_file(error: BaseException) -> str:
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
     places = [
-        f"{trace.tb_frame.f_code.co_filename}:{trace.tb_lineno}"
-        for trace in _traces(error.__traceback__)
-        if trace.tb_frame.f_globals.get("__name__", "").startswith(_PREFIX)
+        f"{frame.f_code.co_filename}:{line}"
+        for frame, line in walk_tb(error.__traceback__)
+        if frame.f_globals.get("__name__", "").startswith(_PREFIX)
     ]
     return f"{places[-1]}: {words_of(error)}" if places else ""
-
-
-def _traces(trace: TracebackType | None) -> Iterator[TracebackType]:
-    while trace is not None:
-        yield trace
-        trace = trace.tb_next
 
 
 def words_of(error: BaseException) -> str:

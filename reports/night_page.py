@@ -207,7 +207,8 @@ def _past(plan: NightPlan, night: NightFolder) -> list[Past]:
 
 
 def _junit_result(row: NightRow) -> str:
-    summary, body = quoteattr(_clean(row.words.splitlines()[0])), escape(_clean(_details(row)))
+    text = "\n".join([row.words, *map(_describe_run, row.runs)])
+    summary, body = quoteattr(_clean(row.words.splitlines()[0])), escape(_clean(text))
     return {
         "error": f"<error message={summary}>{body}</error>",
         "failed": f'<failure type="verdict" message={summary}>{body}</failure>',
@@ -215,10 +216,6 @@ def _junit_result(row: NightRow) -> str:
         "unfinished": f"<skipped message={summary}/>",
         "passed": f"<system-out>{body}</system-out>",
     }[row.grade]
-
-
-def _details(row: NightRow) -> str:
-    return "\n".join([row.words, *(_describe_run(run) for run in row.runs)])
 
 
 def _describe_run(run: RunLine) -> str:

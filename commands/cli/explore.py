@@ -7,6 +7,7 @@ disk. All end with a summary of what was covered.
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -50,6 +51,9 @@ USUAL_STEPS: Final = 10
 PASSES_MAX: Final = 20
 IMAGES_MAX: Final = 65_536
 _SHOWN: Final = 3
+
+
+_number_option: Final = partial(click.option, show_default=True, metavar="N")
 
 
 @click.group(name="explore", invoke_without_command=True, no_args_is_help=True)
@@ -120,22 +124,18 @@ def command(
 
 @command.command(name="images", cls=WorkloadCommand)
 @click.argument("workload", required=False)
-@click.option(
+@_number_option(
     "--images",
     "bound",
     type=click.IntRange(1, IMAGES_MAX),
     default=USUAL_IMAGES,
-    show_default=True,
-    metavar="N",
     help="Maximum number of disk states to test per pass of a crash point. Each has another "
     "combination of the unsynced sectors and directory entries.",
 )
-@click.option(
+@_number_option(
     "--passes",
     type=click.IntRange(1, PASSES_MAX),
     default=USUAL_PASSES,
-    show_default=True,
-    metavar="N",
     help="Passes of each crash point to test on each node: the 1st, 2nd, 4th, 8th ...",
 )
 @scenario_options
@@ -168,29 +168,23 @@ def images(*, bound: int, passes: int, **values: Any) -> int:
 
 @command.command(name="crashes", cls=WorkloadCommand)
 @click.argument("workload", required=False)
-@click.option(
+@_number_option(
     "--steps",
     type=click.IntRange(1),
     default=USUAL_STEPS,
-    show_default=True,
-    metavar="N",
     help="Number of crash points per node, in the order in which a run without crashes passes "
     "them.",
 )
-@click.option(
+@_number_option(
     "--occurrences",
     type=click.IntRange(1),
     default=1,
-    show_default=True,
-    metavar="N",
     help="How many passes of the same crash point to include.",
 )
-@click.option(
+@_number_option(
     "--seed",
     type=click.IntRange(0, 2**63 - 1),
     default=0,
-    show_default=True,
-    metavar="N",
     help="Seed of the run.",
 )
 @bug_option

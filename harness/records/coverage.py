@@ -13,6 +13,7 @@ American fuzzy lop; abstract states of Raft as in Mallory (Meng et al. 2023) and
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeAlias
 
@@ -74,14 +75,11 @@ _Nodes: TypeAlias = dict[tuple[str, int], _Node]
 
 def cells_of(trace: Sequence[Event]) -> list[Cell]:
     """Return the cells that a run with this trace reached, each once, in the order of the run."""
-    nodes: _Nodes = {}
+    nodes: _Nodes = defaultdict(_Node)
     found: dict[Cell, None] = {}
     for event in trace:
         kind = type(event)
-        key = (event.node, event.group)
-        node = nodes.get(key)
-        if node is None:
-            node = nodes[key] = _Node()
+        node = nodes[event.node, event.group]
         if isinstance(event, Applied):
             node.applied = event.index
             cell: Cell | None = (

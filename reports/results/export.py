@@ -16,6 +16,7 @@ import msgspec
 
 from harness.history.shown import printable
 from harness.history.values import plain
+from harness.store import replacing
 from reports.results.run_data import Result
 
 if TYPE_CHECKING:
@@ -40,12 +41,8 @@ def export(run: Result, kind: str, folder: Path) -> list[Path]:
     files = []
     for name in FRAMES:
         path = folder / f"{name}.{kind}"
-        temporary = path.with_name(f".{path.name}.part")
-        try:
+        with replacing(path) as temporary:
             WRITERS[kind](getattr(run, name), temporary)
-            temporary.replace(path)
-        finally:
-            temporary.unlink(missing_ok=True)
         files.append(path)
     return files
 
@@ -75,15 +72,11 @@ def _harmless(cell: Any) -> Any:
 def _as_text(frame: pd.DataFrame) -> pd.DataFrame:
     """Return the frame with values of mixed types as JSON; a missing value stays missing."""
     changed: dict[str, Any] = {
-        name: [None if value is None else _json(value) for value in frame[name]]
+        name: [None if value is None else _encoder.encode(value).decode() for value in frame[name]]
         for name in frame.columns
         if frame[name].dtype == object
     }
     return frame.assign(**changed) if changed else frame.copy()
-
-
-def _json(value: Any) -> str:
-    return _encoder.encode(value).decode()
 
 
 def _plain(value: Any) -> Any:

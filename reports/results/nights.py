@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 
 from harness.checkers.checker import verdict_word
+from harness.store import replacing
 from reports.results.run_data import needs_analysis
 
 if TYPE_CHECKING:
@@ -122,7 +123,6 @@ def write_trends(store: Path, plan: str, file: Path) -> bool:
         figure.legend(
             found.values(), found.keys(), loc="outside lower left", ncols=4, frameon=False
         )
-    temporary = file.with_name(f".{file.name}.part")
-    figure.savefig(temporary, format="png")
-    temporary.replace(file)
+    with replacing(file) as temporary:
+        figure.savefig(temporary, format="png")
     return True

@@ -17,6 +17,7 @@ import numpy as np
 import numpy.typing as npt
 
 from harness.run_result import RunResult
+from harness.store import replacing
 from reports.findings import Context, cards
 from reports.results.run_data import Result, needs_analysis
 from reports.totals import shown_kinds
@@ -75,12 +76,8 @@ def write_plots(run: Result, folder: Path | None = None) -> list[Path]:
         label = f"{run.folder.parent.name}/{run.folder.name}: {title}"
         figure.suptitle(label.replace("$", r"\$"), x=0.01, ha="left", fontsize=11)
         path = (folder or run.folder) / name
-        temporary = path.with_name(f".{name}.part")
-        try:
+        with replacing(path) as temporary:
             figure.savefig(temporary, format="png")
-            temporary.replace(path)
-        finally:
-            temporary.unlink(missing_ok=True)
         files.append(path)
     return files
 

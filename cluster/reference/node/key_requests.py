@@ -155,7 +155,7 @@ def answer_key_request(
     _require_leader(replica)
     arguments, entry_of = make
     given = msgspec.convert(body, arguments)
-    state = _state(replica)
+    state = decode_key_state(replica.machine.store.get(KEYS_ROW))
     try:
         payload = entry_of(replica, keys, state, given)
     except _DoneBefore as done:
@@ -201,10 +201,6 @@ def _require_leader(replica: Replica) -> None:
         opcode_of(entry.data) in (OPCODE_BOOTSTRAP, OPCODE_ROTATION) for entry in tail
     ):
         raise NotNow("another change of the data keys is under way; try again")
-
-
-def _state(replica: Replica) -> KeyState:
-    return decode_key_state(replica.machine.store.get(KEYS_ROW))
 
 
 # -- changes -------------------------------------------------------------------------------------

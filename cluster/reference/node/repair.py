@@ -134,11 +134,8 @@ def keeps_versions(disk: SimDisk) -> bool:
 
 
 def _has_versions(disk: SimDisk, path: str) -> bool:
-    store = StoreDirectory(disk, path, SilentProbe()).open()
-    try:
+    with closing(StoreDirectory(disk, path, SilentProbe()).open()) as store:
         return has_versions(store.scan(VERSION_PREFIX))
-    finally:
-        store.close()
 
 
 # -- an entry that halts every replica -------------------------------------------------------------
@@ -226,12 +223,9 @@ def plan_resync(disk: SimDisk, answer: Mapping[str, Any], wall_ns: int) -> Repai
 def _own_store(disk: SimDisk) -> tuple[KeyState, dict[int, int]]:
     """Return the keystore in the node's own store, and the epochs that it has registered."""
     own = full_node_id(owner_of(disk).node)
-    store = StoreDirectory(disk, "g0/store", SilentProbe()).open()
-    try:
+    with closing(StoreDirectory(disk, "g0/store", SilentProbe()).open()) as store:
         state = decode_key_state(store.get(KEYS_ROW))
         rows = {key: store.get(registry_key(key, node16(own))) for key in state.keys}
-    finally:
-        store.close()
     decoded = {key: decode_row(value) for key, value in rows.items() if value is not None}
     return state, {
         key: decoded[key].last_seen_epoch

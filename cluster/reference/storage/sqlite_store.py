@@ -23,6 +23,7 @@ import atexit
 import weakref
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
+from functools import cache
 from typing import Any, NoReturn
 
 import apsw
@@ -61,7 +62,6 @@ _DISK_ERRORS = (apsw.Error, OSError, PageDamaged)
 _DAMAGE = (apsw.CorruptError, apsw.NotADBError, apsw.SQLError, PageDamaged)
 
 _live: weakref.WeakValueDictionary[int, SqliteStore] = weakref.WeakValueDictionary()
-_template: list[bytes] = []
 
 
 class SqliteStore:
@@ -284,16 +284,15 @@ def _create_missing(disk: Disk, directory: str) -> None:
     disk.fsync_dir(directory)
 
 
+@cache
 def _empty_database() -> bytes:
     """Return the file content of an empty database in WAL mode, with page checksums."""
-    if not _template:
-        connection = apsw.Connection(":memory:")
-        connection.execute(f"PRAGMA page_size = {PAGE_BYTES}")
-        connection.reserve_bytes("main", RESERVED_BYTES)
-        connection.execute(_CREATE)
-        image = bytearray(connection.serialize("main"))
-        connection.close()
-        image[18:20] = b"\x02\x02"
-        pages = [bytes(image[at : at + PAGE_BYTES]) for at in range(0, len(image), PAGE_BYTES)]
-        _template.append(b"".join(seal_page(page, n) for n, page in enumerate(pages, 1)))
-    return _template[0]
+    connection = apsw.Connection(":memory:")
+    connection.execute(f"PRAGMA page_size = {PAGE_BYTES}")
+    connection.reserve_bytes("main", RESERVED_BYTES)
+    connection.execute(_CREATE)
+    image = bytearray(connection.serialize("main"))
+    connection.close()
+    image[18:20] = b"\x02\x02"
+    pages = [bytes(image[at : at + PAGE_BYTES]) for at in range(0, len(image), PAGE_BYTES)]
+    return b"".join(seal_page(page, n) for n, page in enumerate(pages, 1))

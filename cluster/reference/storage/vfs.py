@@ -31,6 +31,7 @@ import itertools
 import os
 import struct
 import weakref
+from functools import cache
 
 import apsw
 from crc32c import crc32c
@@ -337,14 +338,10 @@ class _Vfs(apsw.VFS):
         return errno.EIO, None
 
 
-_installed: list[_Vfs] = []
-
-
+@cache
 def install_vfs() -> _Vfs:
     """Register the VFS with SQLite, once per process, and return it."""
-    if not _installed:
-        _installed.append(_Vfs())
-    return _installed[0]
+    return _Vfs()
 
 
 def seed_sqlite_randomness(seed: int) -> None:

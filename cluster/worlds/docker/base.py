@@ -22,7 +22,7 @@ from cluster.worlds.errors import WorldFailed, WorldMissing
 if TYPE_CHECKING:
     from docker import DockerClient
 
-__all__ = ["OFFICIAL", "base_image", "bootstrap_tag", "known_base"]
+__all__ = ["OFFICIAL", "base_image", "bootstrap_tag", "has_image", "known_base"]
 
 OFFICIAL = "python:3.11-slim-bookworm"
 """The default of the Dockerfile; any image with glibc and Python 3.11 or later works."""
@@ -32,17 +32,21 @@ PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 LABEL = "reprise=base"
 
 
-def known_base(client: DockerClient, wanted: str) -> str | None:
-    """Return the reference of an existing base image, or None: `wanted`, or with ``""`` any."""
+def has_image(client: DockerClient, reference: str) -> bool:
+    """Return whether the daemon has this image."""
     from docker.errors import ImageNotFound  # noqa: PLC0415 - an extra
 
-    for reference in [wanted] if wanted else [OFFICIAL, bootstrap_tag()]:
-        try:
-            client.images.get(reference)
-        except ImageNotFound:
-            continue
-        return reference
-    return None
+    try:
+        client.images.get(reference)
+    except ImageNotFound:
+        return False
+    return True
+
+
+def known_base(client: DockerClient, wanted: str) -> str | None:
+    """Return the reference of an existing base image, or None: `wanted`, or with ``""`` any."""
+    references = [wanted] if wanted else [OFFICIAL, bootstrap_tag()]
+    return next((one for one in references if has_image(client, one)), None)
 
 
 def base_image(client: DockerClient, wanted: str, say: Callable[[str], None]) -> str:

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from cluster.worlds.docker.exit_status import exit_code_of
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.process.host import ExitCallback
+from cluster.worlds.process.host import AwaitedProcess, ExitCallback
 
 if TYPE_CHECKING:
     from docker.models.containers import Container
@@ -37,7 +37,7 @@ The first process of a container cannot kill itself with a signal, so it exits w
 """
 
 
-class ContainerProcess:
+class ContainerProcess(AwaitedProcess):
     """The process of a container that was just started.
 
     Implements `ProcessHandle`; create it in the event loop.
@@ -49,10 +49,8 @@ class ContainerProcess:
         Raises WorldFailed if its process is not visible here.
         """
         self.pid = int(container.attrs["State"]["Pid"])
-        self.exit_code: int | None = None
+        super().__init__(ended)
         self._container = container
-        self._ended = ended
-        self._finished = asyncio.Event()
         self._finishing: asyncio.Task[None] | None = None
         self._descriptor = _open(self.pid, str(container.id))
         if self._descriptor < 0:
@@ -66,13 +64,6 @@ class ContainerProcess:
             with contextlib.suppress(ProcessLookupError):
                 signal.pidfd_send_signal(self._descriptor, number)
 
-    async def wait(self, timeout_s: float | None = None) -> int | None:
-        try:
-            await asyncio.wait_for(self._finished.wait(), timeout_s)
-        except TimeoutError:
-            return None
-        return self.exit_code
-
     def _exited(self) -> None:
         asyncio.get_running_loop().remove_reader(self._descriptor)
         self._finishing = asyncio.create_task(self._finish(time.monotonic_ns()))
@@ -81,9 +72,7 @@ class ContainerProcess:
         code = await self._kernel_exit_code()
         if code is None:
             code = int((await asyncio.to_thread(self._container.wait))["StatusCode"])
-        self.exit_code = _SIGNALLED - code if code > _SIGNALLED else code
-        self._ended(self.exit_code, ended_ns)
-        self._finished.set()
+        self._report_end(_SIGNALLED - code if code > _SIGNALLED else code, ended_ns)
 
     async def _kernel_exit_code(self) -> int | None:
         descriptor, self._descriptor = self._descriptor, -1

@@ -17,7 +17,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.worlds.docker.base import base_image, known_base
+from cluster.worlds.docker.base import base_image, has_image, known_base
 from cluster.worlds.docker.wheels import IMAGE, ImagePython, make_wheels, pins
 from cluster.worlds.errors import WorldFailed
 
@@ -103,14 +103,8 @@ def _remove_old(client: DockerClient, newest: str) -> None:
 
 
 def _existing(client: DockerClient, base: str, dockerfile: str) -> str | None:
-    from docker.errors import ImageNotFound  # noqa: PLC0415 - an extra
-
     tag = _tag(client, base, dockerfile)
-    try:
-        client.images.get(tag)
-    except ImageNotFound:
-        return None
-    return tag
+    return tag if has_image(client, tag) else None
 
 
 def _tag(client: DockerClient, base: str, dockerfile: str) -> str:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from cluster.worlds.docker.base import base_image
+from cluster.worlds.docker.base import base_image, has_image
 from cluster.worlds.docker.wheels import IMAGE
 from cluster.worlds.errors import WorldFailed, WorldMissing
 
@@ -49,28 +49,12 @@ def system_image(
     WorldMissing and WorldFailed.
     """
     if source.image:
-        return _own_image(client, source.image, say)
+        return base_image(client, source.image, say)
     if source.dockerfile:
         say(f"building {source.dockerfile}")
         return _own_build(client, Path(source.dockerfile))
     base = base_image(client, base, say)
     return _with_packages(client, base, source.install, say) if source.install else base
-
-
-def _own_image(client: DockerClient, image: str, say: Callable[[str], None]) -> str:
-    from docker.errors import APIError, ImageNotFound  # noqa: PLC0415 - an extra
-
-    try:
-        client.images.get(image)
-    except ImageNotFound:
-        say(f"pulling {image}")
-        try:
-            client.images.pull(image)
-        except APIError as error:
-            raise WorldMissing(
-                f"the image {image} does not exist and cannot be pulled: {error.explanation}"
-            ) from None
-    return image
 
 
 def _own_build(client: DockerClient, dockerfile: Path) -> str:
@@ -86,14 +70,10 @@ def _own_build(client: DockerClient, dockerfile: Path) -> str:
 def _with_packages(
     client: DockerClient, base: str, install: str, say: Callable[[str], None]
 ) -> str:
-    from docker.errors import ImageNotFound  # noqa: PLC0415 - an extra
-
     file = IMAGE / "Dockerfile.system"
     content = "\0".join([str(client.images.get(base).id), file.read_text(), install])
     tag = f"{NAME}:{hashlib.sha256(content.encode()).hexdigest()[:12]}"
-    try:
-        client.images.get(tag)
-    except ImageNotFound:
+    if not has_image(client, tag):
         say(f"building {tag} ({install})")
         with tempfile.TemporaryDirectory(prefix="reprise-image-") as scratch:
             shutil.copy(file, Path(scratch, "Dockerfile"))

@@ -56,18 +56,7 @@ def make_wheels(directory: Path, python: ImagePython) -> None:
 
     Raises WorldFailed with pip's output.
     """
-    with tempfile.TemporaryDirectory(prefix="reprise-pip-") as scratch:
-        _run(
-            [
-                *_pip(Path(scratch)),
-                "wheel",
-                *_QUIET,
-                "--no-deps",
-                "--wheel-dir",
-                str(directory / "program"),
-                str(IMAGE),
-            ]
-        )
+    _run_pip("wheel", "--wheel-dir", str(directory / "program"), str(IMAGE))
     fetch_wheels(directory / "dependencies", python, pins())
 
 
@@ -79,19 +68,7 @@ def fetch_wheels(directory: Path, python: ImagePython, wanted: Sequence[str]) ->
     fitting = ["--only-binary=:all:", "--python-version", python.version]
     for tag in python.platforms():
         fitting += ["--platform", tag]
-    with tempfile.TemporaryDirectory(prefix="reprise-pip-") as scratch:
-        _run(
-            [
-                *_pip(Path(scratch)),
-                "download",
-                *_QUIET,
-                "--no-deps",
-                *fitting,
-                "--dest",
-                str(directory),
-                *wanted,
-            ]
-        )
+    _run_pip("download", *fitting, "--dest", str(directory), *wanted)
 
 
 def _pip(scratch: Path) -> list[str]:
@@ -102,7 +79,9 @@ def _pip(scratch: Path) -> list[str]:
     return [str(scratch / "venv" / "bin" / "python"), "-m", "pip"]
 
 
-def _run(command: list[str]) -> None:
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
+def _run_pip(action: str, *words: str) -> None:
+    with tempfile.TemporaryDirectory(prefix="reprise-pip-") as scratch:
+        command = [*_pip(Path(scratch)), action, *_QUIET, "--no-deps", *words]
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode != 0:
         raise WorldFailed(f"cannot make wheels for the nodes; pip says: {done.stderr.strip()}")

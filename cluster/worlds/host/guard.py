@@ -12,6 +12,7 @@ import os
 import subprocess
 import sys
 import time
+from contextlib import closing
 
 from cluster.worlds.host.power_disk.power_disk import remove_stale, unmount_stale
 from cluster.worlds.host.programs import module_path
@@ -65,11 +66,8 @@ def _remove_containers() -> None:
     from cluster.worlds.docker.cleanup import remove_leftovers  # noqa: PLC0415 - an extra
     from cluster.worlds.docker.daemon import connect  # noqa: PLC0415
 
-    client = connect()
-    try:
+    with closing(connect()) as client:
         remove_leftovers(client)
-    finally:
-        client.close()
 
 
 if __name__ == "__main__":

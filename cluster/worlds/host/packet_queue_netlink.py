@@ -53,21 +53,14 @@ class QueuedPacket(msgspec.Struct, frozen=True):
 
 def configuration(queue: int) -> list[bytes]:
     """Return the requests that bind `queue`; the kernel acknowledges each."""
-    return [
-        _request(_MSG_CONFIG, queue, [(_CFG_COMMAND, struct.pack(">BBH", _BIND, 0, 0))]),
-        _request(
-            _MSG_CONFIG, queue, [(_CFG_PARAMETERS, struct.pack(">IB", _COPY_BYTES, _COPY_PACKET))]
-        ),
-        _request(_MSG_CONFIG, queue, [(_CFG_LENGTH, struct.pack(">I", _LENGTH_MAX))]),
-        _request(
-            _MSG_CONFIG,
-            queue,
-            [
-                (_CFG_FLAGS, struct.pack(">I", _FAIL_OPEN)),
-                (_CFG_MASK, struct.pack(">I", _FAIL_OPEN)),
-            ],
-        ),
-    ]
+    fail_open = struct.pack(">I", _FAIL_OPEN)
+    settings = (
+        [(_CFG_COMMAND, struct.pack(">BBH", _BIND, 0, 0))],
+        [(_CFG_PARAMETERS, struct.pack(">IB", _COPY_BYTES, _COPY_PACKET))],
+        [(_CFG_LENGTH, struct.pack(">I", _LENGTH_MAX))],
+        [(_CFG_FLAGS, fail_open), (_CFG_MASK, fail_open)],
+    )
+    return [_request(_MSG_CONFIG, queue, attributes) for attributes in settings]
 
 
 def verdict(queue: int, number: int, *, accept: bool) -> bytes:

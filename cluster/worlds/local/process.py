@@ -11,13 +11,13 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 
-import cluster
-from cluster.worlds.process.host import ExitCallback
+from cluster.worlds.host.programs import module_path
+from cluster.worlds.process.host import AwaitedProcess, ExitCallback
 
 __all__ = ["NodeProcess"]
 
 
-class NodeProcess:
+class NodeProcess(AwaitedProcess):
     """A running ``python -m cluster.reference.node.main``, in its own process group so that Ctrl-C does not
     reach it.
 
@@ -31,10 +31,7 @@ class NodeProcess:
 
         `environment` is added to the environment of this process.
         """
-        self.exit_code: int | None = None
-        self._ended = ended
-        root = str(Path(cluster.__file__).parent.parent)
-        inherited = os.environ.get("PYTHONPATH")
+        super().__init__(ended)
         with log.open("ab") as output:
             self._popen = subprocess.Popen(
                 [sys.executable, "-m", "cluster.reference.node.main", "--config", str(config)],
@@ -42,28 +39,16 @@ class NodeProcess:
                 stdout=output,
                 stderr=output,
                 cwd=config.parent,
-                env={
-                    **os.environ,
-                    "PYTHONPATH": f"{root}:{inherited}" if inherited else root,
-                    **environment,
-                },
+                env={**os.environ, "PYTHONPATH": module_path(), **environment},
                 process_group=0,
             )
         self.pid = self._popen.pid
-        self._has_ended = asyncio.Event()
         self._descriptor = os.pidfd_open(self.pid)
         asyncio.get_running_loop().add_reader(self._descriptor, self._exited)
 
     async def signal(self, number: signal.Signals) -> None:
         if self.exit_code is None:
             self._popen.send_signal(number)
-
-    async def wait(self, timeout_s: float | None = None) -> int | None:
-        try:
-            await asyncio.wait_for(self._has_ended.wait(), timeout_s)
-        except TimeoutError:
-            return None
-        return self.exit_code
 
     def destroy(self) -> None:
         """Kill the process without an event loop, when the harness itself ends."""
@@ -74,6 +59,4 @@ class NodeProcess:
     def _exited(self) -> None:
         asyncio.get_running_loop().remove_reader(self._descriptor)
         os.close(self._descriptor)
-        self.exit_code = self._popen.wait()
-        self._ended(self.exit_code, time.monotonic_ns())
-        self._has_ended.set()
+        self._report_end(self._popen.wait(), time.monotonic_ns())

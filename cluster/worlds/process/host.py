@@ -8,6 +8,7 @@ appear in its folder of the run, where the world reads them.
 
 from __future__ import annotations
 
+import asyncio
 import signal
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -15,7 +16,7 @@ from typing import Any, Protocol
 
 from cluster.reference.node.process_config import Address, ProcessConfig
 
-__all__ = ["ExitCallback", "Host", "ProcessHandle", "Site"]
+__all__ = ["AwaitedProcess", "ExitCallback", "Host", "ProcessHandle", "Site"]
 
 ExitCallback = Callable[[int, int], None]
 """Called once in the event loop when a process has ended, with exit code (-9: killed by signal 9)
@@ -37,6 +38,27 @@ class ProcessHandle(Protocol):
 
         Return the exit code, or None after the timeout.
         """
+
+
+class AwaitedProcess:
+    """The part of a `ProcessHandle` that is the same everywhere: its end, and the wait for it."""
+
+    def __init__(self, ended: ExitCallback) -> None:
+        self.exit_code: int | None = None
+        self._ended = ended
+        self._finished = asyncio.Event()
+
+    async def wait(self, timeout_s: float | None = None) -> int | None:
+        try:
+            await asyncio.wait_for(self._finished.wait(), timeout_s)
+        except TimeoutError:
+            return None
+        return self.exit_code
+
+    def _report_end(self, exit_code: int, ended_ns: int) -> None:
+        self.exit_code = exit_code
+        self._ended(exit_code, ended_ns)
+        self._finished.set()
 
 
 class Host(Protocol):

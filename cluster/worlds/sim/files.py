@@ -6,7 +6,7 @@ Damage takes no simulated time, and the disk's active faults do not affect it.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 from cluster.reference.storage.sim_disk import SimDisk
 from cluster.worlds.sim.node_slot import NodeSlot
@@ -34,11 +34,9 @@ class SimTree:
         self._place.disk.flip_bit(path, offset, bit)
 
     def truncate(self, path: str, size: int) -> None:
-        with self._without_faults() as disk:
-            file = disk.open(path)
+        with self._without_faults() as disk, closing(disk.open(path)) as file:
             file.truncate(size)
             file.fsync()
-            file.close()
 
     def keep(self, path: str) -> None:
         with self._without_faults() as disk:

@@ -19,8 +19,8 @@ import msgspec
 
 from cluster.reference.node.process_config import Address, ProcessConfig
 from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.process.host import AwaitedProcess, Host
 from cluster.worlds.process.host import ExitCallback as OnExit
-from cluster.worlds.process.host import Host
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.ssh.agent_client import AgentClient
 from cluster.worlds.ssh.agent_commands import boot
@@ -49,15 +49,13 @@ _TRACE = "trace.jsonl"
 _REACH_TIMEOUT_S = 3.0
 
 
-class SshProcess:
+class SshProcess(AwaitedProcess):
     """A process that an agent started. Implements `ProcessHandle`."""
 
     def __init__(self, agent: AgentClient, ended: OnExit) -> None:
         self.pid = 0
-        self.exit_code: int | None = None
+        super().__init__(ended)
         self._client = agent
-        self._ended = ended
-        self._finished = asyncio.Event()
         self._early_exit: tuple[int, int] | None = None
 
     def begin(self, pid: int) -> None:
@@ -70,21 +68,12 @@ class SshProcess:
         if self.exit_code is None:
             await self._client.ask("signal", number=int(number))
 
-    async def wait(self, timeout_s: float | None = None) -> int | None:
-        try:
-            await asyncio.wait_for(self._finished.wait(), timeout_s)
-        except TimeoutError:
-            return None
-        return self.exit_code
-
     def finish(self, exit_code: int, ended_ns: int) -> None:
         """Record the exit. Only the first call counts; before `begin` it is kept until then."""
         if self.pid == 0:
             self._early_exit = (exit_code, ended_ns)
         elif self.exit_code is None:
-            self.exit_code = exit_code
-            self._ended(exit_code, ended_ns)
-            self._finished.set()
+            self._report_end(exit_code, ended_ns)
 
 
 class SshHost:

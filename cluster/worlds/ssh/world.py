@@ -117,7 +117,7 @@ class SshWorld(ProcessWorld):
                 "clients cannot be cut off: this user may not drop packets on the hosts"
             )
         self._cut_off = tuple(nodes)
-        addresses = list(self._addresses().values())
+        addresses = list(self._ssh.addresses().values())
         async with self._network_lock:
             await asyncio.gather(
                 *(
@@ -197,7 +197,7 @@ class SshWorld(ProcessWorld):
                 (source, target, msgspec.to_builtins(fault))
                 for (source, target), fault in self._bad_links.items()
             ]
-            links = {"addresses": self._addresses(), "cut": self._cut, "faults": faults}
+            links = {"addresses": self._ssh.addresses(), "cut": self._cut, "faults": faults}
             await asyncio.gather(*(host.ask("links", **links) for host in self._ssh.hosts.values()))
 
     def _cuts_of(self, node: str) -> LinkCuts:
@@ -206,9 +206,6 @@ class SshWorld(ProcessWorld):
     @property
     def _kernel_cuts(self) -> bool:
         return "cut" in self._ssh.able
-
-    def _addresses(self) -> dict[str, str]:
-        return self._ssh.addresses()
 
     def _host(self, node: str) -> SshHost:
         if node not in self._ssh.hosts:

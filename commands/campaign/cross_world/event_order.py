@@ -78,9 +78,10 @@ def scenario_by_events(
             schedule.steps, [*_operation_order(load), *_operation_order(last)], strict=False
         )
     ]
+    fault_order = [when for event, when in load if event.process == NEMESIS]
     faults = [
         _stretched(msgspec.structs.replace(fault, when=when), stretch)
-        for fault, when in zip(schedule.faults, _fault_order(load), strict=True)
+        for fault, when in zip(schedule.faults, fault_order, strict=True)
     ]
     if leader:
         faults.insert(0, _transfer_to(leader))
@@ -214,11 +215,6 @@ def _operation_order(positions: Sequence[tuple[Operation, InOrder]]) -> list[InO
     """Return the positions of operations, in the order of the record."""
     operations = [(event, when) for event, when in positions if event.process != NEMESIS]
     return [when for _, when in sorted(operations, key=lambda pair: pair[0].index)]
-
-
-def _fault_order(positions: Sequence[tuple[Operation, InOrder]]) -> list[InOrder]:
-    """Return the positions of faults."""
-    return [when for event, when in positions if event.process == NEMESIS]
 
 
 def _transfer_to(node: str) -> FaultEntry:

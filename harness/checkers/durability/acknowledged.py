@@ -18,6 +18,7 @@ those for which a ledger shows the sync that made them durable.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Mapping
 from typing import Any
 
@@ -135,7 +136,7 @@ class _TraceCheck:
         self.images = 0
         self._checker = checker
         self._crashes = LastCrash()
-        self._stores: dict[tuple[str, int], _ExpectedStore] = {}
+        self._stores: dict[tuple[str, int], _ExpectedStore] = defaultdict(_ExpectedStore)
         self._claims: dict[tuple[str, str, bool], None] = {}
         """Reported false claims: one for each node and durable write, and one more after a crash
         of the node."""
@@ -165,11 +166,7 @@ class _TraceCheck:
                 handler(event)
 
     def _store(self, event: Event) -> _ExpectedStore:
-        replica = (event.node, event.group)
-        store = self._stores.get(replica)
-        if store is None:
-            store = self._stores[replica] = _ExpectedStore()
-        return store
+        return self._stores[event.node, event.group]
 
     def _installed(self, event: Installed) -> None:
         store = self._store(event)

@@ -105,10 +105,8 @@ def _readings(operations: Sequence[Paired]) -> list[_Reading]:
             amount = operation.argument
             if not ended:
                 low, high = low + min(0, amount), high + max(0, amount)
-                invoked_down, invoked_up = (
-                    invoked_down + min(0, amount),
-                    invoked_up + max(0, amount),
-                )
+                invoked_down += min(0, amount)
+                invoked_up += max(0, amount)
             else:
                 low, high = low + max(0, amount), high + min(0, amount)
         elif not ended:

@@ -10,6 +10,7 @@ Operations: ``write`` k (or ``add``; the client derives the subkeys), ``read`` k
 
 from __future__ import annotations
 
+from itertools import pairwise
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
@@ -21,12 +22,7 @@ __all__ = ["SubkeyOrder"]
 
 def _has_gap(seen: list[Any]) -> bool:
     """Whether None follows a value."""
-    found = False
-    for value in seen:
-        if found and value is None:
-            return True
-        found = found or value is not None
-    return False
+    return any(before is not None and after is None for before, after in pairwise(seen))
 
 
 class SubkeyOrder:

@@ -15,7 +15,7 @@ neither learn that the entry is committed nor elect a leader that would tell the
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from typing import Any
 
@@ -88,7 +88,7 @@ class _RunCheck:
         self._facts: Counter[str] = Counter(dict.fromkeys(_FACTS, 0))
         self._evidence: list[dict[str, Any]] = []
         self._crashes = LastCrash()
-        self._replicas: dict[tuple[str, int], ReplicaState] = {}
+        self._replicas: dict[tuple[str, int], ReplicaState] = defaultdict(ReplicaState)
         self._without_key = {
             node
             for operation in run.history
@@ -130,11 +130,7 @@ class _RunCheck:
     # -- events that only change the state of a replica ------------------------------------------
 
     def _replica(self, event: Event) -> ReplicaState:
-        place = (event.node, event.group)
-        replica = self._replicas.get(place)
-        if replica is None:
-            replica = self._replicas[place] = ReplicaState()
-        return replica
+        return self._replicas[event.node, event.group]
 
     def _model(self, group: int) -> ReferenceRegistry:
         model = self._models.get(group)
@@ -149,7 +145,7 @@ class _RunCheck:
     def _fault(self, event: Fault) -> None:
         if event.node:
             for group in self._models:
-                self._replicas.setdefault((event.node, group), ReplicaState()).fault(event)
+                self._replicas[event.node, group].fault(event)
 
     def _stopped(self, event: Stopped) -> None:
         self._crashes.observe(event)
