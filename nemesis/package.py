@@ -51,7 +51,7 @@ class Package(msgspec.Struct, frozen=True, kw_only=True):
 
     `opening` is one fault, for runs that must have it. `final_generator` undoes the faults before
     the final reads; `needs` are the abilities that the world must have. With `outlasts` the load goes
-    on until the last fault is over.
+    on until the last fault is over, and `closing` follows the time limit.
     """
 
     name: str
@@ -61,6 +61,7 @@ class Package(msgspec.Struct, frozen=True, kw_only=True):
     final_generator: Generatorish = None
     needs: frozenset[str] = frozenset()
     outlasts: bool = False
+    closing: Generatorish = None
 
 
 def random_faults(

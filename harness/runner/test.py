@@ -99,6 +99,7 @@ def arrange(
     faults: Generatorish = None,
     exact: Generatorish = None,
     outlasts: bool = False,
+    closing: Generatorish = None,
     healing: Generatorish = None,
     ending: Generatorish = None,
 ) -> Generator:
@@ -110,13 +111,14 @@ def arrange(
     begins when all operations of the previous one have completed.
 
     With `outlasts` the load ends `AFTER_FAULTS_NS` after the last fault is done, and the
-    limit is for their beginning.
+    limit is for their beginning; the fault `closing` comes after it.
     """
     paced = stagger(round(SECOND_NS / rate_hz), workload.generator)
     load = clients(any_of(paced, workload.readers))
     limited = time_limit(time_limit_ns, any_of(load, nemesis(faults), exact))
     if outlasts:
-        rest = [nemesis(sleep(AFTER_FAULTS_NS)), nemesis(sleep(0))]  # each waits for the one before
+        # Each waits for the one before.
+        rest = [nemesis(closing), nemesis(sleep(AFTER_FAULTS_NS)), nemesis(sleep(0))]
         limited = beside([time_limit(time_limit_ns, any_of(nemesis(faults), exact)), *rest], load)
     return phases(
         limited,

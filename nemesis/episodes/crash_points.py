@@ -31,6 +31,7 @@ LOG: Final = "log"
 
 LINE_WORDS: Final = 12
 """So many words tell the kind of a line."""
+FREQUENT: Final = 4
 NUMBER_MAX: Final = 6
 SOON_NS: Final = 2_000_000_000
 """A crash comes at one of the first occurrences of its step; under load, at one that comes so soon."""
@@ -101,7 +102,8 @@ class LearnedSteps:
     def choose(self, phase: str, draw: Stream) -> CrashPoint | None:
         """Draw a crash point for `phase`, None if nothing is known about it.
 
-        Of the steps that were tried least, each is half as likely as the next rarer one. Logs have many
+        Of the steps that were tried least, each is half as likely as the next rarer one; but a third of the
+        crashes on disks go to the most frequent steps, which log and apply every write. Logs have many
         more kinds than disks, and get a quarter of the crashes. Under load a line must have come again.
         """
         seen = self._seen[phase]
@@ -123,6 +125,9 @@ class LearnedSteps:
             for step in steps
         }
         steps.sort(key=rank.__getitem__)
+        if steps is files and not draw.below(3):
+            steps = sorted(files, key=seen.__getitem__, reverse=True)[:FREQUENT]
+            steps = [steps[draw.below(len(steps))]]
         step = next((step for step in steps if draw.below(2)), steps[0])
         self._tried[step] += 1
         most, wait_ns = min(NUMBER_MAX, self._most[phase, step]), self._time_ns[phase]

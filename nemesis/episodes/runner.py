@@ -80,6 +80,8 @@ class _Runner:
         """Whether clients succeed at every node of a healthy cluster; None: not seen yet."""
         self._lost_ns = -1
         """Since when the cluster is without its leader; -1: it is not."""
+        self._is_broken = False
+        """Whether a node did not come back; further episodes would only hide why."""
         self._crash_wait_ns = 0
         self._maintaining = self._group = 0
         self._done: dict[str, Any] = {}
@@ -91,6 +93,8 @@ class _Runner:
         self._group = value.get("group", 0)
         self._done = {"steps": [], "seen": [], "counts": Counter(), "struck": {}}
         done = self._done
+        if self._is_broken:
+            return {"nodes": []}
         if self._serve_everywhere is None:
             self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
             self._crashes.enter(faults.members)
@@ -98,6 +102,7 @@ class _Runner:
             done["steps"].append(text)
             await self._step(*shlex.split(text))
             if done.get("not_ready"):
+                self._is_broken = True
                 break
         await self.undo()
         done["counts"]["files replaced"], self._crashes.replaced = self._crashes.replaced, 0
@@ -154,6 +159,10 @@ class _Runner:
                 self._faults.damaged.append(node)
                 files = ", ".join(dict.fromkeys(path for path, _, _ in done["bits"]))
                 self._saw(f"bits inverted in {files}", "damaged")
+
+    async def resume(self, nodes: list[str]) -> None:
+        for node in nodes:
+            await self._world.resume(node)
 
     async def restore(self, nodes: list[str]) -> None:
         for node in nodes:

@@ -12,7 +12,16 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from harness.generator import PENDING, Answer, Context, Generator, RandomSource, nemesis
+from harness.generator import (
+    PENDING,
+    Answer,
+    Context,
+    Generator,
+    Generatorish,
+    RandomSource,
+    nemesis,
+    once,
+)
 from harness.history.operation import NEMESIS, Operation
 from nemesis.episodes.crash_points import LOAD, START
 from nemesis.episodes.runner import EpisodeNemesis
@@ -100,6 +109,11 @@ class _Author:
             return [steps[0], f"jump-clock touched -{self.pick(2, 60, 3600)}000", *steps[1:]]
         return steps
 
+    def leader_frozen(self) -> Steps:
+        """The leader wakes up with requests that have waited, and nobody tells it that it was replaced."""
+        frozen = ["pause leader", "cut touched", *self.failover(), "await-writes 20"]
+        return [*frozen, "resume touched", "sleep 300"]
+
     def leader_lost(self) -> Steps:
         return [
             f"{self.fault()} {self.pick('leader', 'minority')}",
@@ -143,6 +157,22 @@ class _Author:
             f"arm {self.victims()} {self.stop()} {LOAD} {self.seed()}",
             "await-crash",
         ]
+
+    def all_crash(self) -> Steps:
+        """All nodes crash, some perhaps just before a sync, when most is at stake: all at that step, or one
+        follower of a bare majority. Those that were out first are a majority, and must go on alone.
+        """
+        stop = "power" if "power" in self.scope.verbs else "kill"
+        in_parts = self.scope.fails_over and self.scope.starts_in_parts
+        steps = []
+        role = self.pick("", "all", "follower", "follower") if "arm" in self.scope.verbs else ""
+        if role == "follower" and in_parts:
+            steps = [f"{self.fault()} follower"] * ((len(self.scope.nodes) - 1) // 2)
+            steps += ["await-writes 20"]
+        if role:
+            steps += [f"arm-disk {role} {stop} before fsync '*' {self.pick(1, 2)}", "await-crash"]
+        alone = ["restore majority", "await-writes 20"] if in_parts else []
+        return [*steps, f"{stop} all", *alone]
 
     def crash_at_start(self) -> Steps:
         """A node that has work to catch up with crashes while it does; its first start shows the steps."""
@@ -209,10 +239,12 @@ def openings(scope: Scope) -> list[str]:
     fails_over = scope.fails_over and bool(stops or has & {"pause", "cut"})
     allowed = {
         "leader_cut_off": 2 * (fails_over and "cut" in has),
+        "leader_frozen": fails_over and has >= {"cut", "pause", "resume"},
         "leader_lost": fails_over,
         "leaders_lost": fails_over,
         "node_behind": 2 * fails_over or (len(scope.nodes) > 1 and bool(has & {"pause", "cut"})),
         "partial_partition": fails_over and "cut" in has,
+        "all_crash": stops and "arm" in has,
         "crashes": 2 * stops,
         "crash_at_step": 2 * (stops and "arm" in has),
         "crash_at_start": stops,
@@ -277,9 +309,21 @@ def episodes(options: Mapping[str, Any]) -> Package:
         name=EPISODES,
         nemesis=EpisodeNemesis(),
         generator=nemesis(_Episodes(scope, tuple(openings(scope)))),
-        needs=frozenset(VERBS[verb].needs for verb in scope.verbs),
+        needs=frozenset(VERBS[verb].needs for verb in scope.verbs) - {""},
         outlasts=True,
     )
+
+
+def last_episode(scope: Scope) -> Generatorish:
+    """Return the episode that ends a run: all nodes crash under load, so that whatever the run has left
+    on their disks must carry them. Nothing if they cannot crash.
+    """
+
+    def draw_last(context: Context) -> Generatorish:
+        steps = [*_Author(scope, context.random).all_crash(), "await-calm"]
+        return {"f": EPISODE, "value": {"steps": steps, "order": shuffled(context, scope.nodes)}}
+
+    return once(draw_last) if {"kill", "power"} & {*scope.verbs} else None
 
 
 def damage(options: Mapping[str, Any]) -> Package:

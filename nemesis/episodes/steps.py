@@ -50,6 +50,7 @@ VERBS: Final = {
     "slow-clock": Verb(("ROLE",), "clock-rate"),
     "jump-clock": Verb(("ROLE", "OFFSET"), "realtime"),
     "damage": Verb(("ROLE", "NUMBER", "NUMBER"), "file-faults"),
+    "resume": Verb(("ROLE",)),
     "restore": Verb(("ROLE",)),
     "lead": Verb(("ROLE",)),
     "maintain": Verb(("ROLE", "NAME")),

@@ -17,8 +17,8 @@ from harness.checkers.run.wall_clocks import WallClocks
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS, Generatorish, any_of, nemesis, sleep
 from harness.runner.client import Nemesis
-from harness.runner.test import Test, Workload, arrange, exact_faults, triggers_of
-from harness.scenario import ALL_NEMESES, NO_NEMESIS, SURVIVABLE, At, Scenario
+from harness.runner.test import OVERTIME_NS, Test, Workload, arrange, exact_faults, triggers_of
+from harness.scenario import ALL_NEMESES, NO_NEMESIS, SURVIVABLE, At, FaultEntry, Scenario
 from nemesis.catalogue import (
     NEED_NOT_SURVIVE,
     NEMESES,
@@ -132,6 +132,12 @@ def exact_package(scenario: Scenario, nodes: tuple[str, ...]) -> Package:
     )
 
 
+def _are_timed_episodes(faults: Sequence[FaultEntry]) -> bool:
+    """Return whether all of `faults` must happen however late: an episode takes as long as it needs."""
+    timed = all(isinstance(fault.when, At) for fault in faults)
+    return timed and any(fault.f == EPISODE for fault in faults)
+
+
 def make_test(
     scenario: Scenario,
     workload: Workload,
@@ -162,12 +168,13 @@ def make_test(
         generator=arrange(
             workload,
             rate_hz=scenario.rate,
-            time_limit_ns=limit_ns,
+            time_limit_ns=limit_ns + (OVERTIME_NS if _are_timed_episodes(scenario.faults) else 0),
             faults=None
             if scenario.faults
             else [*before_faults, sleep(WARM_UP_NS), faults.generator],
             exact=exact if listed is None else any_of(listed, exact),
             outlasts=faults.outlasts,
+            closing=faults.closing,
             healing=[{"f": "resume"}, faults.final_generator, {"f": "start"}, *after_healing],
             ending=ending,
         ),

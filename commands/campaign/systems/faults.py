@@ -22,7 +22,7 @@ from harness.errors import UserMistake
 from harness.runner.client import Nemesis
 from harness.scenario import NO_NEMESIS, PROFILE, Scenario
 from nemesis.catalogue import NEMESES, REFERENCE_ONLY, strikes_of
-from nemesis.episodes.schedule import EPISODES, Scope
+from nemesis.episodes.schedule import EPISODES, Scope, last_episode
 from nemesis.episodes.steps import VERBS
 from nemesis.fault_arguments import check_word
 from nemesis.package import Package
@@ -68,6 +68,8 @@ def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> Syste
     named = () if PROFILE in options and EPISODES in names else scenario.nemesis
     strikes = {name: strikes_of(name, options) for name in named if name in names}
     package = with_ending(random_packages(names, options, INTERVALS_S), ending, first=strikes)
+    if "scope" in options:
+        package = msgspec.structs.replace(package, closing=last_episode(options["scope"]))
     return SystemFaults(names, package, strikes)
 
 
@@ -79,7 +81,7 @@ def _scope(scenario: Scenario, system: System, names: Collection[str]) -> Scope:
     kind = type(system)
     return Scope(
         nodes=node_names(scenario.nodes),
-        verbs=tuple(verb for verb in [*verbs, "arm"] if VERBS[verb].needs in able),
+        verbs=("resume", *(verb for verb in [*verbs, "arm"] if VERBS[verb].needs in able)),
         maintenance=tuple(system.maintenance),
         tells_leader=kind.leader is not System.leader,
         starts_in_parts=kind.recover is System.recover and not system.in_order,

@@ -86,7 +86,7 @@ def draw_kind(
         "nodes": nodes,
         "concurrency": max(3, nodes) * pick((2, 3, 4)),
         "rate": pick(RATES_HZ),
-        "time_limit_s": 15.0 if nodes > 1 else 10.0,
+        "time_limit_s": 12.0 if nodes > 1 else 8.0,
         **{
             "as named": {"rate": scenario.rate, "time_limit_s": scenario.time_limit_s},
             "dense": {"rate": scenario.rate, "time_limit_s": scenario.time_limit_s},

@@ -30,6 +30,7 @@ FAULTS = (
     "jump-clock",
     "damage",
     "arm",
+    "resume",
 )
 
 
@@ -80,7 +81,7 @@ def test_drawn_episodes_are_valid_and_have_only_the_faults_allowed(nodes: Any, v
     """A system that does not promise to survive a power loss never gets one."""
     for steps in drawn(Scope(nodes=nodes, verbs=verbs, maintenance=("compact",)), each=8):
         check_steps({"steps": steps}, nodes)
-        words = [shlex.split(step) for step in steps]
+        words = [shlex.split(step.replace("arm-disk", "arm")) for step in steps]
         used = {one[0] for one in words if VERBS[one[0]].needs} | {
             one[2] for one in words if one[0] == "arm"
         }
@@ -154,7 +155,7 @@ def test_rare_steps_are_chosen_first_and_all_in_the_end() -> None:
     steps = learned()
     in_turn = {steps.choose(LOAD, Stream("", seed)).operation for seed in range(10)}
 
-    assert len(renames) > 50
+    assert len(renames) > 40
     assert {(point.pattern, point.number) for point in renames} == {("*/*.snap", 1)}
     assert in_turn == {"rename", "write", "fsync"}
 
