@@ -179,13 +179,15 @@ class Halted(_Fact, frozen=True, tag="halted"):
 class SnapshotTaken(_Fact, frozen=True, tag="snapshot"):
     """A local snapshot at `index` is complete: file, durable applied index and log record.
 
-    `durable_applied` is the applied index on disk then, -1 if it cannot be read.
+    `durable_applied` is the applied index on disk then, -1 if it cannot be read. `members` are the
+    voters, outgoing voters and learners that it records.
     """
 
     index: int
     size_bytes: int
     state_hash: int
     durable_applied: int = -1
+    members: tuple[tuple[str, ...], ...] = ()
 
 
 class Installed(_Fact, frozen=True, tag="installed"):

@@ -54,7 +54,8 @@ _ADDED_FIELDS: dict[tuple[str, int], tuple[int, list[Any]]] = {
     ("committed", 7): (3, [0, 0, []]),
     ("fault", 7): (3, [0]),
     ("installed", 7): (3, [""]),
-    ("snapshot", 8): (4, [-1]),
+    ("snapshot", 8): (4, [-1, []]),
+    ("snapshot", 9): (5, [[]]),
 }
 """(kind, length) of a trace event written by an earlier release -> position and values of the
 fields that were added since.

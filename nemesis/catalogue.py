@@ -18,8 +18,9 @@ from nemesis.clock import ClockNemesis, clock
 from nemesis.crash_replay import CrashReplayNemesis, crash_replay
 from nemesis.disk import DiskNemesis, disk, short_reads
 from nemesis.disk_crash import DiskCrashNemesis, disk_crash
+from nemesis.episodes.reference_schedule import any_episodes
 from nemesis.episodes.runner import EpisodeNemesis
-from nemesis.episodes.schedule import EPISODES, damage, episodes
+from nemesis.episodes.schedule import EPISODES, damage
 from nemesis.episodes.steps import needs_of
 from nemesis.exact import ExactNemesis
 from nemesis.fault_arguments import check_arguments
@@ -89,7 +90,7 @@ CATALOGUE = (
     Row(TimedNemesis, "timed", timed),
     Row(UpgradeNemesis, "upgrade", upgrade, {"upgrade"}),
     Row(EpisodeNemesis, "damage", damage, survivable=False),
-    Row(EpisodeNemesis, EPISODES, episodes),
+    Row(EpisodeNemesis, EPISODES, any_episodes),
     Row(CatchUpNemesis),
     Row(ExactNemesis),
     Row(FilesNemesis),

@@ -23,6 +23,7 @@ from commands.cli.options import (
 from commands.cli.output import print_json
 from commands.cli.parameter_types import DURATION, LIST, unknown_name
 from commands.cli.progress import progress
+from harness.errors import UserMistake
 from harness.version import VERSION
 
 if TYPE_CHECKING:
@@ -88,6 +89,9 @@ def list_bugs(json: bool) -> int:
     is_flag=True,
     help="Do not use the scenarios made for the bugs, but up to 200 seeds of the default search.",
 )
+@click.option(
+    "--seed", type=click.IntRange(0, 2**31), default=0, help="The first seed of a blind score."
+)
 @scheduler_option
 @click.option("--markdown", is_flag=True, help="Print the result as a Markdown table.")
 @store_option
@@ -96,6 +100,7 @@ def score_bugs(
     *,
     markdown: bool,
     blind: bool,
+    seed: int,
     only: tuple[str, ...] | None,
     budget_s: float | None,
     jobs: int,
@@ -109,6 +114,8 @@ def score_bugs(
     from commands.campaign.search.dask_pool import dask_pool
     from commands.cli.scenarios import USUAL
 
+    if seed and not blind:
+        raise UserMistake("--seed is for --blind: the scenario of a bug has seeds of its own")
     check_store(store)
     bugs = _selected(only)
     total = sum(bug.scenario is not None for bug in bugs)
@@ -130,7 +137,7 @@ def score_bugs(
             budget_s=budget_s,
             jobs=jobs,
             progress=report,
-            blind=USUAL["sim"] if blind else None,
+            blind={**USUAL["sim"], "seed": seed} if blind else None,
             workers=workers,
         )
     path = _save(result, store, "-blind" if blind else "")

@@ -40,7 +40,7 @@ class Faults:
         """All nodes that the present episode has hit."""
         self.deposed = ""
         """A leader that was replaced while it was out, and may not know it yet."""
-        self._group = 0
+        self.group = 0
         self._leader = self._former_leader = ""
         self._cuts: dict[str, Links] = {}
         self._slow_links = self._slow_clocks = False
@@ -48,8 +48,13 @@ class Faults:
 
     async def begin(self, order: Sequence[str], group: int) -> None:
         """Begin an episode about the Raft `group`."""
-        self.members = members_in(await configuration_of(self.world, group), order)
-        self.hit, self._group = {}, group
+        self.hit, self.group, self.members = {}, group, [*order]
+        await self.follow_members()
+
+    async def follow_members(self) -> None:
+        """Note who has joined or left."""
+        order = [*dict.fromkeys([*self.members, *self.world.nodes])]
+        self.members = members_in(await configuration_of(self.world, self.group), order)
 
     def serving(self) -> list[str]:
         """Return the members that no fault keeps from serving."""
@@ -62,10 +67,10 @@ class Faults:
     async def leader(self) -> str:
         """Return the leader among the nodes that may serve, or ``""``."""
         serving = self.serving()
-        if self.deposed in serving and not await leader_of(self.world, self._group, [self.deposed]):
+        if self.deposed in serving and not await leader_of(self.world, self.group, [self.deposed]):
             self.deposed = ""
         among = [node for node in serving if node != self.deposed]
-        leader = await leader_of(self.world, self._group, among)
+        leader = await leader_of(self.world, self.group, among)
         if leader and leader != self._leader:
             self.deposed = self._leader if self.out.get(self._leader, "down") != "down" else ""
             self._former_leader, self._leader = self._leader, leader

@@ -18,6 +18,7 @@ from harness.history.operation import Operation
 from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
 from nemesis.episodes.faults import Faults
+from nemesis.episodes.reference_steps import ReferenceSteps
 from nemesis.episodes.steps import EPISODE, check_steps
 from nemesis.episodes.waits import Clients, Patience, wait_until
 from nemesis.fault_arguments import Arguments, FaultKind
@@ -73,9 +74,12 @@ class _Runner:
     def __init__(self, world: World, clients: Clients) -> None:
         self._world, self._clients = world, clients
         self._faults = Faults(world)
-        self._crashes = Crashes(self._faults)
-        self._patience = Patience(FIRST_PATIENCE_NS[isinstance(world, Programs)])
-        self._work_ns = WORK_NS[isinstance(world, Programs)]
+        is_program = isinstance(world, Programs)
+        self._crashes = (
+            Crashes(self._faults) if is_program else ReferenceSteps(self._faults, self._saw)
+        )
+        self._patience = Patience(FIRST_PATIENCE_NS[is_program])
+        self._work_ns = WORK_NS[is_program]
         self._serve_everywhere: bool | None = None
         """Whether clients succeed at every node of a healthy cluster; None: not seen yet."""
         self._lost_ns = -1
@@ -118,7 +122,8 @@ class _Runner:
         if words and not words[0].isdecimal():
             arguments[0] = await self._faults.nodes_in(words[0])
             self._saw(f"{verb} {','.join(arguments[0][:1] if verb == 'lead' else arguments[0])}")
-        await getattr(self, verb.replace("-", "_"))(*arguments)
+        name = verb.replace("-", "_")
+        await getattr(self if hasattr(self, name) else self._crashes, name)(*arguments)
 
     def _saw(self, words: str, counted: str = "") -> None:
         self._done["seen"].append(f"{self._world.now_ns() / SECOND_NS:.2f} s: {words}")
@@ -297,6 +302,7 @@ class _Runner:
         await self._crashes.disarm()
         await self.restore(faults.members)
         await faults.undo()
+        await faults.follow_members()
         whole = [node for node in faults.members if node not in faults.damaged]
         if isinstance(self._world, Programs):
             self._done["not_ready"] = dict(await until_ready(self._world, whole))

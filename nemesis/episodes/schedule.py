@@ -7,7 +7,7 @@ run deals its openings from a shuffled deck, so that a short one has few repeats
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, TypeVar
 
 import msgspec
@@ -29,7 +29,7 @@ from nemesis.episodes.steps import EPISODE, VERBS
 from nemesis.package import Package, random_faults
 from nemesis.targets import shuffled
 
-__all__ = ["EPISODES", "Scope", "damage", "draw_episode", "episodes", "openings"]
+__all__ = ["EPISODES", "Author", "Scope", "Steps", "damage", "draw_episode", "episodes", "openings"]
 
 Item = TypeVar("Item")
 Steps = list[str]
@@ -60,11 +60,12 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
         return len(self.nodes) > 2
 
 
-class _Author:
+class Author:
     """Writes one episode."""
 
     def __init__(self, scope: Scope, random: RandomSource) -> None:
         self.scope, self._random = scope, random
+        self.arms = not {"arm", "arm-point"}.isdisjoint(scope.verbs)
 
     def pick(self, *choices: Item) -> Item:
         return choices[self._random.below(len(choices))]
@@ -81,6 +82,9 @@ class _Author:
 
     def seed(self) -> int:
         return self._random.below(_SEEDS)
+
+    def arm(self, role: str, how: str, phase: str) -> str:
+        return f"arm {role} {how} {phase} {self.seed()}"
 
     def moment(self, longest_ms: int = 256) -> str:
         """Return a sleep; each power of two is equally likely."""
@@ -154,7 +158,7 @@ class _Author:
     def crash_at_step(self) -> Steps:
         return [
             "await-writes 100",
-            f"arm {self.victims()} {self.stop()} {LOAD} {self.seed()}",
+            self.arm(self.victims(), self.stop(), LOAD),
             "await-crash",
         ]
 
@@ -189,9 +193,7 @@ class _Author:
             steps += self.pick(
                 [begin, self.moment(), f"{stop} touched"],
                 [begin, "await-maintenance", self.moment(), f"{stop} touched"],
-                *[[f"arm touched {stop} {name} {self.seed()}", begin, "await-crash"]]
-                * 2
-                * ("arm" in self.scope.verbs),
+                *[[self.arm("touched", stop, name), begin, "await-crash"]] * 2 * self.arms,
             )
             steps += ["await-calm", "await-writes 20"]
         return steps[:-2]
@@ -217,9 +219,9 @@ class _Author:
 
     def second_crash(self, *, certain: bool = False) -> Steps:
         """The nodes that were touched crash while they recover."""
-        if "arm" in self.scope.verbs and (certain or self._random.below(2)):
+        if self.arms and (certain or self._random.below(2)):
             return [
-                f"arm touched {self.stop()} {START} {self.seed()}",
+                self.arm("touched", self.stop(), START),
                 "restore touched",
                 "await-crash",
             ]
@@ -254,9 +256,11 @@ def openings(scope: Scope) -> list[str]:
     return [name for name, times in allowed.items() for _ in range(times)]
 
 
-def draw_episode(opening: str, scope: Scope, random: RandomSource) -> Steps:
+def draw_episode(
+    opening: str, scope: Scope, random: RandomSource, kind: type[Author] = Author
+) -> Steps:
     """Return the steps of an episode that begins with `opening`."""
-    author = _Author(scope, random)
+    author = kind(scope, random)
     write: Callable[[], Steps] = getattr(author, opening)
     steps = write()
     if opening == "damaged_files":
@@ -271,11 +275,15 @@ def draw_episode(opening: str, scope: Scope, random: RandomSource) -> Steps:
     return [*steps, "await-calm", *(author.made_leader("touched") if random.below(2) else [])]
 
 
+Draw = Callable[[str, Scope, RandomSource], Steps]
+
+
 class _Episodes(msgspec.Struct, frozen=True):
     """One episode after the other, until a node does not come back. `deck` has the openings that are left."""
 
     scope: Scope
     kinds: tuple[str, ...]
+    draw: Draw
     deck: tuple[str, ...] = ()
     ended: bool = False
 
@@ -286,7 +294,7 @@ class _Episodes(msgspec.Struct, frozen=True):
         if context.some_free_process() is None:
             return PENDING
         opening, *deck = self.deck or shuffled(context, self.kinds)
-        steps = draw_episode(opening, self.scope, context.random)
+        steps = self.draw(opening, self.scope, context.random)
         value = {"steps": steps, "order": shuffled(context, self.scope.nodes)}
         item = Operation(
             time_ns=context.time_ns, process=NEMESIS, type="info", f=EPISODE, value=value
@@ -300,15 +308,12 @@ class _Episodes(msgspec.Struct, frozen=True):
         return self
 
 
-def episodes(options: Mapping[str, Any]) -> Package:
-    """One episode after the other. The option ``scope`` says what they may do; the default is for the
-    reference cluster.
-    """
-    scope = options.get("scope") or Scope(nodes=tuple(options["nodes"]), maintenance=("snapshot",))
+def episodes(scope: Scope, deck: Sequence[str] = (), draw: Draw = draw_episode) -> Package:
+    """One episode after the other, by default with the openings that any program can have."""
     return Package(
         name=EPISODES,
         nemesis=EpisodeNemesis(),
-        generator=nemesis(_Episodes(scope, tuple(openings(scope)))),
+        generator=nemesis(_Episodes(scope, tuple(deck or openings(scope)), draw)),
         needs=frozenset(VERBS[verb].needs for verb in scope.verbs) - {""},
         outlasts=True,
     )
@@ -320,7 +325,7 @@ def last_episode(scope: Scope) -> Generatorish:
     """
 
     def draw_last(context: Context) -> Generatorish:
-        steps = [*_Author(scope, context.random).all_crash(), "await-calm"]
+        steps = [*Author(scope, context.random).all_crash(), "await-calm"]
         return {"f": EPISODE, "value": {"steps": steps, "order": shuffled(context, scope.nodes)}}
 
     return once(draw_last) if {"kill", "power"} & {*scope.verbs} else None

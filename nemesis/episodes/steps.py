@@ -6,6 +6,7 @@ name to `nemesis.episodes.runner`.
 
 from __future__ import annotations
 
+import fnmatch
 import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
@@ -13,12 +14,22 @@ from typing import Any, Final, get_args
 
 import msgspec
 
+from cluster.reference.node.crash_points import ALL_POINTS, FAILURE_POINTS
 from cluster.worlds.world import DiskOperation
 from harness.errors import UserMistake
 from nemesis.fault_arguments import check_word
 from nemesis.partition import GRUDGES
 
-__all__ = ["EPISODE", "ROLES", "VERBS", "check_steps", "needs_of", "with_fewer_steps"]
+__all__ = [
+    "CHANGES",
+    "EPISODE",
+    "ROLES",
+    "VERBS",
+    "check_steps",
+    "needs_of",
+    "points_matching",
+    "with_fewer_steps",
+]
 
 EPISODE: Final = "episode"
 """The operation of the nemesis."""
@@ -27,6 +38,9 @@ ROLES: Final = (
     "leader", "follower", "former-leader", "touched", "behind", "others", "minority", "majority", "all"
 )  # fmt: skip
 """See `nemesis.episodes.faults.Faults.nodes_in`."""
+
+CHANGES: Final = ("add", "promote", "remove", "leave", "replace")
+"""Changes of the reference cluster's members."""
 
 NUMBER_MAX: Final = 1_000_000_000
 
@@ -57,6 +71,10 @@ VERBS: Final = {
     "arm": Verb(("ROLE", "HOW", "NAME", "NUMBER"), "disk-ledger"),
     "arm-disk": Verb(("ROLE", "HOW", "WHEN", "OPERATION", "NAME", "NUMBER"), "disk-crashes"),
     "arm-log": Verb(("ROLE", "HOW", "PATTERN"), "logs"),
+    "arm-point": Verb(("ROLE", "HOW", "POINT", "NUMBER"), "crash-points"),
+    "change": Verb(("ROLE", "CHANGE"), "membership"),
+    "hand-over": Verb(("ROLE",), "membership"),
+    "damage-log": Verb(("ROLE", "NUMBER"), "disk-dump"),
     "await-crash": Verb(),
     "await-log": Verb(("ROLE", "PATTERN"), "logs"),
     "await-maintenance": Verb(),
@@ -67,6 +85,7 @@ VERBS: Final = {
 }
 
 _WORDS: Final[dict[str, Sequence[str]]] = {
+    "CHANGE": CHANGES,
     "SHAPE": tuple(GRUDGES),
     "HOW": ("kill", "power"),
     "WHEN": ("before", "after"),
@@ -99,11 +118,20 @@ def _check_argument(where: str, kind: str, word: str, nodes: Sequence[str]) -> N
         digits = word.removeprefix("-") if kind == "OFFSET" else word
         if not re.fullmatch(r"[0-9]{1,10}", digits) or int(digits) > NUMBER_MAX:
             raise UserMistake(f"{where} {word!r} is no whole number up to {NUMBER_MAX:,}")
+    elif kind == "POINT" and not points_matching(word):
+        raise UserMistake(
+            f"{where} {word!r} matches no crash point; docs/crash-points.md lists them"
+        )
     elif kind == "PATTERN":
         try:
             re.compile(word)
         except re.error as error:
             raise UserMistake(f"{where} {word!r} is no regular expression: {error}") from None
+
+
+def points_matching(pattern: str) -> list[str]:
+    """Return the reference cluster's points at which a node can crash that match a shell pattern."""
+    return [point for point in fnmatch.filter(ALL_POINTS, pattern) if point not in FAILURE_POINTS]
 
 
 def needs_of(steps: Sequence[str]) -> frozenset[str]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import islice
+
 import msgspec
 import pytest
 
@@ -18,12 +20,6 @@ from commands.cli.scenarios import USUAL
 from harness.scenario import Scenario
 
 pytestmark = pytest.mark.slow
-
-
-def searched(workload: str, seed: int, **more) -> dict:
-    """Return the results of one seed of the default search."""
-    scenario = Scenario(workload=workload, **USUAL["sim"], **more)
-    return simulate(fresh_attempt(scenario, seed, MIXED).scenario).results
 
 
 @pytest.mark.parametrize(
@@ -55,8 +51,13 @@ def test_a_group_that_only_reads_after_a_while_is_invalid(workload, groups):
 
 def test_a_cutover_that_was_refused_is_not_waited_for():
     """The leader refuses it during a transfer of leadership, which fails."""
-    assert searched("lifecycle", 146)["valid"] is True
-    assert searched("lifecycle", 146, bug="E-3")["checkers"]["availability"]["valid"] is False
+    options = {"profile": "storm", "interval_s": 0.1, "calm_s": 0.7, "loss_percent": 20}
+    size = {"nodes": 3, "concurrency": 5, "rate": 40.0, "time_limit_s": 3.0, "seed": 146}
+    correct = Scenario(workload="lifecycle", nemesis=["membership"], options=options, **size)
+    planted = msgspec.structs.replace(correct, bug="E-3")
+
+    assert simulate(correct).results["valid"] is True
+    assert simulate(planted).results["checkers"]["availability"]["valid"] is False
 
 
 def test_a_cutover_that_lost_its_place_in_the_log_is_not_waited_for():
@@ -75,11 +76,11 @@ def test_a_cutover_that_lost_its_place_in_the_log_is_not_waited_for():
     assert simulate_plan(plan, tape).results["valid"] is True
 
 
-@pytest.mark.parametrize(
-    ("workload", "seed"), [("lifecycle", 31000042), ("lifecycle", 31000087), ("lifecycle", 27)]
-)
-def test_a_seed_of_the_default_search_can_earn_a_pass(workload, seed):
-    """Its faults leave the workload what it needs, such as every member for a cutover."""
-    results = searched(workload, seed)
+def test_a_seed_with_an_old_copy_of_data_keys_can_earn_a_pass():
+    """Its faults leave the workload what it needs, which is every member for a cutover."""
+    usual = Scenario(workload="lifecycle", **USUAL["sim"])
+    drawn = (fresh_attempt(usual, seed, MIXED).scenario for seed in range(1000))
 
-    assert results["valid"] is True, results["evidence"]
+    for scenario in islice((one for one in drawn if one.options["profile"] == "old copies"), 3):
+        results = simulate(scenario).results
+        assert results["valid"] is True, results["evidence"]

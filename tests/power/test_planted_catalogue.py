@@ -16,15 +16,13 @@ from commands.campaign.run.simulation import simulate
 from commands.campaign.search.bug_score import scenario_of, score, search_bug
 from commands.cli.options import known
 from harness.checkers.raft.invariants import RaftInvariants
-from harness.scenario import check_names, check_values
+from harness.scenario import Scenario, check_names, check_values
 
 SCORED = {bug_id: bug for bug_id, bug in CATALOGUE.items() if bug.scenario is not None}
 
-MISSED = ("R-D2", "R-E1", "R-E2")
-"""Bugs that count as misses. The tests of Raft alone show that they are bugs."""
 LONG = ("R-C4",)
 """Bugs that need so many seeds that ``benchmarks/proofs`` searches for them. Crash schedules find them sooner."""
-FOUND = [bug_id for bug_id in SCORED if bug_id not in (*MISSED, *LONG)]
+FOUND = [bug_id for bug_id in SCORED if bug_id not in LONG]
 
 
 def test_the_catalogue_is_as_large_as_it_says():
@@ -67,8 +65,24 @@ def test_a_seeded_bug_is_found_by_a_seed_that_passes_without_it(bug_id):
 @pytest.mark.slow
 def test_a_bug_that_is_not_found_counts_in_the_score():
     """It is part of the total, and not of those found."""
-    bugs = [CATALOGUE[bug_id] for bug_id in MISSED]
+    bugs = [CATALOGUE[bug_id] for bug_id in ("R-D2", "R-E1", "R-E2")]
 
     result = score(bugs, budget_s=0.001, jobs=1, progress=lambda _bug: None)
 
     assert (result.total, result.found) == (3, 0)
+
+
+@pytest.mark.slow
+def test_a_bug_that_ruins_the_log_of_a_node_is_a_finding_and_no_error_of_the_search():
+    """A late append cuts an entry that is in a snapshot already."""
+    options = {"snapshot_threshold": 1, "log_entries_kept": 0, "duplication_percent": 100}
+    size = {
+        "nodes": 3,
+        "rate": 100.0,
+        "time_limit_s": 2.0,
+        "options": {**options, "delay_max_ms": 60},
+    }
+
+    results = simulate(Scenario(workload="set", nemesis=["none"], bug="R-P4", **size)).results
+
+    assert any("NotInLog" in found["what"] for found in results.checkers["errors"].evidence)

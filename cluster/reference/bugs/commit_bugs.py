@@ -12,7 +12,7 @@ import msgspec
 from cluster.reference.bugs.bug import BugScenario, bug_of
 from cluster.reference.raft.configuration import Configuration
 from cluster.reference.raft.core import Raft
-from cluster.reference.raft.messages import Entry, HardState
+from cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
 from cluster.reference.raft.progress import Progress
 from cluster.reference.raft.quorum import agreed_value, majority_value
 
@@ -93,6 +93,26 @@ class ChangesOverlap(Raft):
         return bool(self.configuration.outgoing)
 
 
+class TruncatedChangeStays(Raft):
+    """R-E7: a configuration stays in force after its entry was truncated (Raft thesis 4.1)."""
+
+    def _take_entries(self, entries: tuple[Entry, ...], sender: str) -> None:
+        before = self.log.configuration
+        super()._take_entries(entries, sender)
+        if self.log.configuration.index < before.index:
+            self.log.configuration = before
+
+
+class UncommittedChangeInSnapshot(Raft):
+    """R-E8: a snapshot records the configuration in force, not that of its index (Raft thesis 5.1)."""
+
+    def meta_at(self, index: int) -> SnapshotMeta:
+        now = self.configuration
+        return msgspec.structs.replace(
+            super().meta_at(index), voters=now.voters, outgoing=now.outgoing, learners=now.learners
+        )
+
+
 class LearnersCount(Raft):
     """R-E4: members without a vote count towards the quorum (redisraft #48)."""
 
@@ -127,6 +147,9 @@ class NewHalfDecides(Raft):
 
 _CHANGING: dict[str, Any] = {"interval_s": 0.1, "loss_percent": 20}
 _PACE = {"interval_s": 0.3}
+_EPISODES = BugScenario(
+    workload="set", nemesis=("episodes", "partition", "membership", "snapshot"), seeds=40
+)
 
 _LOST_NODE: tuple[dict[str, Any], ...] = tuple(
     {"f": f, "targets": ["n2"], "value": value, "when": {"kind": "at", "time_s": 1.0}}
@@ -170,7 +193,7 @@ BUGS = (
         shows="a follower with entries of an old leader, and an append that ends before them",
         caught_by=("raft", "errors", "set"),
         scenario=BugScenario(
-            workload="set", nemesis=("partition", "kill"), options=_PACE, seeds=60
+            workload="set", nemesis=("episodes", "partition"), options={"empty_probes": True}
         ),
         raft=CommitsOwnTail,
     ),
@@ -192,15 +215,29 @@ BUGS = (
         ChangesBeforeOwnCommit,
         shows="two leaders in turn that each change one voter, the first while it is cut off",
         caught_by=("raft", "errors", "set"),
-        scenario=BugScenario(workload="set", nemesis=("membership",), options=_CHANGING, seeds=120),
+        scenario=_EPISODES,
         raft=ChangesBeforeOwnCommit,
     ),
     bug_of(
         ChangesOverlap,
         shows="two changes of voters at once, while the leader is cut off from the old majority",
         caught_by=("raft", "errors", "set"),
-        scenario=BugScenario(workload="set", nemesis=("membership",), options=_CHANGING, seeds=120),
+        scenario=_EPISODES,
         raft=ChangesOverlap,
+    ),
+    bug_of(
+        TruncatedChangeStays,
+        shows="a leader that accepts a change while it is cut off",
+        caught_by=("raft",),
+        scenario=_EPISODES,
+        raft=TruncatedChangeStays,
+    ),
+    bug_of(
+        UncommittedChangeInSnapshot,
+        shows="a snapshot while a change is not applied",
+        caught_by=("raft",),
+        scenario=_EPISODES,
+        raft=UncommittedChangeInSnapshot,
     ),
     bug_of(
         LearnersCount,

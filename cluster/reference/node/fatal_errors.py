@@ -1,5 +1,5 @@
-"""Errors that end a node without a defect in its code: disks, ports, locks, damaged files, wrong
-configuration.
+"""Errors that end a node with a known cause: disks, ports, locks, damaged files, wrong configuration, and
+a state of Raft that cannot be.
 
 Worlds report these as one line and an exit code. Any other exception of a node is a defect and must
 stay visible.
@@ -16,7 +16,7 @@ from cluster.reference.encryption.errors import (
 )
 from cluster.reference.machine.snapshot_stream import SnapshotError
 from cluster.reference.node.peers import WrongDisk
-from cluster.reference.raft.errors import RaftInvariantBroken
+from cluster.reference.raft.errors import NotInLog, RaftInvariantBroken, RaftMisused
 from cluster.reference.storage.snapshot_files import SnapshotUnusable
 from cluster.reference.storage.state_store import StoreFailed, StoreRefused
 from cluster.reference.storage.wal import LogDamaged, LogFailed
@@ -29,8 +29,10 @@ REFUSALS: tuple[type[Exception], ...] = (
     InsecureKekFile,
     LogDamaged,
     LogFailed,
+    NotInLog,
     OSError,
     RaftInvariantBroken,
+    RaftMisused,
     SnapshotError,
     SnapshotUnusable,
     StoreFailed,

@@ -175,6 +175,9 @@ def _raft_config(config: NodeConfig) -> RaftConfig:
         voters=config.peers,
         election_timeout_ns=config.election_timeout_ns,
         heartbeat_interval_ns=config.heartbeat_interval_ns,
+        empty_probes=config.empty_probes,
+        append_bytes_max=config.append_bytes_max,
+        snapshot_chunk_bytes=config.snapshot_chunk_bytes,
     )
 
 

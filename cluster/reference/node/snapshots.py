@@ -71,6 +71,7 @@ def take_snapshot(replica: GroupState) -> Generator[None, None, None]:
                 size_bytes=len(stream),
                 state_hash=state_hash,
                 durable_applied=_durable_applied(machine.store),
+                members=(meta.voters, meta.outgoing, meta.learners),
             )
         )
     raft.compact(max(index - replica.config.log_entries_kept, raft.first_index - 1))

@@ -26,6 +26,8 @@ class RaftConfig(msgspec.Struct, frozen=True, kw_only=True):
     heartbeat_interval_ns: int
     append_bytes_max: int = 256 * 1024
     """Limit for the entry data in one append; a larger entry is sent in an append of its own."""
+    empty_probes: bool = False
+    """Whether appends carry no entries until the follower's log is known to match (thesis 3.5)."""
     appends_in_flight_max: int = 16
     """Limit for the unacknowledged appends to one follower."""
     proposals_in_flight_max: int = 4096

@@ -46,7 +46,8 @@ class Replication(Peer):
             if previous_term == NO_TERM:
                 self._start_snapshot(progress)
                 return
-            entries = log.take(first, log.last_index, self.config.append_bytes_max)
+            last = first - 1 if self.config.empty_probes and not sending_ahead else log.last_index
+            entries = log.take(first, last, self.config.append_bytes_max)
             self._send_now(
                 Append(
                     self.id,

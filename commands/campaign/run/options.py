@@ -21,6 +21,7 @@ COUNT_MAX = 2**31 - 1
 MILLISECONDS_MAX = 3_600_000
 
 Count = Annotated[int, msgspec.Meta(ge=0, le=COUNT_MAX)]
+Bytes = Annotated[int, msgspec.Meta(ge=1, le=2**20)]
 Milliseconds = Annotated[int, msgspec.Meta(ge=1, le=MILLISECONDS_MAX)]
 
 
@@ -34,6 +35,9 @@ CLUSTER_OPTIONS: dict[str, Any] = {
     "delay_max_ms": Milliseconds,
     "election_timeout_ms": Milliseconds,
     "heartbeat_ms": Milliseconds,
+    "append_bytes_max": Bytes,
+    "snapshot_chunk_bytes": Bytes,
+    "empty_probes": bool,
     "forward_writes": bool,
     "mvcc": bool,
     "clock_lease_ms": Milliseconds,

@@ -39,8 +39,10 @@ from harness.runner.client import NO_CLIENT
 from harness.runner.test import Workload, triggers_of
 from harness.scenario import PROFILE, REFERENCE, Scenario
 from nemesis.aim import aimed
-from nemesis.catalogue import NEMESES, strikes_of
+from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES, strikes_of
 from nemesis.catch_up import CatchUpNemesis
+from nemesis.episodes.reference_schedule import MADE_OF
+from nemesis.episodes.schedule import EPISODES
 from nemesis.last_write import LastWriteNemesis
 from nemesis.membership import SPARES, MembershipNemesis
 from nemesis.package import Package
@@ -75,7 +77,8 @@ INTERVALS_S = (0.3, 0.7, 1.5, 3.0)
 """Seconds between the faults of one nemesis; drawn for each where a scenario names several."""
 FREQUENT_S = 0.2
 """With less time between faults, those that a search drew need none before the random schedule."""
-_CLUSTER = ("nodes", "groups", "mvcc")
+_REPLICATION = ("append_bytes_max", "snapshot_chunk_bytes", "empty_probes")
+_CLUSTER = ("nodes", "groups", "mvcc", "version_retention_ms")
 """What nemeses know of the cluster."""
 
 
@@ -104,8 +107,11 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
     about = {name: options.get(name) for name in _CLUSTER} | {"opcode": entry.opcode, **given}
     named = named_nemeses(scenario, about)
     asked = [name for name in scenario.nemesis if name in NEMESES]
+    if EPISODES in named:
+        about["made_of"] = _made_of(scenario, named, asked)
+        named = asked = [EPISODES]
     names = _swarm(tape.stream("swarm"), named, asked) if named else _enabled(draw, entry.nemeses)
-    spares = _spares(scenario, names)
+    spares = _spares(scenario, about.get("made_of") or names)
     all_nodes = (*nodes, *spares)
     intervals_s: dict[str, float] = {}
     if scenario.faults:
@@ -124,7 +130,7 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
         faults,
         nodes=all_nodes,
         strikes={} if PROFILE in given else {name: strikes_of(name, about) for name in asked},
-        clocks=WallClocks(jump_needed=not intervals_s),
+        clocks=WallClocks(jump_needed=not intervals_s and EPISODES not in names),
         listed=listed,
         after_healing=[{"f": CATCH_UP}] if settles else [],
         ending={"f": LAST_WRITE} if settles else None,
@@ -206,6 +212,21 @@ def _swarm(draw: Stream, named: list[str], asked: Collection[str]) -> list[str]:
     return enabled or [named[draw.below(len(named))]]
 
 
+def _made_of(scenario: Scenario, named: list[str], asked: list[str]) -> list[str]:
+    """Return the nemeses whose faults episodes have: those `named` beside them, or else the usual ones.
+    Raises UserMistake.
+    """
+    for name in asked:
+        if name not in (EPISODES, *MADE_OF):
+            raise UserMistake(
+                f"nemesis {name}: episodes cannot be made of it; they can of: {', '.join(MADE_OF)}"
+            )
+    usual = [name for name in MADE_OF if name not in NEED_NOT_SURVIVE]
+    if not scenario.simulated:
+        usual = [*WORKLOADS[scenario.workload].nemeses]
+    return [name for name in named if name in MADE_OF] or usual
+
+
 def _intervals(draw: Stream, names: list[str], given: Mapping[str, Any]) -> dict[str, float]:
     """Draw the seconds between faults for each of several named nemeses, unless the scenario has
     `interval_s`.
@@ -220,7 +241,8 @@ def _spares(scenario: Scenario, names: Collection[str]) -> tuple[str, ...]:
     changes the membership.
     """
     asked = {entry.f for entry in scenario.faults}
-    changes = asked & MembershipNemesis.fs if asked else "membership" in names
+    in_steps = any("'change " in str(entry.value.get("steps")) for entry in scenario.faults)
+    changes = in_steps or asked & MembershipNemesis.fs if asked else "membership" in names
     count = scenario.options.get("spares", SPARES if changes else 0)
     return node_names(scenario.nodes + count)[scenario.nodes :]
 
@@ -272,6 +294,7 @@ def _node_config(
         clock_lease_ns=options.get("clock_lease_ms", 10_000) * _MS,
         version_retention_ns=options.get("version_retention_ms", 0) * _MS,
         encryption=WORKLOADS[scenario.workload].encryption,
+        **{name: options[name] for name in _REPLICATION if name in options},
     )
 
 

@@ -86,7 +86,7 @@ def search_bug(bug_id: str, budget_s: float | None) -> BugScore:
 def search_blind(
     bug_id: str, budget_s: float | None, size: Mapping[str, Any] = MappingProxyType({})
 ) -> BugScore:
-    """Run a mixed search of the bug's workload, with runs of the default `size`, until one of the
+    """Run a mixed search of the bug's workload, with the `size` and first seed given, until one of the
     right checkers finds the bug, or `BLIND_SEEDS` or `budget_s` seconds of CPU are used up.
     """
     bug = get(bug_id)
@@ -107,10 +107,12 @@ def _search(
         if budget_s is not None and time.process_time() - began_s >= budget_s:
             raise OutOfTime
 
-    seed = 0
-    for seed in range(seeds):
+    number = seed = 0
+    for number in range(seeds):
+        attempt = Attempt(number, scenario(number))
+        seed = attempt.scenario.seed
         try:
-            results = finish(Attempt(seed, scenario(seed)), interrupt).results
+            results = finish(attempt, interrupt).results
         except OutOfTime:
             break
         judged = results.checkers
@@ -123,7 +125,7 @@ def _search(
             return BugScore(
                 id=bug.id,
                 found=True,
-                seeds=seed + 1,
+                seeds=number + 1,
                 seed=seed,
                 cpu_s=spent_s,
                 checkers=caught_by,
@@ -132,7 +134,7 @@ def _search(
         if budget_s is not None and spent_s >= budget_s:
             break
     spent_s = time.process_time() - began_s
-    return BugScore(id=bug.id, found=False, seeds=seed + 1, seed=seed, cpu_s=spent_s)
+    return BugScore(id=bug.id, found=False, seeds=number + 1, seed=seed, cpu_s=spent_s)
 
 
 def score(

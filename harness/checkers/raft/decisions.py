@@ -27,7 +27,7 @@ from cluster.trace import (
 )
 from harness.checkers.raft.memberships import Members
 
-__all__ = ["DecisionRules"]
+__all__ = ["DecisionRules", "Report"]
 
 Report = Callable[[str, str, Event], None]
 """Takes the rule, what was wrong, and the event."""

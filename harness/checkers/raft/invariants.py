@@ -11,7 +11,7 @@ append, comparing the last entry is enough to compare the whole path.
   different nodes in causal order.
 * The commit index of a node never decreases within one incarnation.
 * Votes, elections, commits and reads follow the rules in `decisions`, applying those in
-  `apply_order`.
+  `apply_order`, and members those in `configurations`.
 * What a node reported as durable (its term, its committed entries) survives a restart.
 
 A node may crash after a write and before reporting it, so a missing event is no violation.
@@ -49,7 +49,8 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, LastCrash, finding
 from harness.checkers.raft.apply_order import ApplyOrder
 from harness.checkers.raft.committed_log import UNKNOWN, Conflict, GroupLog, Peer
-from harness.checkers.raft.decisions import DecisionRules
+from harness.checkers.raft.configurations import ConfigurationRules
+from harness.checkers.raft.decisions import DecisionRules, Report
 from harness.checkers.raft.memberships import Members, members_of
 from harness.checkers.raft.replica_state import is_file_damage
 
@@ -81,18 +82,32 @@ class _Member(Peer):
 class _Group:
     """One raft group."""
 
-    __slots__ = ("applied", "commit_by_term", "leaders", "log", "members", "order", "rules")
+    __slots__ = (
+        "applied",
+        "changes",
+        "commit_by_term",
+        "leaders",
+        "log",
+        "members",
+        "order",
+        "rules",
+    )
 
-    def __init__(self, rules: DecisionRules, order: ApplyOrder) -> None:
-        self.rules = rules
-        self.order = order
+    def __init__(self, report: Report) -> None:
+        self.rules = DecisionRules(report)
+        self.order = ApplyOrder(report)
         self.log = GroupLog()
+        self.changes = ConfigurationRules(self.log, report)
         self.members: dict[str, _Member] = {}
         self.leaders: dict[int, str] = {}
         self.applied: dict[int, int] = {}
         """Index -> digest of the first entry that was applied there."""
         self.commit_by_term: dict[int, int] = {}
         """Term -> the highest index that was first committed in it."""
+
+    def holders(self, index: int, term: int) -> list[str]:
+        """Return the nodes that have an entry on disk."""
+        return [name for name, member in self.members.items() if member.holds(index, term)]
 
 
 class RaftInvariants:
@@ -165,9 +180,7 @@ class RaftInvariants:
     def _find(self, event: Event) -> tuple[_Group, _Member]:
         group = self._groups.get(event.group)
         if group is None:
-            group = self._groups[event.group] = _Group(
-                DecisionRules(self._violation), ApplyOrder(self._violation)
-            )
+            group = self._groups[event.group] = _Group(self._violation)
         member = group.members.get(event.node)
         if member is None:
             member = group.members[event.node] = _Member()
@@ -189,6 +202,10 @@ class RaftInvariants:
             member.durable_last = first - 1
         if conflict is not None:
             self._conflict(conflict, event)
+        elif member.configurations:
+            group.changes.appended(event, member.configurations[-1])
+            if member.role == "leader":
+                group.changes.proposed(event, group.holders)
 
     def _committed(self, event: Committed) -> None:
         group, member = self._find(event)
@@ -226,7 +243,7 @@ class RaftInvariants:
                     missing -= 1
                     if not missing:
                         return
-        holders = [name for name, member in members.items() if member.holds(index, term)]
+        holders = group.holders(index, term)
         for position in range(len(configurations) - 1, -1, -1):
             if configurations[position].has(holders):
                 return
@@ -240,7 +257,9 @@ class RaftInvariants:
             self._violation("commit by quorum", what, event)
 
     def _snapshot_taken(self, event: SnapshotTaken) -> None:
-        self._find(event)[0].order.snapshot(event)
+        group, _ = self._find(event)
+        group.order.snapshot(event)
+        group.changes.snapshot(event)
 
     def _voted(self, event: VoteDecided) -> None:
         self._find(event)[0].rules.voted(event)
@@ -259,7 +278,9 @@ class RaftInvariants:
     def _reconfigured(self, event: Reconfigured) -> None:
         if event.applied:
             return
-        _, member = self._find(event)
+        group, member = self._find(event)
+        if event.voters and not event.index:
+            group.changes.first = group.changes.first or members_of(event)
         known = member.configurations
         while known and known[-1].index >= event.index:
             known.pop()

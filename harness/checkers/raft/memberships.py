@@ -26,6 +26,12 @@ class Members(msgspec.Struct, frozen=True):
     outgoing: tuple[str, ...] = ()
     learners: tuple[str, ...] = ()
 
+    @property
+    def words(self) -> str:
+        """The members by role, for findings."""
+        roles = (("", self.voters), ("before: ", self.outgoing), ("learning: ", self.learners))
+        return f"({'; '.join(role + ', '.join(names) for role, names in roles if names)})"
+
     def has(self, names: Collection[str]) -> bool:
         """Return whether `names` contain a majority of the voters and, if there are any, of the
         outgoing ones.

@@ -17,6 +17,7 @@ from typing import Any
 from cluster.trace import Applied, Event, HitPoint, Installed, SnapshotTaken, Started
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, LastCrash, finding
+from harness.checkers.raft.memberships import members_at
 from harness.checkers.raft.replica_state import ROW_CORRUPT
 
 __all__ = ["Agreement"]
@@ -55,7 +56,7 @@ class Agreement:
         facts = {"hashes_compared": applied + snapshots, "snapshot_hashes_compared": snapshots}
         if evidence:
             return Verdict(valid=False, facts=facts, evidence=evidence[:EVIDENCE_MAX])
-        if not applied and len(run.nodes) > 1:
+        if not applied and len(members_at(run.trace, 0, 0, run.nodes).voters) > 1:
             what = "no two replicas reported their state at the same applied index"
             evidence = [finding(self.name, "stimulus", what)]
             return Verdict(valid="unknown", facts=facts, evidence=evidence)

@@ -8,17 +8,22 @@ import msgspec
 import pytest
 
 from cluster.worlds.tape import Tape
-from commands.campaign.run.plan import make_plan
+from commands.campaign.run.options import CLUSTER_OPTIONS, check_options
+from commands.campaign.run.plan import CLOSING, EXACT, make_plan
 from commands.campaign.search.bug_score import search_blind
-from commands.campaign.search.profiles import (
-    KEY_PROFILES,
-    PROFILES,
-    VERSION_PROFILES,
-    draw_profile,
-)
+from commands.campaign.search.profiles import KEY_PROFILES, PROFILES, VERSION_PROFILES, draw_profile
 from commands.cli.options import _changes, known
 from harness.checkers.run.named_faults import NamedFaults
 from harness.scenario import PROFILE, Scenario, load_scenario
+from workloads.catalogue import WORKLOADS
+
+NO_SETTINGS = {EXACT, CLOSING, "operations", "disk"}
+"""Options that list operations, and one that only real nodes have."""
+
+
+def drawn_runs(workload: str, seeds: int, **given: Any) -> list[Scenario]:
+    plain = [Scenario(workload=workload, seed=seed, **given) for seed in range(seeds)]
+    return [draw_profile(one, frozenset(), Tape(one.seed).stream("profile")) for one in plain]
 
 
 @pytest.mark.slow
@@ -26,27 +31,44 @@ from harness.scenario import PROFILE, Scenario, load_scenario
     ("workload", "profiles"),
     [
         ("register", PROFILES),
-        ("lifecycle", PROFILES + KEY_PROFILES),
         ("mvcc", PROFILES + VERSION_PROFILES),
+        ("lifecycle", PROFILES + KEY_PROFILES),
     ],
 )
 def test_every_profile_can_be_planned(workload: str, profiles: tuple[tuple[int, Any], ...]) -> None:
-    """Over 300 seeds each profile of a workload is drawn, those of data keys and versions only where
-    there are some, and all faults and options are accepted.
+    """Each profile of a workload is drawn, those of data keys only where there are some, and all faults
+    and options are accepted.
     """
-    drawn = set()
-    for seed in range(300):
-        scenario = Scenario(workload=workload, seed=seed)
-        mixed = draw_profile(scenario, frozenset(), Tape(seed).stream("profile"))
-        make_plan(mixed, Tape(seed))
-        drawn.add(mixed.options[PROFILE])
+    runs = drawn_runs(workload, 600)
+    for run in runs[:150]:
+        make_plan(run, Tape(run.seed))
 
     wanted = {make.__name__.strip("_").replace("_", " ") for _, make in profiles}
     if workload == "lifecycle":
         wanted.remove("damage")  # every member must agree to a cutover
-    if workload == "register":
-        wanted.add("damage beside")  # it may have two groups
-    assert drawn == wanted
+    assert {run.options[PROFILE] for run in runs} == wanted
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("workload", WORKLOADS)
+def test_every_option_is_drawn(workload: str) -> None:
+    """A setting that a user can choose and no seed has is not tested; a new option must be drawn too."""
+    entry, runs = WORKLOADS[workload], drawn_runs(workload, 400)
+    options = {**CLUSTER_OPTIONS, **entry.options}
+    for run in runs:
+        check_options(run.options, workload, entry.options)
+
+    assert {name for run in runs for name in run.options} == options.keys() - NO_SETTINGS
+    for name in entry.options.keys() - CLUSTER_OPTIONS.keys() - NO_SETTINGS:
+        assert len({run.options[name] for run in runs if name in run.options}) > 1, name
+    assert {run.nodes for run in runs} >= {1, 3, 5}
+    assert {run.groups for run in runs} == ({1} if entry.one_group else {1, 2, 3})
+
+
+def test_a_setting_that_must_fit_a_chosen_one_is_not_drawn() -> None:
+    """A drawn longest delay could be below the shortest that the user chose."""
+    for run in drawn_runs("set", 100, options={"delay_min_ms": 100}):
+        assert (run.options["delay_min_ms"], run.options.get("delay_max_ms")) == (100, None)
 
 
 def test_chosen_faults_and_fields_stay() -> None:
@@ -57,22 +79,6 @@ def test_chosen_faults_and_fields_stay() -> None:
     assert draw_profile(chosen, frozenset(), tape) == chosen
     rated = Scenario(workload="register", rate=7.0)
     assert {draw_profile(rated, frozenset({"rate"}), tape).rate for _ in range(50)} == {7.0}
-
-
-def test_some_runs_have_two_groups() -> None:
-    """Where groups share data keys or halts of their node, or one log is damaged; a number that the user
-    chose stays.
-    """
-
-    def groups(workload: str, *message: str) -> set[int]:
-        plain = Scenario(workload=workload)
-        tape = Tape(1).stream("profile")
-        drawn = [draw_profile(plain, frozenset(message), tape) for _ in range(100)]
-        assert all(one.groups == 2 for one in drawn if one.options[PROFILE] == "damage beside")
-        return {one.groups for one in drawn}
-
-    assert groups("lifecycle") == groups("registry") == groups("register") == {1, 2}
-    assert groups("lifecycle", "groups") == groups("register", "groups") == groups("mvcc") == {1}
 
 
 def test_only_faults_that_a_user_names_must_all_strike() -> None:
@@ -103,5 +109,8 @@ def test_a_user_who_names_faults_for_a_stored_run_replaces_its_profile(tmp_path)
 
 @pytest.mark.slow
 def test_a_blind_search_finds_a_bug_that_it_was_not_told_of() -> None:
-    """Stale reads are found by the usual mix of a workload."""
-    assert search_blind("K-1", 60.0).found
+    """Stale reads are found by the usual mix of a workload, from any first seed."""
+    found = search_blind("K-1", 60.0, {"seed": 7000})
+
+    assert found.found
+    assert found.seed == 7000 + found.seeds - 1

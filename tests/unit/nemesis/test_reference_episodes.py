@@ -1,0 +1,85 @@
+"""Episodes of the reference cluster: changes of members, named crash points, and what they are made of."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from cluster.trace import HitPoint, Reconfigured, Truncated
+from cluster.worlds.tape import Tape
+from commands.campaign.run.plan import make_plan
+from commands.campaign.run.simulation import simulate
+from harness.errors import UserMistake
+from harness.scenario import At, FaultEntry, Scenario
+from nemesis.episodes.steps import check_steps
+
+pytestmark = pytest.mark.slow
+
+CUT_OFF = ("cut leader", "change touched remove", "await-leader", "await-writes 3", "await-calm")
+
+
+def run(*steps: str, **more: Any) -> tuple[Any, list[str]]:
+    """Return a simulated run with one episode, and what the episode saw."""
+    fault = FaultEntry(f="episode", when=At(time_s=1.0), value={"steps": [*steps]})
+    options = {"loss_percent": 0, "snapshot_threshold": 0}
+    size = {"nodes": 3, "rate": 30.0, "time_limit_s": 1.1, "options": options}
+    finished = simulate(Scenario(workload="set", faults=[fault], **size, **more))
+    done = [one for one in finished.history if one.f == "episode"][-1]
+    assert not done.error
+    return finished, [line.partition(" s: ")[2] for line in done.value["seen"]]
+
+
+def test_a_change_that_a_cut_off_leader_accepted_is_truncated_and_the_node_leads_again() -> None:
+    """The correct cluster forgets the change; one that keeps it is found by its log."""
+    finished, seen = run(*CUT_OFF, "lead touched")
+    node = seen[0].split()[1]
+    own = [event for event in finished.trace if event.node == node]
+    voters = [len(event.voters) for event in own if type(event) is Reconfigured]
+
+    assert finished.results.valid is True
+    assert voters[:3] == [3, 2, 3]
+    assert any(type(event) is Truncated for event in own)
+    assert finished.results.facts["episodes"]["made to lead"] == 1
+    finding = run(*CUT_OFF, bug="R-E7")[0].results.checkers["raft"].evidence[0]
+    assert (finding["invariant"], finding["node"]) == ("members follow from the log", node)
+
+
+def test_a_spare_joins_and_the_leader_leaves() -> None:
+    """Roles follow the members."""
+    finished, seen = run(
+        "change leader add", "await-writes 5", "change leader promote", "await-writes 5",
+        "change leader leave", "await-calm", "pause all",
+    )  # fmt: skip
+    left = next(line.split()[0] for line in seen if " removes " in line)
+
+    assert finished.results.valid is True
+    assert {*seen[-1].split()[1].split(",")} == {"n1", "n2", "n3", "n4"} - {left}
+
+
+def test_a_node_crashes_at_the_first_of_the_points_that_match() -> None:
+    """A pattern that matches none is refused before the run."""
+    finished, seen = run("arm-point follower power wal.after_* 1", "await-crash")
+    hits = [(event.point, event.action) for event in finished.trace if type(event) is HitPoint]
+
+    assert hits == [("wal.after_write_before_fsync", "power")]
+    assert seen[-1].endswith("crashed at the point wal.after_*")
+    with pytest.raises(UserMistake, match="matches no crash point"):
+        check_steps({"steps": ["arm-point all kill wall.* 1"]}, ["n1"])
+
+
+def test_episodes_have_only_the_faults_that_are_named_beside_them() -> None:
+    """A nemesis that they cannot be made of is refused."""
+    verbs = set()
+    for seed in range(4):
+        named = Scenario(workload="set", nemesis=["episodes", "pause"], seed=seed, time_limit_s=2.0)
+        for one in simulate(named).history:
+            verbs |= (
+                {step.split()[0] for step in one.value["steps"]} if one.f == "episode" else set()
+            )
+
+    assert {verb for verb in verbs if not verb.startswith("await")} - {"restore", "sleep"} == {
+        "pause"
+    }
+    with pytest.raises(UserMistake, match="nemesis disk: episodes cannot be made of it"):
+        make_plan(Scenario(workload="set", nemesis=["episodes", "disk"]), Tape(0))
