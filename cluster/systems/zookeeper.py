@@ -25,7 +25,7 @@ clientPortAddress={address}
 clientPort={port}
 admin.enableServer=false
 """
-_CLASSES = "/etc/zookeeper/conf:/usr/share/java/zookeeper.jar"
+_CLASSES = "/etc/zookeeper/conf:/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
 _ELEMENTS = "/elements"
 
 logging.getLogger("kazoo").addHandler(logging.NullHandler())
@@ -59,8 +59,7 @@ class ZooKeeper(Shipped):
         java = "java -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1"
         settings = {
             "zookeeper.forceSync": self.options["forceSync"],
-            "zookeeper.root.logger": "INFO,CONSOLE",
-            "zookeeper.log.dir": node.folder,
+            "org.slf4j.simpleLogger.defaultLogLevel": "warn",
         }
         settings |= {f"zookeeper.{name}": self.options.get(name) for name in ZooKeeper.draws}
         defined = [f"-D{name}={value}" for name, value in settings.items() if value]

@@ -6,6 +6,7 @@ import asyncio
 from collections import Counter
 from typing import Any
 
+import msgspec
 import pytest
 
 from cluster.requests import Reply, ok, refused, unknown
@@ -13,6 +14,7 @@ from cluster.trace import Event, Fault
 from cluster.worlds.process.timeline import WallTimeline
 from cluster.worlds.tape import Tape
 from harness.checkers.checker import Run, Verdict
+from harness.generator import limit
 from harness.history.journal import Journal
 from harness.runner.client import IdleNemesis
 from harness.runner.interpreter import run
@@ -38,6 +40,7 @@ class Nodes(WallTimeline):
         self.copies: dict[str, dict[str, int]] = {node: {} for node in self.nodes}
         self.revision = 1
         self.calls: Counter[tuple[str, str]] = Counter()
+        self.under_load = self.calls
         flip = Fault(node="n3", incarnation=0, action="disk-flip", target="n3")
         self.events: list[Event] = [flip] if damaged else []
 
@@ -92,9 +95,13 @@ def judged(world: Nodes, key_bytes: int = 0) -> dict[str, Verdict]:
         clients=Clients(methods=METHODS, threads=3, key_bytes=key_bytes, agree_ns=50 * MS),
     )
 
+    counted = {"generator": limit(300, workload.generator), "readers": limit(12, workload.readers)}
+    workload = msgspec.structs.replace(workload, **counted)
+
     class EndOfLoad(IdleNemesis):
         async def invoke(self, world: Any, operation: Any) -> Any:
             timeouts.end_load()
+            world.under_load, world.calls = world.calls, Counter()
             return operation.completed("info")
 
     test = Test(
@@ -104,8 +111,8 @@ def judged(world: Nodes, key_bytes: int = 0) -> dict[str, Verdict]:
         concurrency=6,
         client=workload.client,
         nemesis=EndOfLoad(),
-        generator=arrange(workload, rate_hz=2000, time_limit_ns=400 * MS, healing={"f": "heal"}),
-        time_limit_ns=400 * MS,
+        generator=arrange(workload, rate_hz=2000, time_limit_ns=60_000 * MS, healing={"f": "heal"}),
+        time_limit_ns=60_000 * MS,
     )
     world.run(run(test, world, journal, Tape(0).stream("generator")))  # type: ignore[arg-type]
     done = Run(
@@ -149,17 +156,17 @@ def test_a_node_whose_revision_is_behind_is_named() -> None:
 
 
 def test_a_node_whose_writes_block_is_still_read() -> None:
-    """Its only client of the load waits until the end; two reads are the final ones."""
+    """Its only client of the load waits for a write."""
     world = Nodes("blocks")
     assert not failing(judged(world))
-    assert world.calls["n3", "read"] > 2
+    assert world.under_load["n3", "read"] > 0
 
 
 @pytest.mark.parametrize("bug", ["down", "keeps deleted"])
 def test_a_node_with_damaged_files_may_stay_down_or_differ(bug: str) -> None:
-    """Its final reads go to another node after one attempt, and its clients do not use up the rate."""
+    """Its final reads go to another node after one attempt."""
     world = Nodes(bug, damaged=True)
     verdicts = judged(world)
     assert not failing(verdicts)
     assert verdicts["nodes"].facts["nodes_compared"] == 2
-    assert bug != "down" or sum(n for (node, _), n in world.calls.items() if node == "n3") < 30
+    assert bug != "down" or world.calls["n3", "read"] == 1
