@@ -45,6 +45,7 @@ __all__ = ["command_of", "prepare", "run_seed", "run_seeds", "store_finished"]
 _SHOWN = (
     "valid", "workload", "world", "seeds", "seeds_unknown", "seeds_not_valid", "causes", "seed",
     "fingerprint", "wall_s", "interrupted", "checkers", "command", "run", "report",
+    "system", "system_options", "program", "promise", "promise_source", "disk_rule",
 )  # fmt: skip
 """Parts of `_summary` that the summary of a simulated search has."""
 
@@ -216,7 +217,7 @@ def _summed_summary(scenario: Scenario, found: Search, folder: RunFolder) -> Sum
         for fact, least in subject_of(scenario.system).needed_facts(scenario, seeds).items()
         if fact_total(found.facts.get(fact, 0)) < least
     ]
-    summary = Summary.of({name: shown[name] for name in _SHOWN}).replace(
+    summary = Summary.of({name: shown[name] for name in _SHOWN if name in shown}).replace(
         valid="unknown" if missing and found.valid is True else found.valid,
         cells=dict(Counter(str(cell[0]) for cell in found.cells)),
         ways=dict(Counter(brief.how for brief in found.briefs)),
