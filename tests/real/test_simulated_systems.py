@@ -63,7 +63,7 @@ def test_a_replay_names_a_program_that_has_changed(copied, reprise) -> None:
     """It compares verdicts then, and does not call the simulator faulty."""
     run = open_run(copied)
     results = run.read_results()
-    [program] = [name for name in results.environment if name == "redis-server"]
+    [program] = [name for name in results.environment if name == "program redis-server"]
     run.write_results(
         results.replace(fingerprint="0", environment=results.environment | {program: "older"})
     )

@@ -19,6 +19,8 @@ _CALL_NS = 2000
 """How long a system call takes."""
 _PREEMPTION = 1 / 64
 """The chance that others run before a call."""
+_LAG_CHANCE, _LAG_MAX_NS = 1 / 8, 30 * MILLISECOND_NS
+"""Computing takes no time here. In its place a preempted thread lags now and then, and a forked one always."""
 _STREAK_MAX = 5000
 _REST_NS = 5 * MILLISECOND_NS
 """A thread that has made so many calls without waiting rests when it is preempted: a busy loop would
@@ -68,6 +70,8 @@ class Scheduler:
             return True
         thread.release()
         rest_ns = _REST_NS if thread.streak > _STREAK_MAX else 0
+        if self._draw() < _LAG_CHANCE:
+            rest_ns += int(self._draw() * _LAG_MAX_NS)
         if 0 < percent < 100:
             rest_ns += _REST_NS * (100 - percent) // percent
         self.park(thread, thread.began_ns + rest_ns)
@@ -92,9 +96,10 @@ class Scheduler:
         self.park(thread, self.clock[NOW] + duration_ns)
         thread.again, thread.suspended = again, True
 
-    def add(self, thread: Thread) -> None:
-        """Let a new thread run when it is drawn."""
-        self._ready.append(thread)
+    def add(self, thread: Thread, *, lags: bool) -> None:
+        """Let a new thread run when it is drawn, or if it `lags`, a drawn time later."""
+        self.park(thread, self.clock[NOW] + (int(self._draw() * _LAG_MAX_NS) if lags else 0))
+        thread.again = False
 
     def remove(self, thread: Thread) -> None:
         """Forget a thread that has ended."""

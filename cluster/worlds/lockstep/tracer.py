@@ -162,9 +162,9 @@ class Tracer:
         elif status >> 8 != signal.SIGSEGV or not self._page.answer_instruction(thread):
             thread.signal = status >> 8
 
-    def _new_thread(self, tid: int, process: Process) -> Thread:
+    def _new_thread(self, tid: int, process: Process, *, lags: bool = False) -> Thread:
         thread = self._threads[tid] = Thread(tid, process)
-        self._scheduler.add(thread)
+        self._scheduler.add(thread, lags=lags)
         return thread
 
     def _cloned(self, parent: Thread, *, suspends: bool) -> None:
@@ -182,7 +182,8 @@ class Tracer:
             process = Process(tid, process.program)
             process.signal_descriptor = parent.process.signal_descriptor
             process.signals_read = parent.process.signals_read
-        self._new_thread(tid, process).clears = clears if flags & _CLEARS else 0
+        child = self._new_thread(tid, process, lags=not flags & _THREAD and not suspends)
+        child.clears = clears if flags & _CLEARS else 0
         if suspends:
             self._scheduler.park(parent, NEVER)
             parent.again, parent.suspended, process.suspends = False, True, parent

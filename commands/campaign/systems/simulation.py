@@ -181,7 +181,7 @@ def _environment(scenario: Scenario, ending: Ending) -> dict[str, str]:
     for path in sorted(map(Path, ending.executed)):
         with suppress(OSError, ValueError):
             if path.is_absolute() and path.is_file():
-                found[path.name] = _hash(path, path.stat().st_mtime_ns)
+                found[f"program {path.name}"] = _hash(path, path.stat().st_mtime_ns)
     if is_file(scenario.system):
         file = Path(scenario.system)
         found["the system's file"] = _hash(file, file.stat().st_mtime_ns)

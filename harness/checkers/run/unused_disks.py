@@ -15,7 +15,7 @@ from harness.checkers.evidence import untested
 __all__ = ["FILES", "NOT_FSYNCED", "SYNCFS", "UnusedDisks"]
 
 NOT_FSYNCED = "not_fsynced"
-SYNCFS = "syncfs and sync store nothing on this disk: see Limits in docs/power-loss.md"
+SYNCFS = "syncfs and sync store nothing on a mounted disk: see Limits in docs/power-loss.md"
 """The limit that can explain lost data of a correct program."""
 FILES = "files"
 """In the final state of a node: whether its disk has a file that is not empty."""

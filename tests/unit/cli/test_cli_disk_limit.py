@@ -20,5 +20,5 @@ def test_a_failure_after_a_power_loss_points_to_the_limits_of_the_disk(
     print_summary({"valid": valid, "facts": {"power_losses": losses}, **of_system, **about, **rest})
     printed = capsys.readouterr().out
 
-    assert ("syncfs and sync store nothing on this disk: see Limits in" in printed) is named
+    assert ("syncfs and sync store nothing on a mounted disk: see Limits in" in printed) is named
     assert "file names by a model of ext4" in printed
