@@ -13,6 +13,7 @@ from __future__ import annotations
 import argparse
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -57,7 +58,9 @@ SYMPTOMS: dict[str, Callable[[Failure], bool]] = {
         "compact" in run.faults and not run.lost_a_write and "revision" in run.words
     ),
     "PostgreSQL G2-item": lambda run: "G2-item" in run.words,
-    "PySyncObj #201": lambda run: run.nodes > 1 and run.lost_a_write,
+    "PySyncObj #201": lambda run: (  # a kill just after a snapshot loses writes in every release
+        run.nodes > 1 and run.lost_a_write and not re.search(r"dump|snapshot", run.faults)
+    ),
     "NATS #7549": lambda run: run.lost_a_write and "damage" in run.faults,
 }
 
@@ -92,6 +95,7 @@ def failure_in(run: Path) -> Failure | None:
     checkers = {name for name, one in results["checkers"].items() if one["valid"] is False}
     words = "\n".join(found["what"] for found in results["evidence"])
     faults = "\n".join(line for line in lines if '"f":"episode"' in line)
+    faults += "\nsnapshots" if any(run.glob("nodes/*/data/dump")) else ""
     return Failure(nodes, frozenset(checkers), words, faults)
 
 
