@@ -250,7 +250,9 @@ def openings(scope: Scope) -> list[str]:
         "crashes": 2 * stops,
         "crash_at_step": 2 * (stops and "arm" in has),
         "crash_at_start": stops,
-        "crash_in_maintenance": min(2, len(scope.maintenance)) * stops,
+        "crash_in_maintenance": (min(4, len(scope.maintenance)) + ("arm" in has))
+        * stops
+        * bool(scope.maintenance),
         "damaged_files": 3 * (scope.fails_over and "damage" in has),
     }
     return [name for name, times in allowed.items() for _ in range(times)]

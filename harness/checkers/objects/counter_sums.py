@@ -10,6 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from msgspec.structs import replace
+
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, untested
 from harness.checkers.objects.counter_bounds import CounterBounds
@@ -30,6 +32,8 @@ class CounterSums(CounterBounds):
         adds = [one for one in operations if one.f == "add" and one.possible]
         reads = [one for one in operations if one.f == "read" and one.ok]
         reads.sort(key=lambda read: (read.result, read.called))
+        facts = {**verdict.facts, "operations_judged": len(adds) + len(reads)}
+        verdict = replace(verdict, facts=facts)
         highest = max((read.result for read in reads), default=0)
         if 0 < highest <= len(adds) < min(add.argument for add in adds):
             what = "the counter grew by 1 each time: the client's increment must add its amount"

@@ -79,13 +79,15 @@ def test_an_impossible_history_is_invalid(model, history):
     assert judged.window
 
 
-def test_a_crashed_removal_is_left_to_the_search():
-    """A crashed removal may have taken what lies before the value that was removed next."""
-    history = calls((0, 1, INSERT, 1), (2, 3, INSERT, 2), (4, None, REMOVE, NIL), (5, 6, REMOVE, 2))
+def test_a_crashed_removal_may_have_taken_the_oldest_value():
+    """The monitor tries that; where it does not explain the history, the search decides."""
+    inserted = (0, 1, INSERT, 1), (2, 3, INSERT, 2)
 
-    judged = judge(history, "queue")
+    in_time = judge(calls(*inserted, (4, None, REMOVE, NIL), (5, 6, REMOVE, 2)), "queue")
+    too_late = judge(calls(*inserted, (4, 5, REMOVE, 2), (6, None, REMOVE, NIL)), "queue")
 
-    assert (judged.valid, judged.by) == (True, "search")
+    assert (in_time.valid, in_time.by) == (True, "queue")
+    assert (too_late.valid, too_late.by) == (False, "search")
 
 
 def test_nothing_is_no_pass():
