@@ -9,7 +9,7 @@ redis         CPU seconds until `everysec` fails, and until that is shrunk
 term          CPU seconds until the default search finds PySyncObj 0.3.14's forgotten term; 20 replays
 safe          false alarms and unknown runs of the default search over the systems with safe settings
 
-The etcd that comes first in PATH runs; conda-forge's is a current Go program. tokio needs cargo.
+Three small servers stand for other runtimes; they need node, cargo and go.
 Ends with exit code 1 if a run does not repeat or a verdict is not the expected one.
 """
 
@@ -54,14 +54,18 @@ def subjects(only: str) -> Iterator[tuple[str, str, dict[str, Any]]]:
     """Yield the name, the system and the options of each program."""
     broadcast = {"command": f"python3 {ROOT}/examples/maelstrom/broadcast.py", "set": "broadcast"}
     found = [(name, name, {}) for name in SHIPPED] + [("maelstrom", "maelstrom", broadcast)]
-    built = Path(os.environ.get("CARGO_TARGET_DIR", SERVERS / "target")) / "debug" / "set-server"
-    for name, command in (("node.js", f"node {SERVERS}/server.js"), ("tokio", str(built))):
-        found.append((name, str(SERVERS / "system.py"), {"command": command}))
-    for one in found:
-        if one[0] in only.split(",") or not only:
-            if one[0] == "tokio" and not built.exists():
-                subprocess.run(["cargo", "build", "-q"], cwd=SERVERS, check=True)
-            yield one
+    built = Path(os.environ.get("CARGO_TARGET_DIR", SERVERS / "target"))
+    servers = {
+        "node.js": (f"node {SERVERS}/server.js", ["true"]),
+        "tokio": (f"{built}/debug/set-server", ["cargo", "build", "-q"]),
+        "go": (f"{built}/go-server", ["go", "build", "-o", f"{built}/go-server", "server.go"]),
+    }
+    yield from (one for one in found if one[0] in only.split(",") or not only)
+    for name, (command, build) in servers.items():
+        if name in only.split(",") or not only:
+            if not Path(command).exists():
+                subprocess.run(build, cwd=SERVERS, check=True)
+            yield name, str(SERVERS / "system.py"), {"command": command}
 
 
 def scenario(system: str, options: dict[str, Any], seed: int, load_s: float) -> Scenario:
