@@ -72,13 +72,21 @@ def answers_understood(connection: KeyValueConnection | LeaderConnection) -> Ite
 class KeyValueConnection:
     """The connection of `process`, which reads at `node`."""
 
-    def __init__(self, world: World, node: str, process: int, *, insists: bool = False) -> None:
+    def __init__(
+        self,
+        world: World,
+        node: str,
+        process: int,
+        *,
+        insists: bool = False,
+        repeats: int = INSISTING_MAX,
+    ) -> None:
         self._world = world
         self._leader = LeaderConnection(world, node)
         self._read_connection = world.connect(node)
         self._client = f"p{process}"
         self._sequence = 0
-        self._attempts = 1 + insists * INSISTING_MAX
+        self._attempts = 1 + insists * repeats
         self.nodes = world.nodes
         self.groups = groups_of(world)
         self.index = 0
@@ -197,6 +205,8 @@ class KeyValueClient:
 
     values: ClassVar[Mapping[str, Any]] = {}
 
+    repeats = INSISTING_MAX
+
     def __init__(
         self, connection: KeyValueConnection | None = None, *, insists: bool = False
     ) -> None:
@@ -205,7 +215,9 @@ class KeyValueClient:
 
     async def open(self, world: World, node: str, process: int) -> Self:
         """See `Client`."""
-        return type(self)(KeyValueConnection(world, node, process, insists=self._insists))
+        return type(self)(
+            KeyValueConnection(world, node, process, insists=self._insists, repeats=self.repeats)
+        )
 
     async def invoke(self, operation: Operation) -> Operation:
         """See `Client`."""

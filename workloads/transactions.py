@@ -14,6 +14,7 @@ from typing import Any, ClassVar
 import msgspec
 
 from cluster.reference.group_keys import key_in
+from cluster.reference.machine.kv_requests import MICRO_OPERATIONS_MAX
 from harness.generator import Generator, Generatorish, RandomSource, each_thread, limit
 from harness.history.operation import Operation
 from workloads.kv_checkers import logged_transaction
@@ -105,7 +106,7 @@ def last_reads(reached: NumbersUsed, keys: int, uses_max: int, groups: int = 1) 
     def read(group: int) -> Generatorish:
         last = first_key(reached.number, keys, uses_max)
         names = [key for key in range(max(0, last - keys), last + keys) if key % groups == group]
-        return {"f": "txn", "value": [["r", key, None] for key in names]}
+        return {"f": "txn", "value": [["r", key, None] for key in names[-MICRO_OPERATIONS_MAX:]]}
 
     return each_thread([limit(2, partial(read, group)) for group in range(groups)])
 

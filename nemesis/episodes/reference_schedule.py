@@ -149,7 +149,7 @@ def any_episodes(options: Mapping[str, Any]) -> Package:
     nodes = options["nodes"]
     scope = _ReferenceScope(
         nodes=tuple(nodes[: len(nodes) - options.get("spares", 0)]),
-        verbs=tuple(verb for name, verb in MADE_OF.items() if name in made_of),
+        verbs=("resume", *(verb for name, verb in MADE_OF.items() if name in made_of)),
         maintenance=("snapshot",) if "snapshot" in made_of else (),
         points=_points(options),
     )
@@ -157,12 +157,19 @@ def any_episodes(options: Mapping[str, Any]) -> Package:
 
     def draw(opening: str, scope: Scope, random: RandomSource) -> Steps:
         steps = draw_episode(opening, scope, random, _ReferenceAuthor)
-        if random.below(2) or opening == "damaged_files":
+        if opening == "damaged_files":
+            return steps
+        author = _ReferenceAuthor(scope, random)
+        if author.stop() and random.below(
+            2
+        ):  # what its recovery has left on its disk must carry it
+            steps += [f"{author.stop()} touched", "restore touched"]
+        if random.below(2):
             return steps
         second = draw_episode(deck[random.below(len(deck))], scope, random, _ReferenceAuthor)
         verb, role, *rest = second[0].split()
         if role in ("leader", "minority") and "lead touched" not in steps:
-            steps += _ReferenceAuthor(scope, random).made_leader("touched")[:1]
+            steps += author.made_leader("touched")[:1]
         elif role == "follower":
             second[0] = " ".join([verb, "touched", *rest])
         return [*steps, *second]

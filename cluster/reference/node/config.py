@@ -45,9 +45,10 @@ class NodeConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Entries before the snapshot that stay in memory for followers that are slightly behind."""
     wal_segment_bytes: int = 16 * 1024 * 1024
     append_bytes_max: int = 256 * 1024
+    appends_in_flight_max: int = 16
     snapshot_chunk_bytes: int = 64 * 1024
     empty_probes: bool = False
-    """For these three see `RaftConfig`."""
+    """For these four see `RaftConfig`."""
     mvcc: bool = False
     """Whether the store keeps all versions of a value, by commit timestamp. All nodes of a cluster have
     the same setting, from their first start on."""

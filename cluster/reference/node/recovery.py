@@ -177,6 +177,7 @@ def _raft_config(config: NodeConfig) -> RaftConfig:
         heartbeat_interval_ns=config.heartbeat_interval_ns,
         empty_probes=config.empty_probes,
         append_bytes_max=config.append_bytes_max,
+        appends_in_flight_max=config.appends_in_flight_max,
         snapshot_chunk_bytes=config.snapshot_chunk_bytes,
     )
 

@@ -36,6 +36,7 @@ CLUSTER_OPTIONS: dict[str, Any] = {
     "election_timeout_ms": Milliseconds,
     "heartbeat_ms": Milliseconds,
     "append_bytes_max": Bytes,
+    "appends_in_flight_max": Annotated[int, msgspec.Meta(ge=1, le=1024)],
     "snapshot_chunk_bytes": Bytes,
     "empty_probes": bool,
     "forward_writes": bool,

@@ -77,7 +77,7 @@ INTERVALS_S = (0.3, 0.7, 1.5, 3.0)
 """Seconds between the faults of one nemesis; drawn for each where a scenario names several."""
 FREQUENT_S = 0.2
 """With less time between faults, those that a search drew need none before the random schedule."""
-_REPLICATION = ("append_bytes_max", "snapshot_chunk_bytes", "empty_probes")
+_REPLICATION = ("append_bytes_max", "appends_in_flight_max", "snapshot_chunk_bytes", "empty_probes")
 _CLUSTER = ("nodes", "groups", "mvcc", "version_retention_ms")
 """What nemeses know of the cluster."""
 

@@ -42,7 +42,7 @@ def _episodes(draw: Stream) -> Changes:
     return pick(
         draw,
         *[{"nemesis": [EPISODES]}] * 4,
-        {"nemesis": [EPISODES], "concurrency": 1},  # other faults would leave it no time
+        {"nemesis": [EPISODES, "kill", "power", "pause", "partition"], "concurrency": 1},
         *[{"nemesis": [EPISODES, "kill", "power", "crash-replay", "snapshot"]}] * 3,
         *[{"nemesis": [EPISODES, "kill", "partition", "membership", "snapshot"]}] * 2,
         # Each client that writes at a node that is cut off has to wait, so there are many.
@@ -94,6 +94,7 @@ def _elections(draw: Stream) -> Changes:
             "delay_max_ms": 60,
             "loss_percent": 5,
             "duplication_percent": 50,
+            "empty_probes": False,  # a leader has no time for them
             "interval_s": 0.05,
             "calm_s": CALM_S,
         },

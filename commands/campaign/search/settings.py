@@ -20,6 +20,8 @@ __all__ = ["draw_fields", "draw_options", "pick"]
 Item = TypeVar("Item")
 
 _LINKS: Final = ("loss_percent", "delay_min_ms", "delay_max_ms")
+_APPENDS: Final = ("append_bytes_max", "appends_in_flight_max")
+"""Many small appends overtake each other, and each refusal makes the leader send all of them again."""
 _SETTINGS: Final[tuple[tuple[int, tuple[str, ...], Sequence[tuple[Any, ...]]], ...]] = (
     (50, ("election_timeout_ms", "heartbeat_ms"), [(100, 40), (150, 40), (150, 70), (600, 60)]),
     (15, ("delay_min_ms", "delay_max_ms"), [(1, 1), (1, 60), (20, 25)]),
@@ -30,11 +32,11 @@ _SETTINGS: Final[tuple[tuple[int, tuple[str, ...], Sequence[tuple[Any, ...]]], .
     (15, ("durability",), [("every",), ("snapshot",), ("snapshot",)]),
     # Over slow links, catching up in small messages takes longer than a node is given.
     (12, ("snapshot_chunk_bytes", *_LINKS), [(512, 1, 1, 2)]),
-    (15, ("append_bytes_max", *_LINKS), [(1, 1, 1, 4), (256, 1, 1, 4)]),
+    (15, (*_APPENDS, *_LINKS), [(1, 2, 1, 1, 4), (256, 2, 1, 1, 4)]),
     (30, ("empty_probes",), [(True,)]),
     (25, ("forward_writes",), [(True,)]),
     (15, ("mvcc",), [(True,)]),
-    (20, ("clock_lease_ms",), [(200,), (60_000,)]),
+    (20, ("clock_lease_ms",), [(500,), (60_000,)]),
     (30, ("version_retention_ms",), [(1,), (100,)]),
     (5, ("spares",), [(1,), (4,)]),
 )
@@ -44,7 +46,7 @@ EXTREME_EVERY: Final = 4
 """One in so many seeds has an option of the workload at an end of its range."""
 PERCENT_MAX: Final = 90
 """A run in which all operations are of one kind proves nothing."""
-_LEAST: Final = {"enqueue_percent": 15}
+_LEAST: Final = {"enqueue_percent": 30}
 NUMBER_MAX: Final = 1000
 
 
@@ -58,8 +60,10 @@ def draw_fields(draw: Stream, workload: WorkloadEntry) -> dict[str, Any]:
     clients, rate = pick(
         draw, (2, 40.0), (5, 20.0), *[(5, 40.0)] * 3, (10, 40.0), (20, 150.0), (30, 80.0)
     )
+    nodes = pick(draw, 1, 1, 2, 4, 7, *[3] * 11, *[5] * 4)
+    clients = max(clients, nodes // 2 + 1)  # so that one is at a node that stays a member
     return {
-        "nodes": pick(draw, 1, 1, 2, 4, 7, *[3] * 11, *[5] * 4),
+        "nodes": nodes,
         "groups": 1 if workload.one_group else pick(draw, *[1] * 12, 2, 2, 2, 3),
         "concurrency": clients + workload.encryption,  # one changes the data keys
         "rate": rate,
@@ -80,6 +84,9 @@ def draw_options(
         values = () if name in CLUSTER_OPTIONS else _extremes(name, inspect.type_info(kind))
         if values and not draw.below(EXTREME_EVERY):
             drawn[name] = pick(draw, *values)
+    shares = [name for name in workload.options if name.endswith("_percent")]
+    if most := next((name for name in shares if drawn.get(name) == PERCENT_MAX), ""):
+        drawn |= {**dict.fromkeys(shares, 2), most: PERCENT_MAX}  # leaves room for writes
     for later in (profile, own):
         taken = {name for _, names, _ in _SETTINGS if later.keys() & names for name in names}
         drawn = {name: value for name, value in drawn.items() if name not in taken} | {**later}
