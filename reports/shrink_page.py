@@ -127,7 +127,9 @@ def _operation(operation: Operation) -> RunEvent:
 def _fault(invoked: Operation, completed: Operation | None) -> RunEvent:
     """Return one line for both ends of a fault, with those parts of its value that say something."""
     value = (completed.value if completed else None) or invoked.value
-    if isinstance(value, Mapping):
+    if isinstance(value, Mapping) and "steps" in value:  # an episode
+        value = f"{' → '.join(value['steps'])} ({'; '.join(value.get('seen', ()))})"
+    elif isinstance(value, Mapping):
         value = ", ".join(f"{name} {_words(part)}" for name, part in value.items() if part)
     text = f"{invoked.f} {_words(value)}".rstrip()
     if completed and completed.error:

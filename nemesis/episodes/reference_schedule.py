@@ -47,6 +47,10 @@ class _ReferenceAuthor(Author):
         nth = self.pick(1, 2, 3) if family in ("wal", "eng", "reg") else 1
         return f"arm-point {role} {how} {point} {nth}"
 
+    def writes(self) -> str:
+        """Mostly few: its snapshots are frequent, and a node that gets one has no log to repair."""
+        return f"await-writes {self.pick(1, 1, 3, 20, 1000)}"
+
     def change(self, role: str) -> Steps:
         """One change of members, or several in a row."""
         return [f"change {role} {self.pick(*CHANGES)}" for _ in range(self.pick(1, 1, 2, 3))]
@@ -146,9 +150,11 @@ def any_episodes(options: Mapping[str, Any]) -> Package:
     if "scope" in options:
         return episodes(options["scope"])
     made_of: Collection[str] = options.get("made_of", ("kill",))
-    nodes = options["nodes"]
+    nodes = tuple(options["nodes"])
+    members = len(nodes) - options.get("spares", 0)
     scope = _ReferenceScope(
-        nodes=tuple(nodes[: len(nodes) - options.get("spares", 0)]),
+        nodes=nodes[:members],
+        spares=nodes[members:],
         verbs=("resume", *(verb for name, verb in MADE_OF.items() if name in made_of)),
         maintenance=("snapshot",) if "snapshot" in made_of else (),
         points=_points(options),

@@ -53,6 +53,7 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
     maintenance: tuple[str, ...] = ()
     tells_leader: bool = True
     starts_in_parts: bool = True
+    spares: tuple[str, ...] = ()
 
     @property
     def fails_over(self) -> bool:
@@ -297,7 +298,10 @@ class _Episodes(msgspec.Struct, frozen=True):
             return PENDING
         opening, *deck = self.deck or shuffled(context, self.kinds)
         steps = self.draw(opening, self.scope, context.random)
-        value = {"steps": steps, "order": shuffled(context, self.scope.nodes)}
+        value = {
+            "steps": steps,
+            "order": [*shuffled(context, self.scope.nodes), *self.scope.spares],
+        }
         item = Operation(
             time_ns=context.time_ns, process=NEMESIS, type="info", f=EPISODE, value=value
         )

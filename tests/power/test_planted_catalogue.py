@@ -65,11 +65,11 @@ def test_a_seeded_bug_is_found_by_a_seed_that_passes_without_it(bug_id):
 @pytest.mark.slow
 def test_a_bug_that_is_not_found_counts_in_the_score():
     """It is part of the total, and not of those found."""
-    bugs = [CATALOGUE[bug_id] for bug_id in ("R-D2", "R-E1", "R-E2")]
+    bugs = [CATALOGUE[bug_id] for bug_id in LONG]
 
     result = score(bugs, budget_s=0.001, jobs=1, progress=lambda _bug: None)
 
-    assert (result.total, result.found) == (3, 0)
+    assert (result.total, result.found) == (1, 0)
 
 
 @pytest.mark.slow

@@ -44,7 +44,8 @@ def _episodes(draw: Stream) -> Changes:
         *[{"nemesis": [EPISODES]}] * 4,
         {"nemesis": [EPISODES, "kill", "power", "pause", "partition"], "concurrency": 1},
         *[{"nemesis": [EPISODES, "kill", "power", "crash-replay", "snapshot"]}] * 3,
-        *[{"nemesis": [EPISODES, "kill", "partition", "membership", "snapshot"]}] * 2,
+        {"nemesis": [EPISODES, "kill", "partition", "membership", "snapshot"]},
+        *[{"nemesis": [EPISODES, "partition", "membership"], "groups": 1}] * 2,
         # Each client that writes at a node that is cut off has to wait, so there are many.
         *[{"nemesis": [EPISODES, "partition", "clock"], "concurrency": 30, "rate": 80.0}] * 2,
     )

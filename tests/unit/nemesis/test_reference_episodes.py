@@ -10,6 +10,7 @@ from cluster.trace import HitPoint, Reconfigured, Truncated
 from cluster.worlds.tape import Tape
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate
+from commands.campaign.shrink.recorded_schedule import scenario_of, schedule_of
 from harness.errors import UserMistake
 from harness.scenario import At, FaultEntry, Scenario
 from nemesis.episodes.steps import check_steps
@@ -83,3 +84,14 @@ def test_episodes_have_only_the_faults_that_are_named_beside_them() -> None:
     }
     with pytest.raises(UserMistake, match="nemesis disk: episodes cannot be made of it"):
         make_plan(Scenario(workload="set", nemesis=["episodes", "disk"]), Tape(0))
+
+
+def test_drawn_episodes_run_again_when_they_are_written_down() -> None:
+    """Shrinking begins with that, and their nodes include the spares."""
+    drawn = Scenario(workload="set", nodes=3, nemesis=["episodes"], rate=20.0, time_limit_s=1.0)
+    history = simulate(drawn).history
+
+    again = simulate(scenario_of(schedule_of(make_plan(drawn, Tape(0)), history)))
+
+    assert again.results.valid is True
+    assert again.results.facts["episodes"]["episodes"] == 1
