@@ -1,4 +1,4 @@
-"""Make docs/report.png, the top of the report of the README's failing run. It needs Chromium.
+"""Make docs/report.png, verdict and timeline from the report of the README's failing run. It needs Chromium.
 
 python benchmarks/report_picture.py
 """
@@ -20,9 +20,11 @@ from browser import Browser  # noqa: E402
 from commands.cli import main  # noqa: E402
 
 WIDTH = 1200
-BELOW_THE_REPLICAS = (
-    "document.querySelector('canvas[aria-label=\"Replicas\"]').getBoundingClientRect().bottom"
-)
+EDGES = """[
+    document.getElementById('word').closest('section').firstElementChild,
+    document.querySelector('canvas[aria-label="Faults"]').closest('section'),
+    document.querySelector('canvas[aria-label="Replicas"]'),
+].map(one => one.getBoundingClientRect()).map(box => [box.top, box.bottom].map(Math.round))"""
 
 
 def make_picture(folder: Path) -> None:
@@ -34,9 +36,12 @@ def make_picture(folder: Path) -> None:
         page = browser.page(report, width=WIDTH)
         page.evaluate("REPRISE.view.focus(JSON.parse(data.textContent).findings[0].at_us)")
         page.settle()
-        height = int(page.evaluate(BELOW_THE_REPLICAS)) + 8
+        verdict, run, replicas = page.evaluate(EDGES)
         page.screenshot(folder / "page.png")
-    picture = Image.open(folder / "page.png").convert("RGB").crop((0, 0, WIDTH, height))
+    whole = Image.open(folder / "page.png").convert("RGB")
+    head = whole.crop((0, verdict[0] - 16, WIDTH, verdict[1]))
+    picture = whole.crop((0, run[0] - 16 - head.height, WIDTH, replicas[1] + 8))
+    picture.paste(head)
     few_colours = picture.quantize(256, Image.Quantize.MAXCOVERAGE, kmeans=5)
     few_colours.save(ROOT / "docs" / "report.png", optimize=True)
 
