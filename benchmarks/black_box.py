@@ -75,7 +75,7 @@ NOTICEABLE = [
 ]
 """Bugs of one Raft group without keys and versions whose `caught_by` has linearizable, set, isolation, counter,
 total-queue, availability or errors. Left out: R-E1 and R-E2 need a change of members, R-A7, R-F1 and R-B8 a disk
-that fails, and no scenario shows R-D2.
+that fails, and R-D2 a setting of the nodes.
 """
 SPLIT_SEED = 24
 SCORED = 20
