@@ -330,3 +330,14 @@ async def struck_at_second_send(hosts, then):
 def test_a_fault_strikes_right_after_a_system_call(then: str, soon: str, later: str) -> None:
     """Held bytes arrive after those of a newer connection, and a cut takes what was just sent."""
     assert simulated(struck_at_second_send, then) == ("n1", soon, later)
+
+
+async def addresses(_hosts):
+    return [id(one) for one in [bytearray(size) for size in range(300)] + [*map(Path, "abc")]]
+
+
+def test_each_runner_of_a_server_begins_with_the_same_memory() -> None:
+    """Otherwise clients would see their sets of objects in another order."""
+    first, *others = (simulated(addresses) for _ in range(4))
+
+    assert others == 3 * [first]

@@ -89,7 +89,7 @@ def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
     try:
         call("prctl", _SET_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0)
         outside = f"/proc/self/fd/{os.open('/', os.O_PATH)}"
-        claim = _choose_processor()
+        claim = socket.socket(socket.AF_UNIX)
         if os.geteuid():
             stand_for(0, 0)
         call(
@@ -108,6 +108,7 @@ def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
         pid = libc.fork()  # before the request is read, whose paths would change its memory
         if not pid:
             _be_runner(runner, logged=logged)
+        _choose_processor(claim, pid)
         with open(0, "rb", closefd=False) as requests:
             simulation = pickle.load(requests)  # noqa: S301 - from the harness
         ending = _supervise(simulation, world, outside, pid, network)
@@ -118,19 +119,19 @@ def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
     _reply(ending)
 
 
-def _choose_processor() -> socket.socket:
+def _choose_processor(claim: socket.socket, runner: int) -> None:
     """Stay on one processor, which halves the cost of a stop; on one that the fewest simulations have.
 
-    The name of the returned socket tells others about the choice.
+    The name of `claim`, a socket of the real machine, tells others about the choice.
     """
-    claim, here = socket.socket(socket.AF_UNIX), libc.sched_getcpu()
+    here = libc.sched_getcpu()
     for sharing in range(64):
         for number in sorted(os.sched_getaffinity(0), key=lambda one: one != here):
             with suppress(OSError):
                 claim.bind(f"\0reprise-simulation/{number}/{sharing}")
                 os.sched_setaffinity(0, {number})
-                return claim
-    return claim
+                os.sched_setaffinity(runner, {number})
+                return
 
 
 def _be_runner(runner: Callable[[], None], *, logged: bool) -> NoReturn:
@@ -164,7 +165,7 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
             signal.setitimer(signal.ITIMER_REAL, 0)
     supervisor.tracer.kill_all()
     tracer, now_ns = supervisor.tracer, supervisor.clock[NOW]
-    digest = blake2b(str(tracer.fingerprint).encode(), digest_size=16)
+    digest = blake2b(str(supervisor.fingerprint or tracer.fingerprint).encode(), digest_size=16)
     for log in sorted(Path(RUN).glob("nodes/*/node.log")):
         digest.update(log.read_bytes())
     ending.fingerprint, ending.executed = digest.hexdigest(), [*tracer.executed]

@@ -97,7 +97,7 @@ class Supervisor:
         self.moment = ArmedMoment(scheduler, self._network, self.links, self._nodes, self._report)
         self._deadline: list[Any] = []
         self.set_deadline(_FIRST_DEADLINE_S * SECOND_NS)
-        self.began_ns = 0
+        self.fingerprint = self.began_ns = 0
         """When the load began."""
         self._struck: Struck | None = None
         self._replies: dict[Thread, bytes] = {}
@@ -199,6 +199,10 @@ class Supervisor:
             self._log.began_ns = began_ns
         if self._simulation.until_ns is not None:
             self._scheduler.at(began_ns + self._simulation.until_ns, _raise, Stopped(None))
+
+    def end(self) -> None:
+        """Keep the `fingerprint` as it is: Python ends threads and tasks in the order of their addresses."""
+        self.fingerprint = self.tracer.fingerprint
 
     def set_deadline(self, duration_ns: int) -> None:
         """Let the run end as unknown if the runner has not finished after this time."""

@@ -26,6 +26,11 @@ class SimulatedWorld(SystemWorld):
         self.expect_end(round(start_s * SECOND_NS))
         await super().up()
 
+    async def down(self) -> None:
+        """See `World`."""
+        await super().down()
+        SUPERVISOR.end()
+
     def expect_end(self, duration_ns: int) -> None:
         """Let the simulation end as unknown if it lasts much longer than this from now on."""
         SUPERVISOR.set_deadline(duration_ns + _GRACE_NS)
