@@ -1,4 +1,4 @@
-# Five nodes to play with: `./reprise image`, then `docker-compose up` (docs/containers.md). Runs need none of this:
+# Five nodes to play with: `./reprise image`, then `docker-compose up` (docs/containers-and-ssh.md). Runs need none of this:
 # `./reprise run --world docker` makes its own containers and breaks them. Works with Compose v1 and v2.
 version: "2.4"
 

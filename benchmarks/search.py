@@ -7,7 +7,7 @@ of the process which hands them out, which no second core takes away. It is meas
 processes do not count, and bounds the ratio: two cores cannot do both in less than half the sum. Cores that share caches or are
 shared themselves make each run dearer, and that shows in the wall times alone.
 
-`--dask SECONDS` measures workers of dask.distributed (docs/machines.md) on a machine that others use too: a search with one
+`--dask SECONDS` measures workers of dask.distributed (docs/search.md) on a machine that others use too: a search with one
 worker and a search with two run at the same time, so both meet the same load, and the seeds that they finish are compared.
 
     python benchmarks/search.py [--seeds N | --dask SECONDS] [--json]

@@ -1,10 +1,9 @@
 """The tables of docs/shipped-systems.md, run as they stand: does each system do what its rows say?
 
 Every system runs with its default settings while its nodes are killed, and must be valid. Every command of the second
-table must find a violation, and its control none. Ends with exit code 1 if a verdict differs from the table. With --write
-the last column of the second table gets the seconds that its commands took.
+table must find a violation, and its control none. Ends with exit code 1 if a verdict differs from the table.
 
-    python benchmarks/systems.py [--only TEXT] [--times N] [--json] [--write]
+    python benchmarks/systems.py [--only TEXT] [--times N] [--json]
 """
 
 from __future__ import annotations
@@ -17,9 +16,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
 
 ROOT = Path(__file__).resolve().parent.parent
 PAGE = ROOT / "docs" / "shipped-systems.md"
@@ -69,19 +66,6 @@ def expectations() -> list[tuple[list[str], str]]:
     return expected
 
 
-def with_seconds(page: str, runs: Sequence[Mapping[str, Any]]) -> str:
-    """Return `page` with the seconds of `runs` in the rows whose two commands are among them."""
-    seconds = {run["command"]: run["seconds"] for run in runs}
-    for fails, passes, violation, before in rows("fails"):
-        commands = [code(fails), control(code(fails), code(passes))]
-        taken = [seconds.get(shlex.join(command)) for command in commands]
-        if None not in taken:
-            now = ", ".join(f"{one:.0f}" for one in taken)
-            row = f"| {fails} | {passes} | {violation} |"
-            page = page.replace(f"{row} {before} |", f"{row} {now} |")
-    return page
-
-
 def install(command: list[str]) -> None:
     """Install what the scenario of `command` asks for in a comment, unless it is there."""
     for name in command:
@@ -113,7 +97,6 @@ def main() -> None:
     parser.add_argument("--only", default="", help="only commands that contain this text")
     parser.add_argument("--times", type=int, default=1, help="how often each command runs")
     parser.add_argument("--json", action="store_true")
-    parser.add_argument("--write", action="store_true", help="write the seconds into the page")
     arguments = parser.parse_args()
     runs = []
     with tempfile.TemporaryDirectory() as store:
@@ -136,8 +119,6 @@ def main() -> None:
                 )
     right = sum(run["verdict"] == run["expected"] for run in runs)
     print(f"{right} of {len(runs)} verdicts are those of the tables")
-    if arguments.write:
-        PAGE.write_text(with_seconds(PAGE.read_text(encoding="utf-8"), runs), encoding="utf-8")
     if arguments.json:
         print(json.dumps({"runs": runs}))
     sys.exit(right < len(runs) or not runs)

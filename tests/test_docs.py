@@ -1,4 +1,4 @@
-"""What the documents name is there: imports, files, commands and their options."""
+"""What the documents name is there: imports, files, links, commands and their options."""
 
 from __future__ import annotations
 
@@ -11,10 +11,23 @@ import click
 import pytest
 
 from commands.cli.error_handling import COMMANDS
+from nemesis.catalogue import CATALOGUE
+from nemesis.episodes.steps import VERBS
 
 ROOT = Path(__file__).parents[1]
-PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md")])
-TOPS = "cluster|harness|nemesis|workloads|reports|benchmarks|examples|tests|docs"
+PAGES = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), ROOT / "benchmarks/README.md"])
+TOPS = "cluster|commands|harness|nemesis|workloads|reports|benchmarks|examples|tests|docs"
+CODE = (
+    "cluster",
+    "commands",
+    "harness",
+    "reports",
+    "workloads",
+    "nemesis",
+    "benchmarks",
+    "examples",
+)
+PAGES_MAX = 26
 
 
 def found(pattern: str) -> Iterator[tuple[str, re.Match[str]]]:
@@ -22,6 +35,29 @@ def found(pattern: str) -> Iterator[tuple[str, re.Match[str]]]:
     for page in PAGES:
         for match in re.finditer(pattern, page.read_text(encoding="utf-8"), re.MULTILINE):
             yield page.name, match
+
+
+def files_below(tops: tuple[str, ...]) -> list[Path]:
+    """The programs, templates and scenarios in these folders."""
+    kinds = {".py", ".html", ".toml", ".yml"}
+    return [path for top in tops for path in (ROOT / top).rglob("*") if path.suffix in kinds]
+
+
+def prose(page: Path) -> str:
+    """The text of a page without its fenced blocks."""
+    return re.sub(r"(?ms)^```.*?^```", "", page.read_text(encoding="utf-8"))
+
+
+def anchors(page: Path) -> set[str]:
+    """What a link may name after `#`, by GitHub's rule."""
+    headings = re.findall(r"(?m)^#+ (.*)$", prose(page))
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def links(page: Path) -> list[tuple[Path, str]]:
+    """(file, anchor) of each link and picture that stays in the repository."""
+    targets = re.findall(r'(?:\]\(|src=")(?!https?:)([^)"#]*)#?([^)"]*)', prose(page))
+    return [((page.parent / file).resolve() if file else page, anchor) for file, anchor in targets]
 
 
 def options_of(words: list[str]) -> set[str]:
@@ -61,11 +97,7 @@ def test_pages_named_in_the_code_exist() -> None:
     """Except those of other projects, whose address stands there."""
     missing = [
         f"{file.relative_to(ROOT)}: {line.strip()}"
-        for file in (
-            path
-            for top in ("cluster", "commands", "harness", "reports", "workloads", "nemesis")
-            for path in (ROOT / top).rglob("*.py")
-        )
+        for file in (*ROOT.glob("*.py"), *ROOT.glob("*.yml"), *files_below(CODE))
         for line in file.read_text(encoding="utf-8").splitlines()
         for page in re.findall(r"\bdocs/[\w-]+\.md", line)
         if "https://" not in line and not (ROOT / page).exists()
@@ -84,6 +116,47 @@ def test_commands_in_the_documents_have_their_options() -> None:
         wrong += [f"{page}: {match[0].strip()}: {option}" for option in unknown]
 
     assert wrong == []
+
+
+@pytest.mark.slow
+def test_links_lead_to_files_and_headings() -> None:
+    """Each link between pages finds its file, and the heading that it names."""
+    broken = [
+        f"{page.name}: {file.name}#{anchor}"
+        for page in PAGES
+        for file, anchor in links(page)
+        if not file.exists() or (anchor and anchor not in anchors(file))
+    ]
+
+    assert broken == []
+
+
+@pytest.mark.parametrize("index", ["README.md", "docs/README.md"])
+def test_every_page_is_in_the_index(index: str) -> None:
+    """The pages are few, and both lists lead to each."""
+    pages = {page.resolve() for page in ROOT.glob("docs/*.md")}
+    listed = {file for file, anchor in links(ROOT / index) if not anchor}
+
+    assert pages - listed - {(ROOT / index).resolve()} == set()
+    assert len(pages) <= PAGES_MAX
+
+
+def test_every_command_and_benchmark_is_listed() -> None:
+    """Each stands in the table of its page."""
+    commands = re.findall(r"(?m)^\| (`[a-z].*?) \|", prose(ROOT / "docs/commands.md"))
+    benchmarks = prose(ROOT / "benchmarks/README.md")
+    scripts = [script.name for script in ROOT.glob("benchmarks/*.py")]
+
+    assert {*re.findall(r"`([a-z]+)", " ".join(commands))} == {*COMMANDS}
+    assert [name for name in scripts if f"`{name}`" not in benchmarks] == []
+
+
+def test_every_nemesis_and_step_is_listed() -> None:
+    """Each stands in the first column of a table of faults."""
+    cells = re.findall(r"(?m)^\| (`.*?) \|", prose(ROOT / "docs/faults.md"))
+    listed = {*re.findall(r"`([a-z-]+)", " ".join(cells))}
+
+    assert {*VERBS, *(row.name for row in CATALOGUE if row.name)} - listed == set()
 
 
 @pytest.mark.parametrize("command", COMMANDS)

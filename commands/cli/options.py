@@ -272,7 +272,7 @@ scheduler_option: Final = click.option(
     help="Run seeds on the workers of this dask scheduler, such as tcp://10.0.0.1:8786; or 'local' to "
     "start one with --jobs workers.",
 )
-"""The option ``--scheduler`` (docs/machines.md)."""
+"""The option ``--scheduler`` (docs/search.md)."""
 
 store_option: Final = click.option(
     "--store",

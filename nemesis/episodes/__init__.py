@@ -1,4 +1,4 @@
-"""Episodes: short sequences of faults that last until they have had their effect (docs/episodes.md).
+"""Episodes: short sequences of faults that last until they have had their effect (docs/faults.md).
 
 `steps` is their language, `schedule` draws them, and `runner` carries them out: `faults` changes the
 world, `waits` watches clients and leaders, and `crash_points` learns where a program can be crashed.

@@ -1,6 +1,6 @@
 """Hazards of nodes with several Raft groups: what one group does to the others of its node.
 
-Each class behaves as the public system does at one place (docs/hazards.md).
+Each class behaves as the public system does at one place (docs/data-keys.md).
 """
 
 from __future__ import annotations

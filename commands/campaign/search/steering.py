@@ -11,7 +11,7 @@ is one of:
 
 Rare cells that were seldom tried come first. The share of each kind follows the number of cells
 that its recent runs opened, with a minimum for each: fresh runs open most cells at first, the
-others later. docs/search.md says what steering is worth. Repeating a run exactly up to its rare
+others later. benchmarks/steering.py measures its worth. Repeating a run exactly up to its rare
 cell and drawing from there was worse: such a run pays for its whole beginning and has only the rest
 of its time for something new.
 

@@ -47,7 +47,7 @@ _COMPOSE = re.compile(rb"^(?:\xef\xbb\xbf)?services:|^\s*\"services\"\s*:", re.M
 _INSTEAD_OF_COMPOSE = (
     "Reprise starts the nodes itself, so write mydb.toml with [system] and the service's image, command "
     "and port, the number of nodes, and a protocol or client; then run it with --system ./mydb.toml "
-    "--world docker (see docs/systems.md)"
+    "--world docker (see docs/containers-and-ssh.md)"
 )
 
 

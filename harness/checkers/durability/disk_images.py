@@ -1,7 +1,7 @@
 """Checks whether a node recovers from a disk image that a crash may leave, with everything that was
 acknowledged.
 
-docs/exhaustive.md lists what must hold on each image. An acknowledged entry may be missing if a
+docs/crash-points.md lists what must hold on each image. An acknowledged entry may be missing if a
 later term replaced it or one before it. Registry rows and the row of the keystore may be ahead of
 the applied index, but not older than a version that was reported durable in this incarnation.
 

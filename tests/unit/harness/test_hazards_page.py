@@ -1,11 +1,11 @@
-"""docs/hazards.md has every hazard, each in the right table."""
+"""docs/data-keys.md has every hazard, each in the right table."""
 
 import re
 from pathlib import Path
 
 from cluster.reference.bugs.catalogue import CATALOGUE
 
-PAGE = Path(__file__).parents[3] / "docs/hazards.md"
+PAGE = Path(__file__).parents[3] / "docs/data-keys.md"
 
 
 def test_every_hazard_is_shown_or_explained():

@@ -38,18 +38,3 @@ def test_every_row_of_the_page_is_run(benchmark) -> None:
     assert len(benchmark.rows("system")) > 10
     assert verdicts.count("invalid") == len(benchmark.rows("fails")) > 15
     assert {command[0] for command, _ in expected} == {"run", "explore"}
-
-
-def test_the_seconds_of_a_row_are_written_when_both_commands_ran(benchmark) -> None:
-    """Other rows keep theirs."""
-    page = benchmark.PAGE.read_text()
-    runs = [
-        {"command": f"run set --system redis -o appendfsync={value}", "seconds": seconds}
-        for value, seconds in [("everysec", 1234.4), ("always", 5678.0)]
-    ]
-
-    changed = benchmark.with_seconds(page, runs)
-
-    assert "| 1234, 5678 |" in changed
-    assert benchmark.with_seconds(page, runs[:1]) == page
-    assert len(set(page.splitlines()) ^ set(changed.splitlines())) == 2

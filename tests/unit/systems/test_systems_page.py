@@ -54,7 +54,7 @@ def test_every_public_name_is_listed() -> None:
 
 def test_every_shipped_system_and_workload_is_listed() -> None:
     """Each has a row."""
-    assert {entry.name for entry in SHIPPED} <= first_cells("# Databases that ship", SHIPS)
+    assert {entry.name for entry in SHIPPED} <= first_cells("## Names and options", SHIPS)
     assert {*ON_SYSTEMS} <= first_cells("## Workloads")
 
 

@@ -251,7 +251,8 @@ def test_every_workload_can_be_told_its_options():
 
 def test_documentation_and_help_name_every_workload():
     """docs/workloads.md has a row for each, and what each is about is a whole sentence."""
-    page = (Path(__file__).parents[3] / "docs/workloads.md").read_text()
+    docs = Path(__file__).parents[3] / "docs"
+    page = (docs / "workloads.md").read_text()
     shown = CliRunner().invoke(command, ["--help"]).output
     for name, entry in WORKLOADS.items():
         assert f"| `{name}` |" in page
@@ -259,4 +260,4 @@ def test_documentation_and_help_name_every_workload():
         assert sys.modules[entry.make.__module__].__doc__.split("\n")[0] == f"{entry.words}."
     for bug in CATALOGUE:
         if bug.startswith("K-"):
-            assert f"| {bug} |" in page
+            assert f"| {bug} |" in (docs / "seeded-bugs.md").read_text()

@@ -1,0 +1,50 @@
+"""The commands of the README print what it shows."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from commands.cli import main, run
+
+README = (Path(__file__).parents[2] / "README.md").read_text(encoding="utf-8")
+
+
+def shown_after(command: str) -> str:
+    """The output that the README shows below a command."""
+    match = re.search(rf"(?ms)^\$ \./reprise {command}(?: +#[^\n]*)?\n(.*?)^(?:\$|```)", README)
+    assert match is not None
+    return match[1]
+
+
+def test_the_first_command_prints_the_three_guarantees(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """With fewer seeds, and on real processes, only the numbers differ."""
+    monkeypatch.setattr(run, "SEEDS", 5)
+
+    code = main(["run", "--store", str(tmp_path), "--quiet"])
+
+    shown = re.sub(r"\d[\d,]*", "N", shown_after("run"))
+    assert re.sub(r"\d[\d,]*", "N", capsys.readouterr().out).startswith(shown)
+    assert (code, shown.count("✓")) == (0, 3)
+
+
+def test_the_public_bug_is_found_as_shown(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Everything is equal but the seconds, the folder's time and how the command was called."""
+    command = "run registry --compat original"
+    monkeypatch.chdir(tmp_path)
+
+    code = main([*command.split(), "--quiet"])
+
+    def steady(text: str) -> str:
+        return re.sub(r"[\d.]+ s\b|\d{8}T[\d.]+Z|\.\.\.|\S*reprise(?= )", "", text)
+
+    assert steady(capsys.readouterr().out.replace(f"{tmp_path}/", "")) == steady(
+        shown_after(command)
+    )
+    assert code == 1
