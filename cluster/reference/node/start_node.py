@@ -46,9 +46,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         help="start with data keys, encrypted by the key in this file (docs/data-keys.md)",
     )
     parser.add_argument(
-        "--mvcc",
-        action="store_true",
-        help="keep all versions of a value (docs/reference-cluster.md)",
+        "--mvcc", action="store_true", help="keep old values too (docs/reference-cluster.md)"
     )
     parser.add_argument(
         "--rotate-on-start",
