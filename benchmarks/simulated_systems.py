@@ -181,6 +181,7 @@ def term(seeds: int, _only: str, store: str) -> bool:
             )
             file.flush()
             search = ["search", "set", "--system", file.name, "--world", "sim", "--jobs", 1]
+            search += ["-o", "value_bytes=0"]  # with large values another bug of 0.3.14 comes first
             code, found, cpu_s = reprise(*search, "--seed", seed, "--seeds", 20, "--store", store)
             print(
                 f"from seed {seed}: exit code {code}, {found.get('seeds')} seeds, {cpu_s:.0f} CPU s, {found.get('causes', found)}",
@@ -200,6 +201,7 @@ def safe(seeds: int, only: str, store: str) -> bool:
     for name, system, options in subjects(only):
         given = [word for option in options.items() for word in ("-o", "=".join(option))]
         search = ["search", "set", "--system", system, "--world", "sim", "--keep-going", *given]
+        search += ["--jobs", 1]  # the CPU seconds of workers would not be counted
         code, found, cpu_s = reprise(
             *search, "--seed", 0, "--seeds", seeds, "--self-check", 0, "--store", store
         )
