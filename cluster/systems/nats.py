@@ -45,7 +45,6 @@ class Nats(Shipped):
     options = {"sync_interval": ("always", "2m")}
     unsafe = {"sync_interval": ("2m",)}
     maintenance = ("hand_over",)
-    promises = {"set": "durable"}
     recovery_timeout_s = 60  # a stream of 2.9 may stay without a leader for 20 s at a time
     faults = ("kill", "pause", "partition", "upgrade")
     unpromised = "at a power loss before 2.10, which acknowledges a message before it is fsynced"
