@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol, cast, runtime_checkable
 
 from cluster.systems.system import System
-from cluster.worlds.world import World
+from cluster.worlds.world import Programs, World
 from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.rejoin import CANNOT_START
 from harness.history.operation import Operation
@@ -41,7 +41,7 @@ class ReadyChecks(Protocol):
         """Return the nodes (of `names`, else of all) that do not serve, with the reason."""
 
     def is_given_up(self, node: str) -> bool:
-        """Return whether waiting for a node is in vain: it ends at every start, or its files are damaged."""
+        """Return whether waiting for a node is in vain: it ends at every start, is damaged, or was too late."""
 
 
 def _limits(world: World) -> RecoveryLimits:
@@ -67,6 +67,8 @@ async def until_ready(world: World, names: Sequence[str] = ()) -> Mapping[str, s
         if all(map(checks.is_given_up, waiting)):
             return dict.fromkeys(waiting, CANNOT_START)
         await world.sleep(_POLL_NS)
+    if isinstance(world, Programs):
+        world.give_up(waiting)
     return waiting
 
 

@@ -12,19 +12,26 @@ from harness.generator import SECOND_NS
 if TYPE_CHECKING:
     from cluster.worlds.system.connection import SystemConnection
 
-__all__ = ["compare_nodes"]
+__all__ = ["compare_nodes", "given_up"]
 
 _AGAIN_NS = SECOND_NS // 5
+
+
+def given_up(world: World) -> list[str]:
+    """Return the nodes for which the run waits no more; the checker ``rejoin`` judges that."""
+    is_given_up = getattr(world, "is_given_up", None)
+    return [node for node in world.nodes if is_given_up and is_given_up(node)]
 
 
 async def compare_nodes(world: World, limit_ns: int, *, writes: bool) -> dict[str, Any]:
     """Ask until all nodes answer and agree, at most for `limit_ns`; return the last `differences`, and the
     errors of the nodes that were ``silent``.
 
-    Nodes whose disks were broken are left out, and so is one that answers None. With `writes` a write
+    Nodes whose disks were broken or that were given up are left out, and so is one that answers None. With `writes` a write
     comes first: some nodes learn only from the next one what is committed.
     """
-    nodes = [node for node in world.nodes if node not in broken_nodes(world.trace())]
+    left_out = [*broken_nodes(world.trace()), *given_up(world)]
+    nodes = [node for node in world.nodes if node not in left_out]
     lines = {node: cast("SystemConnection", world.connect(node)) for node in nodes}
     end_ns = world.now_ns() + limit_ns
     try:

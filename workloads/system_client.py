@@ -18,7 +18,7 @@ from harness.generator import (
 )
 from harness.history.operation import Operation
 from harness.runner.timeouts import ClientTimeouts
-from workloads.node_states import compare_nodes
+from workloads.node_states import compare_nodes, given_up
 
 if TYPE_CHECKING:
     from cluster.worlds.system.connection import SystemConnection
@@ -118,11 +118,13 @@ class NodeCaller:
         return await compare_nodes(self._world, self._clients.agree_ns, writes=writes)
 
     def leave_if_damaged(self) -> None:
-        """After the load, go on at another node if this one's files were damaged: it may never serve."""
-        if self._timeouts.is_final and self.node in (damaged := damaged_nodes(self._world.trace())):
-            self.close()
-            self.node = next((one for one in self._world.nodes if one not in damaged), self.node)
-            self._connection = self._connect()
+        """After the load, go on at another node if this one may never serve: it is damaged or given up."""
+        if self._timeouts.is_final:
+            lost = [*damaged_nodes(self._world.trace()), *given_up(self._world)]
+            if self.node in lost:
+                self.close()
+                self.node = next((one for one in self._world.nodes if one not in lost), self.node)
+                self._connection = self._connect()
 
     async def read_all(self, keys: Sequence[str]) -> list[Any]:
         """Read many keys over several connections. Raises what the first failed read raises."""

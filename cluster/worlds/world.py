@@ -11,7 +11,7 @@ Each world lists its capabilities as words: ``kill power pause cut delay loss cr
 
 from __future__ import annotations
 
-from collections.abc import Coroutine, Sequence
+from collections.abc import Coroutine, Iterable, Sequence
 from typing import Any, Generic, Literal, Protocol, TypeVar, runtime_checkable
 
 import msgspec
@@ -334,6 +334,9 @@ class Programs(Protocol):
 
     async def leader(self, among: Sequence[str]) -> str:
         """Return the node of `among` that leads, as the system tells it, or ``""``."""
+
+    def give_up(self, nodes: Iterable[str]) -> None:
+        """Note that `nodes` did not come back in time, so that nothing waits for them again."""
 
     def log_end(self, node: str) -> int:
         """Return the size of a node's log."""

@@ -57,7 +57,7 @@ class NodeSlot:
         """CLOCK_MONOTONIC at which the newest request began that succeeded here."""
         self.failed_starts = 0
         """How many processes in a row ended by themselves before a request to them succeeded."""
-        self.damaged = False
+        self.damaged = self.came_late = False
         self.began_ns = 0
         """CLOCK_MONOTONIC at which the newest process began."""
         self.running_version = ""
@@ -81,7 +81,7 @@ class NodeSlot:
         if self.damaged and time.monotonic_ns() > self.began_ns + DAMAGED_START_NS:
             return True
         fails = self.failed_starts >= FAILED_STARTS_MAX and not self.served
-        return fails and (self.damaged or not may_exit)
+        return self.came_late or (fails and (self.damaged or not may_exit))
 
     def log_end(self) -> int:
         """Return the size of the log."""

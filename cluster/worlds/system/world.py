@@ -231,6 +231,10 @@ class SystemWorld(WallTimeline):
         asked = [self._slots[name] for name in names or self.nodes]
         return await readiness.not_ready(self.system, asked)
 
+    def give_up(self, nodes: Iterable[str]) -> None:
+        for node in nodes:
+            self._slots[node].came_late = True
+
     def is_given_up(self, node: str) -> bool:
         """See `nemesis.ready.ReadyChecks`."""
         return self._slots[node].is_given_up(may_exit=self.system.may_exit)
