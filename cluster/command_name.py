@@ -4,16 +4,12 @@ Stored commands begin with `REPRISE`, however the program was called, so that eq
 results. What is printed begins with `CALLED`, and works in the folder where the user is.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex
 import shutil
 import sys
 from pathlib import Path
-
-__all__ = ["CALLED", "REPRISE", "as_called"]
 
 _SCRIPT = Path(__file__).parents[1] / "reprise"
 

@@ -5,11 +5,7 @@ and the mounted disk (`cluster.worlds.host.power_disk`), for any program. Checke
 (`harness.checkers.durability.expected_image`).
 """
 
-from __future__ import annotations
-
 import msgspec
-
-__all__ = ["LedgerPart", "LedgerRecord"]
 
 
 class LedgerRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -5,8 +5,6 @@ Extended attributes mark a crash point and cut the power; a hidden file lists un
 
 import msgspec
 
-__all__ = ["MARK", "NO_DATA", "POWER_OFF", "UNSYNCED_FILE", "UnsyncedWork"]
-
 MARK = "user.reprise.point"
 """Set on the mount point when a crash point is passed: its name, a space, and the entry in hand."""
 POWER_OFF = "user.reprise.power"

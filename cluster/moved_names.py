@@ -2,8 +2,6 @@
 
 from typing import Final
 
-__all__ = ["ARGUMENTS", "MODULES", "NAMES", "PACKAGES"]
-
 PACKAGES: Final = {
     "cluster.bugs": "cluster.reference.bugs",
     "cluster.client": "cluster.reference.client",

@@ -8,22 +8,8 @@ or is lost independently, and so does each un-synced change of a directory, in t
 changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import TypeVar
-
-__all__ = [
-    "SECTOR_BYTES",
-    "Below",
-    "Change",
-    "Undo",
-    "change_entries",
-    "drawn_sectors",
-    "left_unsynced",
-    "surviving_content",
-    "surviving_entries",
-]
 
 SECTOR_BYTES = 512
 

@@ -5,13 +5,9 @@ Every call of a node, of the reference cluster or of a system, ends in a `Reply`
 `cluster.reference.node.request_handlers` lists the kinds of request.
 """
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 import msgspec
-
-__all__ = ["CrashOrder", "Reply", "Request", "Status", "ok", "refused", "unknown"]
 
 Status = Literal["ok", "refused", "unknown"]
 

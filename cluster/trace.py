@@ -10,40 +10,7 @@ run; a node leaves -1, and the world sets it when it stores the event), `node` (
 group; 0 is the default group).
 """
 
-from __future__ import annotations
-
 import msgspec
-
-__all__ = [
-    "Appended",
-    "Applied",
-    "Armed",
-    "Committed",
-    "EpochBegun",
-    "Event",
-    "FalseClaim",
-    "Fault",
-    "Halted",
-    "HitPoint",
-    "Installed",
-    "KeysStored",
-    "Logged",
-    "MatchLost",
-    "Passed",
-    "ReadAnswered",
-    "ReadAsked",
-    "ReadConfirmed",
-    "Reconfigured",
-    "RoleChanged",
-    "SnapshotTaken",
-    "Started",
-    "Stopped",
-    "Transferred",
-    "Truncated",
-    "VersionStarted",
-    "VoteDecided",
-    "WorkLost",
-]
 
 
 class _Fact(msgspec.Struct, frozen=True, array_like=True, tag_field="kind", kw_only=True, gc=False):

@@ -1,7 +1,5 @@
 """Name the code and the library versions that decide how a run goes."""
 
-from __future__ import annotations
-
 import platform
 from functools import cache
 from hashlib import blake2b
@@ -11,8 +9,6 @@ import apsw
 import msgspec
 
 from harness.version import VERSION
-
-__all__ = ["environment"]
 
 _PACKAGES = ("cluster", "commands", "harness", "nemesis", "workloads")
 

@@ -5,19 +5,8 @@ networks are not errors: they appear as a `Reply`, as an operation of type ``fai
 as a finding.
 """
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Iterable
-
-__all__ = [
-    "GeneratorFailed",
-    "HarnessError",
-    "RunFailed",
-    "RunStuck",
-    "UserMistake",
-    "allowed_names",
-]
 
 
 class HarnessError(Exception):

@@ -7,8 +7,6 @@ A client of a run with data keys sends `hidden` values. The history names the va
 hidden one that is found in a run folder was stored by a node in cleartext.
 """
 
-from __future__ import annotations
-
 from hashlib import blake2b
 from typing import Any, Final
 
@@ -17,8 +15,6 @@ import msgspec
 from cluster.reference.encryption.aes_gcm import KEY_BYTES, NONCE_BYTES, decrypt, encrypt
 from cluster.reference.encryption.errors import EncryptionApplyError
 from cluster.reference.encryption.key_wrapping import unwrap_key, wrap_key
-
-__all__ = ["KEK", "data_key", "hidden", "is_wrapped_key", "revealed", "wrapped_data_key"]
 
 
 def _derived(what: str, size: int) -> bytes:

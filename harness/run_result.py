@@ -14,8 +14,6 @@ from typing import Any, NamedTuple, Self, dataclass_transform
 
 from harness.checkers.checker import Valid
 
-__all__ = ["CheckResult", "CheckerResult", "Guarantee", "Record", "RunResult", "Summary"]
-
 
 @dataclass_transform(kw_only_default=True, frozen_default=True)
 class Record(dict[str, Any]):

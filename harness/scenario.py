@@ -14,8 +14,6 @@ Workloads, worlds, nemeses and bugs are names here; callers pass those that exis
     when = { kind = "after", f = "register", nth = 2 }
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from typing import Annotated, Any
@@ -27,30 +25,6 @@ from harness.history.operation import Kind
 from harness.toml_reader import NotToml, parse_toml
 from harness.toml_writer import dumps
 from harness.triggers import EVENTS, Trigger, chain_of, conditions_of
-
-__all__ = [
-    "ALL_NEMESES",
-    "NO_NEMESIS",
-    "PROFILE",
-    "REFERENCE",
-    "SECONDS_MAX",
-    "SURVIVABLE",
-    "THERE",
-    "After",
-    "At",
-    "FaultEntry",
-    "InOrder",
-    "Known",
-    "OnEvent",
-    "Percent",
-    "Scenario",
-    "ScenarioError",
-    "check_names",
-    "check_values",
-    "dump_scenario",
-    "load_scenario",
-    "parse_concurrency",
-]
 
 REFERENCE = "reprise"
 """The value of `system` for the reference cluster. Any other is a name or a file (docs/systems.md)."""

@@ -28,16 +28,6 @@ from harness.history.journal import History, load_history
 from harness.run_result import RunResult
 from harness.version import FORMAT
 
-__all__ = [
-    "NotARunFolder",
-    "RunFolder",
-    "Store",
-    "folder_name",
-    "open_run",
-    "replacing",
-    "write_atomically",
-]
-
 SAME_START_MAX = 1_000
 """How many runs of one test may have the same start time."""
 

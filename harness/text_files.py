@@ -5,8 +5,6 @@ into a temporary copy, so that readers see bytes of UTF-8 and can seek. Unpackin
 as a file grows more than a history does.
 """
 
-from __future__ import annotations
-
 import bz2
 import codecs
 import gzip
@@ -19,8 +17,6 @@ from tempfile import SpooledTemporaryFile
 from typing import Any, BinaryIO, Final, cast
 
 from harness.errors import UserMistake
-
-__all__ = ["open_decoded", "read_bytes", "read_text"]
 
 MEMORY_MAX: Final = 1 << 26
 """Size up to which a converted copy stays in memory."""

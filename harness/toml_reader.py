@@ -13,8 +13,6 @@ from typing import Any, Final
 from harness.errors import UserMistake
 from harness.text_files import read_bytes
 
-__all__ = ["BYTES_MAX", "DEPTH_MAX", "NotToml", "parse_toml", "read_toml", "read_toml_text"]
-
 BYTES_MAX: Final = 4 << 20
 """Maximum size of a file, in UTF-8."""
 

@@ -4,15 +4,11 @@
 dicts with string keys.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any
 
 import tomli_w
-
-__all__ = ["dumps"]
 
 # Strings hold no line breaks (they are escaped), so one after "[" or "," always separates elements of an array.
 _AFTER_OPENING = re.compile(r"(?<=\[)\n *+(?!\{ )")

@@ -33,16 +33,6 @@ from cluster.trace import (
 from harness.generator.schedule import TRIGGER_PREFIX
 from harness.history.operation import Kind, Operation
 
-__all__ = [
-    "EVENTS",
-    "ROLES",
-    "Trigger",
-    "TriggerMatcher",
-    "chain_of",
-    "conditions_of",
-    "trigger_event",
-]
-
 ROLES: Final = ("leader", "follower", "candidate", "pre_candidate")
 DECISIONS: Final = (
     "noop_entry", "configuration", "kv", "lease", "rejected", "insert", "advance", "noop", "noop_older", "keys", "halt"

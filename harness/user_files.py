@@ -2,8 +2,6 @@
 messages name the line.
 """
 
-from __future__ import annotations
-
 import sys
 from importlib import import_module
 from pathlib import Path
@@ -14,8 +12,6 @@ from types import ModuleType
 from cluster.systems.missing_library import with_remedy
 from harness.errors import UserMistake
 from harness.text_files import read_bytes
-
-__all__ = ["load_module", "missing_file", "mistake_in_file", "words_of"]
 
 _PREFIX = "reprise_file_"
 """Modules from files of users have names that begin so."""

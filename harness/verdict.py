@@ -10,8 +10,6 @@ smallest value; a fact that is a table (``crash_points_hit``) counts as its sum,
 ``crash_points_hit/reg.after_set`` selects one entry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
@@ -21,8 +19,6 @@ from harness.checkers.checker import Checker, Run, Valid, Verdict, check_safely,
 from harness.checkers.finding_order import finding_kinds
 from harness.errors import HarnessError
 from harness.run_result import RunResult
-
-__all__ = ["FactCollision", "Judgement", "Stimulus", "judge", "results"]
 
 HARNESS = "harness"
 STIMULI = "stimuli"

@@ -4,10 +4,6 @@ The module imports nothing, so that reading the version costs nothing. pyproject
 one (tests/test_tidy.py).
 """
 
-from __future__ import annotations
-
-__all__ = ["FORMAT", "VERSION"]
-
 VERSION = "0.1.0"
 
 FORMAT = 1

@@ -4,14 +4,10 @@ The argument ``group`` of an operation says whose leader, members and crash poin
 it that is group 0.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from harness.generator import PENDING, Answer, Context, Generator, Generatorish, generator
 from harness.history.operation import Operation
-
-__all__ = ["aimed"]
 
 
 class _Aimed(msgspec.Struct, frozen=True):

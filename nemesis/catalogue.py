@@ -4,8 +4,6 @@ To add a nemesis, write one file like `nemesis.clients`, with a class that lists
 `faults` and a function that returns its random schedule, and add its row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
@@ -35,20 +33,6 @@ from nemesis.realtime import RealtimeNemesis, realtime
 from nemesis.snapshot import SnapshotNemesis, snapshot
 from nemesis.timed import TimedNemesis, timed
 from nemesis.upgrade import UpgradeNemesis, downgrade, upgrade
-
-__all__ = [
-    "ARGUMENTS",
-    "CATALOGUE",
-    "NEED_NOT_SURVIVE",
-    "NEMESES",
-    "NEMESIS_CLASSES",
-    "OPERATIONS",
-    "REFERENCE_ONLY",
-    "STRIKES",
-    "check_fault",
-    "needs_of_fault",
-    "strikes_of",
-]
 
 
 class Row(msgspec.Struct, frozen=True):

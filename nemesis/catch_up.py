@@ -8,8 +8,6 @@ everybody has what it held at the last look. It changes nothing in the cluster. 
 stay behind is checked by `harness.checkers.raft.liveness`.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from cluster.reference.raft.quorum import agreed_value
@@ -19,8 +17,6 @@ from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, FaultKind
 from nemesis.members import configuration_of
 from nemesis.package import ListedNemesis
-
-__all__ = ["LIMIT_NS", "CatchUpNemesis"]
 
 _MS = 1_000_000
 _POLL_NS = 100 * _MS

@@ -17,8 +17,6 @@ from nemesis.fault_arguments import DrawnDuration, Duration, FaultKind
 from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
-__all__ = ["ClientsNemesis", "clients"]
-
 
 class ClientsNemesis(ListedNemesis):
     """Cut clients off, and let them reach the nodes again."""

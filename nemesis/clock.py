@@ -17,8 +17,6 @@ from nemesis.fault_arguments import Drawn, DriftPpm, Duration, FaultKind, Nanose
 from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
-__all__ = ["ClockNemesis", "clock"]
-
 
 class _Skew(Duration, kw_only=True):
     drift_ppm: DriftPpm

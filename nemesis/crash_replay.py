@@ -35,8 +35,6 @@ from nemesis.members import configuration_of, members_in
 from nemesis.package import ListedNemesis, Package
 from nemesis.targets import leader_of, shuffled, targets_of
 
-__all__ = ["STRIKE_WAIT_NS", "CrashReplayNemesis", "crash_replay"]
-
 _MS = 1_000_000
 
 STRIKE_WAIT_NS = 1000 * _MS

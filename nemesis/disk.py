@@ -23,8 +23,6 @@ from nemesis.fault_arguments import Drawn, FaultKind, Nanoseconds, PathAndCount
 from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
-__all__ = ["DiskNemesis", "disk", "short_reads"]
-
 _PATHS = ("g0/wal", "g0/store", "g0/snap", "")
 _KINDS = ("eio", "full", "slow")
 _START_NS = SECOND_NS // 10

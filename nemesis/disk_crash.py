@@ -24,8 +24,6 @@ from nemesis.process import start_all
 from nemesis.ready import ReadyChecks, until, until_ready
 from nemesis.targets import shuffled, targets_of
 
-__all__ = ["REJOIN", "WAIT_NS", "DiskCrashNemesis", "disk_crash"]
-
 WAIT_NS = 2 * SECOND_NS
 """How long to wait for the operation, unless the fault has a `wait_ns`."""
 REJOIN = "rejoin"

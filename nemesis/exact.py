@@ -7,8 +7,6 @@ here, and nothing is undone before the end of the run; random schedules use `cra
 and starting nodes is in `nemesis.process`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import permutations
 from typing import Annotated, Any, ClassVar, get_args
@@ -26,8 +24,6 @@ from harness.scenario import SECONDS_MAX
 from nemesis.fault_arguments import Arguments, FaultKind
 from nemesis.package import ListedNemesis
 from nemesis.targets import targets_of
-
-__all__ = ["AWAIT_EXIT_S", "ExactNemesis", "check_crash_order", "crash_order"]
 
 _ROLES = ("", *get_args(Role))
 

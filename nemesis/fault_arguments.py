@@ -9,8 +9,6 @@ random schedule, with the drawn `target` and `order` among its arguments. Any fa
 have the argument ``group`` (`nemesis.targets`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Annotated, Any, Literal
 

@@ -6,8 +6,6 @@
 either.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, cast
 
@@ -16,8 +14,6 @@ from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, Count, FaultKind, Path, PathAndCount, check_word
 from nemesis.package import ListedNemesis
 from nemesis.targets import targets_of
-
-__all__ = ["FilesNemesis"]
 
 _KINDS: dict[str, Any] = {
     "bitflip": "flip",

@@ -5,8 +5,6 @@ them. ``last-write`` comes after them and has a key of its own, so no workload s
 `harness.checkers.run.availability` judges its completion.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 from itertools import count
 
@@ -18,8 +16,6 @@ from harness.checkers.run.availability import LAST_WRITE, RECOVERY_LIMIT_NS
 from harness.history.operation import Operation
 from nemesis.members import configuration_of
 from nemesis.targets import leader_of
-
-__all__ = ["LastWriteNemesis"]
 
 _RETRY_NS = 200_000_000
 _TIMEOUT_NS = 3_000_000_000

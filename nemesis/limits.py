@@ -5,8 +5,6 @@
 values they remove the limit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, ClassVar, cast
 
@@ -15,8 +13,6 @@ from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, Count, FaultKind
 from nemesis.package import ListedNemesis
 from nemesis.targets import targets_of
-
-__all__ = ["LimitsNemesis"]
 
 
 class _OpenFiles(Arguments, kw_only=True):

@@ -3,15 +3,11 @@
 In a world without spare nodes all nodes are members, and no node is asked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import cast
 
 from cluster.reference.raft.configuration import Configuration
 from cluster.worlds.world import SpareNodes, World
-
-__all__ = ["configuration_of", "first_members", "members_in", "voters_in"]
 
 
 def first_members(world: World) -> tuple[str, ...]:

@@ -34,8 +34,6 @@ from nemesis.members import configuration_of, first_members
 from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import leader_of, shuffled, targets_of
 
-__all__ = ["SPARES", "MembershipNemesis", "membership"]
-
 _MS = 1_000_000
 _CALL_NS = 1500 * _MS
 _STEP_TIMEOUT_NS = 2 * SECOND_NS

@@ -4,8 +4,6 @@ Nothing here touches a world. After Jepsen's `nemesis/combined` ({nemesis, gener
 generator}).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, ClassVar
 
@@ -17,9 +15,6 @@ from harness.generator import nemesis as on_nemesis
 from harness.history.operation import Operation
 from harness.runner.client import Nemesis, watchers_of
 from nemesis.fault_arguments import FaultKind
-
-__all__ = ["Composed", "ListedNemesis", "Package", "compose", "random_faults"]
-
 
 OPENING_GAP_NS = SECOND_NS // 10
 """Mean time between the first faults of nemeses that must all strike."""

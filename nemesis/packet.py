@@ -18,8 +18,6 @@ from nemesis.fault_arguments import Count, Drawn, Duration, FaultKind, Nanosecon
 from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
-__all__ = ["PacketNemesis", "packet"]
-
 
 class _Degrade(Duration, kw_only=True):
     delay_ns: Nanoseconds = 0

@@ -20,8 +20,6 @@ from nemesis.members import configuration_of, members_in
 from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import leader_of, shuffled
 
-__all__ = ["GRUDGES", "Links", "PartitionNemesis", "between", "partition", "star"]
-
 Links = list[tuple[str, str]]
 
 

@@ -29,18 +29,6 @@ from nemesis.fault_arguments import (
 from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
-__all__ = [
-    "CHANGES",
-    "ProcessNemesis",
-    "at_once",
-    "kill",
-    "pause",
-    "power",
-    "reconfigure",
-    "restart_loop",
-    "start_all",
-]
-
 _MS = 1_000_000
 
 CHANGES = {

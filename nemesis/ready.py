@@ -5,8 +5,6 @@ earlier tests nothing. ``catch-up``, between healing all faults and the final re
 node passes its ready check. Both wait no longer than that may take.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol, cast, runtime_checkable
 
@@ -16,8 +14,6 @@ from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.rejoin import CANNOT_START
 from harness.history.operation import Operation
 from harness.runner.timeouts import RecoveryLimits, recovery_limits
-
-__all__ = ["AWAIT_SERVICE", "ReadyChecks", "ReadyNemesis", "until", "until_ready"]
 
 AWAIT_SERVICE = "await-service"
 

@@ -31,8 +31,6 @@ from nemesis.fault_arguments import (
 from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
-__all__ = ["RealtimeNemesis", "realtime"]
-
 _TIMEOUT_NS = SECOND_NS
 _OFFSET_BITS = 19
 """Random jumps are up to 2^18 ms (over four minutes) either way.

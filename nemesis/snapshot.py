@@ -13,8 +13,6 @@ from nemesis.fault_arguments import Drawn, FaultKind
 from nemesis.package import ListedNemesis, Package, random_faults
 from nemesis.targets import shuffled, targets_of
 
-__all__ = ["SnapshotNemesis", "snapshot"]
-
 TIMEOUT_NS = SECOND_NS // 2
 
 

@@ -7,8 +7,6 @@ replay hits the same nodes. A scenario file has a list of node names and such wo
 `down` stands for the nodes that do not run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
@@ -16,8 +14,6 @@ from cluster.worlds.world import Programs, World
 from harness.generator import Context
 from nemesis.members import configuration_of, members_in, voters_in
 from nemesis.ready import ReadyChecks
-
-__all__ = ["DOWN", "TARGETS", "leader_of", "resolve", "resolve_all", "shuffled", "targets_of"]
 
 TARGETS = ("one", "minority", "majority", "all", "leader", "follower")
 DOWN = "down"

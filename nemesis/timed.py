@@ -28,8 +28,6 @@ from nemesis.partition import between
 from nemesis.ready import until_ready
 from nemesis.targets import shuffled, targets_of
 
-__all__ = ["TIMED", "TimedNemesis", "timed"]
-
 TIMED = "timed"
 """The name of the nemesis."""
 WAIT_NS = 5 * SECOND_NS

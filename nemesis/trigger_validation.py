@@ -3,8 +3,6 @@
 The syntax of triggers is checked where the scenario is read (`harness.scenario`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.reference.node.crash_points import ALL_POINTS, FAILURE_POINTS
@@ -12,8 +10,6 @@ from harness.errors import UserMistake
 from harness.scenario import THERE, FaultEntry, OnEvent
 from harness.triggers import ROLES, Trigger, chain_of
 from nemesis.fault_arguments import check_word
-
-__all__ = ["check_trigger", "points_to_watch"]
 
 _NOT_PASSED = FAILURE_POINTS | {"wal.torn_tail"}
 """Names of what a crash order does. They are no places in the code, so no node passes them."""

@@ -20,8 +20,6 @@ from nemesis.package import ListedNemesis, Package
 from nemesis.ready import until_ready
 from nemesis.targets import shuffled, targets_of
 
-__all__ = ["UpgradeNemesis", "downgrade", "upgrade"]
-
 _STEPS = {"upgrade": 1, "downgrade": -1}
 
 

@@ -4,8 +4,6 @@ The caller passes the operations around each finding (`FindingOperations`), sinc
 history.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -19,8 +17,6 @@ from reports.facts import single_facts, tables
 from reports.page import render_template
 from reports.svg import Bar, cycle, timeline
 from reports.wording import counted
-
-__all__ = ["FINDINGS_MAX", "FindingOperations", "render_check"]
 
 FINDINGS_MAX: Final = 25
 """Maximum number of findings on a page; results.json has all."""

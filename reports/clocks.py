@@ -6,16 +6,12 @@ taken before any fault. Monotonic clocks cannot be read from outside, so their o
 from the rates that ``skew`` sets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 import msgspec
 
 from harness.history.operation import NEMESIS, Operation
-
-__all__ = ["ClockSeries", "clock_series"]
 
 _MILLION = 1_000_000
 

@@ -21,8 +21,6 @@ import msgspec
 from harness.history.operation import NEMESIS, Operation
 from reports.wording import compact
 
-__all__ = ["JSON_ROWS_MAX", "ROWS_MAX", "TYPES", "Row", "columns", "rows"]
-
 JSON_ROWS_MAX: Final = 20_000
 ROWS_MAX: Final = 1_000_000
 TEXTS_MAX: Final = 20_000

@@ -5,8 +5,6 @@ An empty cell of the crash point table was never reached. Whether it can be reac
 known here.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import Final
@@ -19,8 +17,6 @@ from harness.records.coverage_files import Coverage, page_file, read_coverage
 from harness.store import RunFolder
 from reports.page import render_template
 from reports.wording import counted
-
-__all__ = ["Column", "Row", "growth", "matrix", "render_coverage_page", "write_coverage_page"]
 
 ROLES: Final = ("leader", "follower", "candidate")
 PHASES: Final = ("serving", "electing", "replaying")

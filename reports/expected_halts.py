@@ -4,8 +4,6 @@ The entry is found with the reference model of the writer registry, and counts a
 run planted one (``plan.poison`` in the results).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -15,8 +13,6 @@ from cluster.trace import Event, Halted
 from harness.checkers.registry.reference_model import HALT_KINDS, Expectation, reference_registries
 from harness.run_result import RunResult
 from reports.wording import counted
-
-__all__ = ["PlannedHalt", "planned_halts"]
 
 _REASONS: Final = {"kek": "it needs a key that no node has", "malformed": "it is malformed"}
 

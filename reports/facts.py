@@ -4,16 +4,12 @@ A fact that maps names to numbers becomes a table with two columns, and a map of
 with a column for each inner name, so a new fact needs no change here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 import msgspec
 
 from reports.wording import fact_amount, fact_name
-
-__all__ = ["Single", "Table", "single_facts", "tables"]
 
 
 class Single(msgspec.Struct, frozen=True, kw_only=True):

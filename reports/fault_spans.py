@@ -7,8 +7,6 @@ foreign system), the nemesis operations are used.
 To place a new fault in a row of the chart, add a word of its name to `_KIND_OF_WORD`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

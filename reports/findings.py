@@ -4,8 +4,6 @@ Only ``what`` is required in a finding. A card lists the events that explain it 
 the operations that the finding names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
@@ -38,8 +36,6 @@ from reports.wording import (
     offset_phrase,
     time_phrase,
 )
-
-__all__ = ["FINDINGS_MAX", "Card", "Context", "Line", "cards"]
 
 FINDINGS_MAX: Final = 25
 """Maximum number of cards on a page; results.json has all findings."""

@@ -4,8 +4,6 @@ The console, the page of a run and the page of a night show these lines. To word
 checker, add a row to `_ROWS`.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
@@ -13,8 +11,6 @@ from typing import Any, Final
 from harness.run_result import Guarantee, RunResult
 from reports.fault_spans import is_fault
 from reports.wording import counted, fact_amount, fact_name
-
-__all__ = ["faults_phrase", "guarantee_table", "guarantees", "of_all_seeds"]
 
 _ROWS: Final = (
     ("data keys", "no epoch of a data key was used twice", "{epochs_begun:epoch}"),

@@ -22,8 +22,6 @@ from reports.page import render_template
 from reports.verdicts import planted_bug
 from reports.wording import options_phrase, start_phrase, time_phrase
 
-__all__ = ["IndexRow", "index_rows", "render_index", "write_index"]
-
 
 class IndexRow(msgspec.Struct, frozen=True, kw_only=True):
     """One run, check or nightly run. `verdict` is ``unfinished`` without results. `link` is relative

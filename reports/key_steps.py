@@ -4,8 +4,6 @@ The pages of a night and of a shrunk run draw it (``assets/parts.html``). Its st
 lines of the finding's card.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -14,8 +12,6 @@ import msgspec
 from reports.findings import Card, Context, Line, cards
 from reports.page import ReportData
 from reports.replica_lanes import Lane, lanes
-
-__all__ = ["STEPS_MAX", "KeySteps", "key_steps"]
 
 STEPS_MAX: Final = 9
 

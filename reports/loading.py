@@ -4,14 +4,10 @@ A run that was killed may have a history and no trace; the report shows what exi
 results.json and damaged files raise `harness.store.NotARunFolder`.
 """
 
-from __future__ import annotations
-
 from harness.records.coverage_files import coverage_file
 from harness.run_result import RunResult
 from harness.store import RunFolder
 from reports.page import ReportData
-
-__all__ = ["read_run", "write_report"]
 
 
 def read_run(folder: RunFolder) -> ReportData:

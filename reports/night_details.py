@@ -2,8 +2,6 @@
 what it proved. Of a run that is gone or damaged they show what the night's journal has.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
@@ -19,8 +17,6 @@ from reports.key_steps import KeySteps, key_steps
 from reports.loading import read_run
 from reports.totals import shown_kinds
 from reports.verdicts import headline, portable_command, reproduce_command
-
-__all__ = ["RunDetails", "details", "shrunk_page"]
 
 
 class RunDetails(msgspec.Struct, frozen=True, kw_only=True):

@@ -7,8 +7,6 @@ content. Texts name files relative to the store, so that they are true for every
 results.json has absolute paths too, for programs on this machine.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

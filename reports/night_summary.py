@@ -5,8 +5,6 @@ It is computed from the plan and the journal. `night_page` writes it as HTML, JU
 JSON. Paths are absolute.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -18,8 +16,6 @@ from harness.records.night_plan import NightPlan, Step
 from harness.records.night_progress import Outcome, Progress, RunLine, grade
 from reports.verdicts import planted_bug
 from reports.wording import counted
-
-__all__ = ["GRADES", "NightRow", "NightView", "Past", "night_view", "past_of", "verdict_of"]
 
 GRADES: Final = ("error", "failed", "unknown", "unfinished", "passed")
 """The possible results of an entry, in the order in which rows are shown."""

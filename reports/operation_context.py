@@ -2,8 +2,6 @@
 its request, what ran beside it, and which crashes can have undone it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import Any, Final
@@ -15,17 +13,6 @@ from harness.checkers.raft.trace_views import once_per_trace
 from harness.checkers.run.unused_disks import SYNCFS
 from harness.history.operation import Operation
 from reports.wording import LOST_MAX
-
-__all__ = [
-    "answer_to",
-    "applied_together",
-    "crash_sentence",
-    "crashes_between",
-    "entries_of",
-    "first_read_without",
-    "overlapping",
-    "unsynced_sentence",
-]
 
 _READS: Final = ("read", "txn")
 _OVERLAPPING_MAX: Final = 3

@@ -5,8 +5,6 @@ Verdict, findings, facts and checkers are plain HTML, so that they can be read a
 a script.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import cache
 from pathlib import Path
@@ -41,8 +39,6 @@ from reports.wording import (
     version_phrase,
     versions_phrase,
 )
-
-__all__ = ["ReportData", "environment", "render", "render_template"]
 
 ASSETS: Final = Path(__file__).parent / "assets"
 SEEDS_MAX: Final = 40

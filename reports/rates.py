@@ -5,8 +5,6 @@ one that never completed counts nowhere. `rates.js` draws the lines, grouped by 
 outcome.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
@@ -14,8 +12,6 @@ import msgspec
 
 from harness.history.operation import NEMESIS
 from reports.columns import TYPES, Row
-
-__all__ = ["SERIES_MAX", "RateSeries", "rate_series"]
 
 WINDOWS_MAX: Final = 120
 SERIES_MAX: Final = 6

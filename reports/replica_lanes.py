@@ -6,8 +6,6 @@ and ``planned`` (a halt that the run wanted), which take precedence. A lane is b
 events of one node and group in order. Events of a process apply to all groups of its node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
@@ -29,8 +27,6 @@ from cluster.trace import (
 )
 from harness.checkers.invariant_names import DURABLE_WRITES
 from reports.wording import event_phrase
-
-__all__ = ["APPLIED_POINTS_MAX", "Lane", "Mark", "Span", "lanes"]
 
 APPLIED_POINTS_MAX: Final = 4_000
 """Maximum points of an applied line. Longer lines are thinned, but keep the first and last point of

@@ -5,8 +5,6 @@ It is made from the files in the folder ``shrunk``. A shrunk run is short enough
 completely; its charts are in the report of the run, which is linked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import zip_longest
 from typing import Any, Final
@@ -33,8 +31,6 @@ from reports.loading import read_run
 from reports.page import ReportData, render_template
 from reports.verdicts import portable_command
 from reports.wording import compact, event_phrase, time_phrase
-
-__all__ = ["EVENTS_MAX", "RunEvent", "render_shrink_page", "run_events", "write_shrink_page"]
 
 EVENTS_MAX: Final = 150
 """Maximum number of listed events. For a longer run the page says how many are missing."""

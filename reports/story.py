@@ -6,8 +6,6 @@ entry: who wrote it, committed it, removed it or restarted without it. An event 
 no effect here, such as the end of an earlier partition, is left out.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
@@ -37,8 +35,6 @@ from cluster.trace import (
 )
 from harness.checkers.raft.trace_views import once_per_trace, rare_events
 from reports.fault_spans import faults_in_force
-
-__all__ = ["EVENTS_MAX", "story"]
 
 EVENTS_MAX: Final = 24
 """Maximum events of one story; those nearest to the finding are kept."""

@@ -5,8 +5,6 @@ marked by text and shape, and colours come from the style sheet (``currentColor`
 not fit is cut; the tooltip has all of it.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from html import escape
@@ -15,8 +13,6 @@ from typing import Any, Final
 import msgspec
 
 from reports.wording import compact
-
-__all__ = ["BARS_MAX", "Bar", "cycle", "in_words", "timeline"]
 
 BARS_MAX: Final = 60
 """Maximum operations in one picture."""

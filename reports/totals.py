@@ -1,7 +1,5 @@
 """What the console and the page count alike: the totals of a run or a search, and its findings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -10,8 +8,6 @@ from harness.checkers.finding_order import FindingKind, finding_kinds
 from harness.run_result import RunResult
 from harness.verdict import STIMULI
 from reports.wording import fact_amount, fact_name
-
-__all__ = ["CAPPED", "is_capped", "shown_kinds", "totals"]
 
 CAPPED: Final = f"a checker keeps at most {EVIDENCE_MAX} findings"
 

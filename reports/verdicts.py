@@ -3,8 +3,6 @@
 The headline of a failed run is its first finding, in the words of the checker that made it.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping, Sequence
@@ -16,15 +14,6 @@ from harness.run_result import RunResult
 from harness.verdict import OWN, Stimulus
 from reports.findings import Card
 from reports.wording import counted, fact_name
-
-__all__ = [
-    "headline",
-    "planted_bug",
-    "portable_command",
-    "reproduce_command",
-    "shrink_command",
-    "stimuli",
-]
 
 _STORED_RUN: Final = re.compile(r"^/(?:.*/)?([^/]+/\d{8}T\d{6}[^/]*(?:/.*)?)$")
 """The absolute path of a run, or of a file in it: its folder is named after the start time."""

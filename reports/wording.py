@@ -4,8 +4,6 @@ Each kind of event has a sentence in the table at the end of the module; add a l
 kind.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
@@ -43,24 +41,6 @@ from cluster.trace import (
     WorkLost,
 )
 from harness.checkers.invariant_names import DURABLE_WRITES, writer_name
-
-__all__ = [
-    "LINKS_MAX",
-    "ROLES",
-    "compact",
-    "counted",
-    "duration_phrase",
-    "event_phrase",
-    "fact_amount",
-    "fact_name",
-    "links_phrase",
-    "offset_phrase",
-    "options_phrase",
-    "start_phrase",
-    "time_phrase",
-    "version_phrase",
-    "versions_phrase",
-]
 
 VALUE_LENGTH_MAX: Final = 120
 

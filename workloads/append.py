@@ -7,8 +7,6 @@ which keeps reads short. At the end, with all faults healed, every process reads
 twice. Source: Elle (Kingsbury & Alvaro 2020) and Jepsen's ``append``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import Annotated, Any
@@ -26,8 +24,6 @@ from workloads.transactions import (
     logged,
     unique_writes,
 )
-
-__all__ = ["OPTIONS", "swarm", "workload"]
 
 OPTIONS: dict[str, Any] = {
     "keys": Annotated[int, msgspec.Meta(ge=1, le=100)],

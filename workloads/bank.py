@@ -24,8 +24,6 @@ from workloads.kv_checkers import logged_transaction, shared_checkers
 from workloads.kv_client import KeyValueClient, KeyValueConnection
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
 
-__all__ = ["OPENING", "OPTIONS", "BankClient", "swarm", "workload"]
-
 OPENING = 10
 """Initial balance of an account."""
 

@@ -23,8 +23,6 @@ from workloads.kv_checkers import shared_checkers
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
 from workloads.register import RegisterClient
 
-__all__ = ["OPTIONS", "VALUES", "swarm", "workload"]
-
 VALUES = 3
 """Number of different values."""
 

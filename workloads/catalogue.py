@@ -1,7 +1,5 @@
 """The workloads by name. Add a new workload to `WORKLOADS`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from types import ModuleType
 from typing import Any
@@ -27,8 +25,6 @@ from workloads import (
     write_read,
 )
 from workloads import set as growing_set
-
-__all__ = ["WORKLOADS", "WorkloadEntry", "entry_of"]
 
 
 class WorkloadEntry(msgspec.Struct, frozen=True):

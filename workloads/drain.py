@@ -3,8 +3,6 @@
 The queue is drained for as long as a final operation may take. What is still in it then is not lost.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from harness.checkers.checker import Run, Verdict
@@ -13,8 +11,6 @@ from harness.checkers.objects.total_queue import TotalQueue
 from harness.checkers.run.availability import RECOVERY_LIMIT_NS, healed_at_ns
 from harness.generator import PENDING, Answer, Context, Generator, each_thread, time_limit
 from harness.history.operation import Operation
-
-__all__ = ["DrainedQueue", "drain"]
 
 
 class _Drain(msgspec.Struct, frozen=True):

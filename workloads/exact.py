@@ -9,8 +9,6 @@ A *last* step comes after the healing, like the final reads of a workload; its t
 first last step. TOML has no null: within a value an empty table, `{}`, stands for None.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated, Any
 
@@ -30,8 +28,6 @@ from harness.generator import (
 )
 from harness.history.operation import Operation
 from harness.scenario import InOrder
-
-__all__ = ["ExactStep", "continued", "exact_load", "toml_value"]
 
 Seconds = Annotated[float, msgspec.Meta(ge=0, le=10_000_000)]
 Thread = Annotated[int, msgspec.Meta(ge=0)]

@@ -5,8 +5,6 @@ one completed. An operation that was refused for want of a leader is retried, be
 had no effect; any other outcome counts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 
@@ -16,8 +14,6 @@ from harness.errors import UserMistake
 from harness.generator import PENDING, SECOND_NS, Answer, Context, Generator, refused_without_leader
 from harness.history.operation import Operation
 from harness.scenario import Seconds
-
-__all__ = ["Step", "fixed_load", "steps_from"]
 
 ASK_AGAIN_NS = SECOND_NS // 10
 

@@ -5,8 +5,6 @@ A workload adds a checker for its own operations. It also says which log request
 acknowledged operation, so that the durability checker can look for it.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.checker import Checker
@@ -19,8 +17,6 @@ from harness.checkers.run.availability import Availability
 from harness.checkers.run.crash_facts import CrashFacts
 from harness.checkers.run.stats import Stats
 from harness.checkers.run.wrong_answers import WrongAnswers
-
-__all__ = ["logged_transaction", "shared_checkers"]
 
 
 def shared_checkers(

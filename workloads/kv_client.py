@@ -26,14 +26,6 @@ from harness.history.operation import Operation
 from harness.runner.client import WrongAnswer
 from workloads.leader_client import LeaderConnection
 
-__all__ = [
-    "INSISTING_MAX",
-    "TIMEOUT_NS",
-    "KeyValueClient",
-    "KeyValueConnection",
-    "answers_understood",
-]
-
 TIMEOUT_NS = 1_000_000_000
 """How long an operation waits for its answer."""
 

@@ -5,14 +5,10 @@ leader: the refusal had no effect, so the retry is still the same operation. Aft
 outcome there is no retry, because it would falsify the history.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from cluster.requests import Reply, Request
 from cluster.worlds.world import Connection, World
-
-__all__ = ["LeaderConnection"]
 
 _MS = 1_000_000
 _RETRYABLE = ("NotLeader", "Unavailable")

@@ -69,8 +69,6 @@ from workloads.leader_client import LeaderConnection
 from workloads.register import RegisterClient, register_load
 from workloads.registry import COLLIDING, POISONS, RegistryClient, ending
 
-__all__ = ["OPTIONS", "LifecycleClient", "swarm", "workload"]
-
 _MS = 1_000_000
 
 FIRST_KEYS = (1, 2)

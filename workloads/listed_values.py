@@ -3,16 +3,12 @@
 A client that got a value of another type would fail in the middle of the run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any, Final, Literal, TypedDict
 
 import msgspec
 
 from harness.scenario import ScenarioError
-
-__all__ = ["check_listed_values"]
 
 _Word = Annotated[int, msgspec.Meta(ge=0, lt=1 << 32)]
 _Transfer = TypedDict("_Transfer", {"from": str, "to": str, "amount": int})

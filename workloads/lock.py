@@ -11,8 +11,6 @@ without a token frees it, and also takes the lock from live holders. Sources: Je
 Kleppmann, "How to do distributed locking" (2016).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 
@@ -27,8 +25,6 @@ from harness.runner.test import Workload
 from harness.scenario import Percent
 from workloads.kv_checkers import logged_transaction, shared_checkers
 from workloads.kv_client import KeyValueClient, KeyValueConnection
-
-__all__ = ["OPTIONS", "LockClient", "swarm", "workload"]
 
 HOLDER, FENCE, RESOURCE = "lock", "fence", "resource"
 

@@ -23,8 +23,6 @@ from workloads.kv_checkers import shared_checkers
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
 from workloads.transactions import TransactionClient, logged
 
-__all__ = ["OPTIONS", "swarm", "workload"]
-
 GROUPS_READ = 2
 """Reads choose among this many groups: the current one and those before it."""
 

@@ -35,8 +35,6 @@ from workloads.kv_checkers import logged_transaction, shared_checkers
 from workloads.kv_client import KeyValueClient, KeyValueConnection
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
 
-__all__ = ["OPTIONS", "MvccClient", "swarm", "workload"]
-
 _MS = 1_000_000
 _STEPS_BACK = (1, 3, 10, 30, 100)
 _RETRY_NS = 50 * _MS

@@ -12,7 +12,6 @@ from harness.generator import SECOND_NS
 if TYPE_CHECKING:
     from cluster.worlds.system.connection import SystemConnection
 
-__all__ = ["compare_nodes", "given_up"]
 
 _AGAIN_NS = SECOND_NS // 5
 

@@ -5,8 +5,6 @@ methods are called here; `ON_SYSTEMS` lists the methods that each workload needs
 are those of the workload, except for checkers that need the trace of the reference cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import Any

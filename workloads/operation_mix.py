@@ -5,8 +5,6 @@ values that must be unique. Asking changes nothing: numbers are used up when an 
 dispatched.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -14,8 +12,6 @@ import msgspec
 
 from harness.generator import PENDING, Answer, Context, Generator, RandomSource
 from harness.history.operation import Operation
-
-__all__ = ["Mix", "NextOperation", "NumbersUsed"]
 
 
 class NextOperation(msgspec.Struct, frozen=True):

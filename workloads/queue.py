@@ -34,8 +34,6 @@ from workloads.kv_checkers import logged_transaction, shared_checkers
 from workloads.kv_client import KeyValueClient, KeyValueConnection
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
 
-__all__ = ["KEY", "OPTIONS", "QueueClient", "swarm", "workload"]
-
 KEY = "queue"
 """The key of the queue, a list."""
 

@@ -6,8 +6,6 @@ Writes and compare-and-sets go to the leader, reads to any node. At the end, wit
 every process reads every key. Source: Jepsen's ``linearizable-register``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Any
 
@@ -24,8 +22,6 @@ from harness.runner.test import Workload
 from harness.scenario import Percent
 from workloads.kv_checkers import shared_checkers
 from workloads.kv_client import KeyValueClient, KeyValueConnection
-
-__all__ = ["RegisterClient", "register_load", "swarm", "workload"]
 
 
 class RegisterClient(KeyValueClient):

@@ -58,8 +58,6 @@ from workloads.kv_checkers import shared_checkers
 from workloads.kv_client import answers_understood
 from workloads.leader_client import LeaderConnection
 
-__all__ = ["COLLIDING", "POISONS", "RegistryClient", "ending", "swarm", "workload"]
-
 _MS = 1_000_000
 TIMEOUT_NS = 1000 * _MS
 

@@ -26,8 +26,6 @@ from workloads.kv_checkers import shared_checkers
 from workloads.kv_client import KeyValueClient, KeyValueConnection
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
 
-__all__ = ["OPTIONS", "SessionClient", "swarm", "workload"]
-
 
 class SessionClient(KeyValueClient):
     """Writes, and reads from a different node each time."""

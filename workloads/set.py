@@ -25,8 +25,6 @@ from workloads.kv_checkers import shared_checkers
 from workloads.kv_client import KeyValueClient, KeyValueConnection
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
 
-__all__ = ["KEY", "SetClient", "swarm", "workload"]
-
 KEY = "set"
 """The key of the set, a list; the part of another group is `KEY.1` or the like."""
 

@@ -23,7 +23,6 @@ from workloads.node_states import compare_nodes, given_up
 if TYPE_CHECKING:
     from cluster.worlds.system.connection import SystemConnection
 
-__all__ = ["Carry", "Clients", "NodeCaller", "SystemClient", "Unsuccessful"]
 
 READERS = 16
 """Connections that read many keys at the same time: a slow system would need as long for each read

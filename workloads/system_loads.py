@@ -29,8 +29,6 @@ from harness.generator.base import Wrapper
 from harness.history.operation import Operation
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
 
-__all__ = ["SPARE_DELETE", "SPARE_WRITE", "counter_load", "readers", "set_load", "with_spares"]
-
 SPARE_WRITE, SPARE_DELETE = "spare-write", "spare-delete"
 _LIFE_OF_A_KEY = (SPARE_WRITE, SPARE_WRITE, SPARE_DELETE, SPARE_WRITE, SPARE_DELETE)
 _SPARES_AMONG = 18

@@ -21,15 +21,6 @@ from workloads.kv_checkers import logged_transaction
 from workloads.kv_client import KeyValueClient, KeyValueConnection
 from workloads.operation_mix import NextOperation, NumbersUsed
 
-__all__ = [
-    "TransactionClient",
-    "draw_transaction",
-    "first_key",
-    "last_reads",
-    "logged",
-    "unique_writes",
-]
-
 
 def _requested(operations: list[list[Any]], groups: int) -> list[list[Any]]:
     """Return the micro-operations of the request: the store's keys are strings, and a read has no

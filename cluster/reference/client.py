@@ -27,8 +27,6 @@ from cluster.reference.node.frames import (
 from cluster.reference.node.process_config import Address
 from cluster.requests import Reply, Request, refused, unknown
 
-__all__ = ["NodeConnection"]
-
 _CONNECT_TIMEOUT_S = 2.0
 """Limit for one attempt to connect. TCP retries at growing intervals, so a longer attempt would
 notice late that the machine is back."""

@@ -4,13 +4,9 @@ Key number n of a workload belongs to group n modulo the number of groups. With 
 are the plain ones.
 """
 
-from __future__ import annotations
-
 from itertools import count
 
 from cluster.reference.machine.key_ranges import group_of
-
-__all__ = ["key_in", "keys_over"]
 
 
 def key_in(group: int, name: str, groups: int) -> str:

@@ -6,8 +6,6 @@ import msgspec
 
 from cluster.old_names import with_new_names
 
-__all__ = ["OldFields"]
-
 
 class OldFields(msgspec.StructMeta):
     """The metaclass of a struct whose constructor also takes the old names of its fields."""

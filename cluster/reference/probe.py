@@ -23,8 +23,6 @@ from typing import TYPE_CHECKING, Protocol
 if TYPE_CHECKING:
     from cluster.trace import Event
 
-__all__ = ["Crash", "Probe", "SilentProbe"]
-
 
 class Crash(BaseException):
     """A simulated node died at a crash point. `kind` is ``"kill"`` or ``"power"``.

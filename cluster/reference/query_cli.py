@@ -5,8 +5,6 @@ the request is then sent. This is safe because a refused request had no effect; 
 outcome is ``unknown`` is not sent again.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json
@@ -18,8 +16,6 @@ from cluster.reference.client import NodeConnection
 from cluster.reference.node.process_config import Address
 from cluster.reference.node.start_node import CLUSTER, PORT, parse_addresses
 from cluster.requests import Reply, Request
-
-__all__ = ["main", "query_leader"]
 
 ROUNDS_MAX = 20
 PAUSE_S = 0.1

@@ -11,8 +11,6 @@ from typing import Any
 
 from cluster.systems.system import System
 
-__all__ = ["check_attributes", "check_values", "is_command"]
-
 NODES_MAX = 99
 PORT_MAX = 65_535
 SECONDS_MAX = 10_000_000

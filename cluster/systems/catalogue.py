@@ -2,8 +2,6 @@
 
 from importlib.metadata import EntryPoint, entry_points
 
-__all__ = ["GROUP", "SHIPPED", "registered_systems"]
-
 GROUP = "reprise.systems"
 
 SHIPPED = (

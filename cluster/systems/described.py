@@ -26,8 +26,6 @@ from cluster.systems.attributes import check_values
 from cluster.systems.placeholders import filled, unknown_placeholders
 from cluster.systems.system import Node, System
 
-__all__ = ["PROTOCOLS", "Description", "described"]
-
 
 def _redis(node: Node, options: Mapping[str, Any]) -> Any:
     from cluster.systems.redis_client import KeyValueClient  # noqa: PLC0415 - one protocol is used

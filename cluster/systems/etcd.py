@@ -15,8 +15,6 @@ from typing import Any
 from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
 
-__all__ = ["Client", "Etcd"]
-
 _DEFINITE = ("too many requests", "not leader", "duplicate key")
 """Errors of requests that were refused before they reached the log."""
 

@@ -9,8 +9,6 @@ from collections.abc import Sequence
 from cluster.systems.redis import Redis
 from cluster.systems.system import Node
 
-__all__ = ["Kvrocks"]
-
 
 class Kvrocks(Redis):
     """A server that fsyncs the log of RocksDB before it answers, unless `sync` is ``no``."""

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-__all__ = ["LOG_ERRORS", "UNCAUGHT"]
-
 _WORD = r"(?:(?<![\w./-])|(?<=\\[nrt]))"
 """The start of a word that is no part of a name or path; in JSON it may follow an escaped newline."""
 _NO_SETTING = r"(?!\s*(?:true|false|on|off|yes|no|none|null|0)\s*(?:$|[,;)}\"\\]))"

@@ -19,8 +19,6 @@ from typing import Any
 
 from cluster.systems.system import Fail, Node, System
 
-__all__ = ["OPTIONS", "PORT", "Client", "Maelstrom", "SetClient", "make_client", "relay"]
-
 PORT = 4300
 
 OPTIONS = {"set": ("g-set", "broadcast", "lin-kv")}

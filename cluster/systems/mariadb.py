@@ -12,8 +12,6 @@ from typing import Any, ClassVar
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
 
-__all__ = ["Client", "MariaDB", "arguments", "outcome"]
-
 _PREPARE = """
 set -e
 made=$(mktemp -d -p /dev/shm || mktemp -d)

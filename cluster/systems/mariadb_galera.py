@@ -11,8 +11,6 @@ from contextlib import closing
 from cluster.systems.mariadb import Client, MariaDB, arguments
 from cluster.systems.system import Node
 
-__all__ = ["MariaDBGalera"]
-
 _ID = "{number:08x}-0000-11ef-8000-000000000000"
 
 _STATE = f"""

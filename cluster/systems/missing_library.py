@@ -8,8 +8,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib.util import find_spec
 
-__all__ = ["install_command", "with_remedy"]
-
 
 def install_command(requirement: str) -> str:
     """Return the command that installs `requirement` where Reprise is installed."""

@@ -16,8 +16,6 @@ from uuid import UUID, uuid4
 from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
 
-__all__ = ["Client", "MongoDB"]
-
 _OP_MSG = 2013
 _HEADER_BYTES = 21
 """Of a message: length, two numbers, operation, flags and the kind of its only section."""

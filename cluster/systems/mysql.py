@@ -11,8 +11,6 @@ from typing import Any
 from cluster.systems.mariadb import MariaDB, arguments
 from cluster.systems.system import Node
 
-__all__ = ["MySQL"]
-
 _USERS = """
 create user root@'%', reprise@'%';
 grant all on *.* to root@'%' with grant option;

@@ -19,8 +19,6 @@ from cluster.systems.mariadb import Client
 from cluster.systems.mysql import MySQL
 from cluster.systems.system import Node
 
-__all__ = ["MySQLGroupReplication", "SplitClient", "State", "next_step"]
-
 _PORT = 33061
 _INTERVAL_S = 1.0
 _INSIDE = ("ONLINE", "RECOVERING")

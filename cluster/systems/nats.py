@@ -14,8 +14,6 @@ from typing import Any
 from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Node
 
-__all__ = ["Client", "Nats"]
-
 _STREAM = "elements"
 _MARK = f"{_STREAM}.read"
 """The subject of the message that each read publishes first."""

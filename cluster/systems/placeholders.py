@@ -17,8 +17,6 @@ from typing import Any
 
 from cluster.systems.system import Node
 
-__all__ = ["NAMES", "filled", "unknown_placeholders"]
-
 _LISTS = ("nodes", "peers")
 NAMES = ("name", "number", "address", "port", "data", "folder", *_LISTS, "version", "here")
 

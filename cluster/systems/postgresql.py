@@ -12,8 +12,6 @@ from typing import Any
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
 
-__all__ = ["DATABASE", "Client", "PostgreSQL"]
-
 _PROMISES = {
     "serializable": "serializable",
     "repeatable read": "snapshot-isolation",

@@ -14,8 +14,6 @@ from typing import Any
 from cluster.systems.postgresql import DATABASE, Client, PostgreSQL
 from cluster.systems.system import Node
 
-__all__ = ["PostgreSQLReplica", "SplitClient"]
-
 
 class PostgreSQLReplica(PostgreSQL):
     """A primary and its replica."""

@@ -17,8 +17,6 @@ from typing import Any
 from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
 
-__all__ = ["Client", "PySyncObj"]
-
 
 class PySyncObj(Shipped):
     """A cluster of three nodes."""

@@ -15,8 +15,6 @@ from pathlib import Path
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
 
-__all__ = ["Client", "RabbitMQ"]
-
 _QUEUE = "reprise"
 _WRAPPER = "/usr/sbin/rabbitmq-server"
 """Debian's command changes the user and writes the log elsewhere."""

@@ -10,8 +10,6 @@ from cluster.systems.redis_client import KeyValueClient
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
 
-__all__ = ["Client", "Redis"]
-
 _CAS = """
 if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
 redis.call('SET', KEYS[1], ARGV[2])

@@ -14,8 +14,6 @@ from typing import Any
 
 from cluster.systems.system import Fail, Node
 
-__all__ = ["ErrorReply", "KeyValueClient"]
-
 _REFUSALS = re.compile(
     r"(ASK|BUSY|CLUSTERDOWN|CROSSSLOT|DENIED|EXECABORT|LOADING|MASTERDOWN|MISCONF|MOVED|NOAUTH|NOCLUSTER"
     r"|NOPERM|NOREPLICAS|NOSCRIPT|OOM|READONLY|REDIRECT|TRYAGAIN|WRONGTYPE"

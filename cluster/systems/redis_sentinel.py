@@ -14,8 +14,6 @@ from cluster.systems.redis_client import ErrorReply, KeyValueClient
 from cluster.systems.shipped import named_by_most
 from cluster.systems.system import Fail, Node
 
-__all__ = ["ConfirmedClient", "RedisSentinel"]
-
 _SENTINEL_PORT = 26379
 _SERVER = """
 bind {address}

@@ -9,8 +9,6 @@ from typing import Any, ClassVar
 
 from cluster.systems.system import Node, System
 
-__all__ = ["Shipped", "named_by_most"]
-
 _ANSWER_S = 0.4
 
 

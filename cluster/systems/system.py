@@ -14,8 +14,6 @@ from typing import Any, ClassVar
 
 from cluster.systems.log_errors import LOG_ERRORS
 
-__all__ = ["Fail", "Node", "System"]
-
 
 class Fail(Exception):
     """Raised by a client when an operation certainly had no effect; it is recorded as ``fail``.

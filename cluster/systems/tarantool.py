@@ -11,8 +11,6 @@ from typing import Any
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
 
-__all__ = ["Client", "Tarantool"]
-
 _START = """
 box.cfg{{work_dir = '{data}', wal_mode = '{wal_mode}'}}
 box.schema.user.grant('guest', 'super', nil, nil, {{if_not_exists = true}})

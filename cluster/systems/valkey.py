@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from cluster.systems.redis import Redis
 from cluster.systems.system import Node
 
-__all__ = ["Valkey"]
-
 
 class Valkey(Redis):
     """A server with an append-only file."""

@@ -14,8 +14,6 @@ from typing import Any
 from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
 
-__all__ = ["Client", "ZooKeeper"]
-
 _SETTINGS = """
 tickTime=500
 initLimit=20

@@ -17,8 +17,6 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import FileDamage, World
 
-__all__ = ["DamageImpossible", "DamageTarget", "Damager", "require_stopped"]
-
 
 class DamageImpossible(WorldFailed):
     """The scenario names a file that does not exist, or a copy that was never made."""

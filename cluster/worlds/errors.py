@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-__all__ = ["SystemMistake", "WorldFailed", "WorldMissing"]
-
 
 class WorldFailed(Exception):
     """The world failed, not the cluster: the run says nothing about the system under test.

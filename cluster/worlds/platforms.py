@@ -7,8 +7,6 @@ import re
 
 from cluster.worlds.errors import WorldMissing
 
-__all__ = ["linux_obstacle", "no_simulator", "require_linux", "require_simulator"]
-
 _NAMES = {"Darwin": "macOS"}
 
 

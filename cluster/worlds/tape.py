@@ -17,8 +17,6 @@ import random
 from collections.abc import Iterator, Mapping, Sequence
 from hashlib import blake2b
 
-__all__ = ["FRACTION_STEPS", "Stream", "Tape"]
-
 FRACTION_STEPS = 1 << 53
 """`Stream.fraction` returns a draw below this number, divided by it."""
 

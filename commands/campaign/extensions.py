@@ -30,18 +30,6 @@ from nemesis.package import Package
 from workloads.catalogue import WORKLOADS, entry_of
 from workloads.on_systems import ANY_METHODS, ON_SYSTEMS
 
-__all__ = [
-    "add_project",
-    "files_in",
-    "is_file",
-    "keep_files",
-    "register",
-    "register_stored",
-    "registered_files",
-    "reload",
-]
-
-
 _FILES: dict[str, str] = {}
 """Name -> where the file is, if that is not where its name says: beside a scenario, or in a stored run."""
 

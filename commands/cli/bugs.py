@@ -30,7 +30,6 @@ if TYPE_CHECKING:
     from cluster.reference.bugs.bug import Bug
     from commands.campaign.search.bug_score import BugScore, Score
 
-__all__ = ["command"]
 
 _ROOT: Final = Path(__file__).parents[2]
 

@@ -25,8 +25,6 @@ from harness.checkers.checker import merge_valid
 from harness.errors import RunFailed, UserMistake
 from harness.run_result import CheckResult
 
-__all__ = ["command"]
-
 BUDGET_S: Final = 60.0
 
 STANDARD_INPUT: Final = Path("-")

@@ -37,16 +37,6 @@ if TYPE_CHECKING:
     from reports.check_page import FindingOperations
     from reports.svg import Bar
 
-__all__ = [
-    "SETTINGS",
-    "CheckOptions",
-    "CheckedFile",
-    "check",
-    "model_for",
-    "print_check",
-    "result_line",
-    "write_check_report",
-]
 
 FINDINGS_SHOWN: Final = 5
 NAMES_SHOWN: Final = 4

@@ -15,8 +15,6 @@ from commands.cli.parameter_types import unknown_name
 from harness.errors import UserMistake
 from harness.history.shown import printable
 
-__all__ = ["command"]
-
 VIEWER: Final = "porcupine"
 """The format that is not a history: the data of Porcupine's viewer."""
 

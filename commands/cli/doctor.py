@@ -30,8 +30,6 @@ from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.platforms import linux_obstacle
 from commands.cli.exit_codes import Exit
 
-__all__ = ["command", "examine"]
-
 
 def _sim() -> str:
     try:

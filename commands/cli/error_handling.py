@@ -25,8 +25,6 @@ from harness.errors import RunFailed, UserMistake
 from harness.history.shown import short_lines
 from harness.version import VERSION
 
-__all__ = ["COMMANDS", "run_command", "save_traceback"]
-
 COMMANDS: Final[dict[str, str]] = {
     "run": "Run a workload while faults are injected, and check the history.",
     "search": "Run many seeds in simulation to find one that fails.",

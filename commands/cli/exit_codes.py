@@ -5,8 +5,6 @@ from __future__ import annotations
 from enum import IntEnum
 from typing import Any
 
-__all__ = ["Exit", "exit_for"]
-
 
 class Exit(IntEnum):
     """The exit codes."""

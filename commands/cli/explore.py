@@ -41,7 +41,6 @@ if TYPE_CHECKING:
     from commands.campaign.explore.crash_pairs import Schedules
     from commands.campaign.explore.disk_images import ImageCoverage
 
-__all__ = ["command"]
 
 PHASES: Final = ("start", "load", "cluster", "rejoin")
 USUAL_WORKLOAD: Final = "registry"

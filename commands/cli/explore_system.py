@@ -37,8 +37,6 @@ from harness.scenario import Scenario
 from harness.store import RunFolder, Store, folder_name, open_run
 from reports.loading import write_report
 
-__all__ = ["explore_one_system", "explore_running_cluster"]
-
 CLUSTER_BUDGET_S = 300.0
 _SHOWN = 12
 _OTHER_EXPLORERS = "the reference cluster has explore images and explore crashes"

@@ -10,8 +10,6 @@ from commands.campaign.extras import require
 from commands.cli.find_run import find_run_path
 from harness.errors import UserMistake
 
-__all__ = ["command"]
-
 
 @click.command(name="export")
 @click.argument("run", type=click.Path(path_type=Path), default=Path("store/latest"))

@@ -5,8 +5,6 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-__all__ = ["take_owner"]
-
 
 def take_owner(new: Path, old: Path) -> None:
     """Give the file `new` the owner of `old`, or of its folder if there is no such file.

@@ -11,8 +11,6 @@ from typing import Any
 
 import click
 
-__all__ = ["StoredPath", "find_run_path"]
-
 
 def find_run_path(path: Path, store: Path = Path("store")) -> Path:
     """Return the first that exists of `path`, the same in `store`, and in `store` as the folder of a

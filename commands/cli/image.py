@@ -9,8 +9,6 @@ import click
 from commands.campaign.run.world_errors import world_errors
 from commands.cli.exit_codes import Exit
 
-__all__ = ["command"]
-
 
 @click.command(name="image")
 @click.option(

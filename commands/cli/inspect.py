@@ -10,8 +10,6 @@ import click
 
 from harness.errors import UserMistake
 
-__all__ = ["command"]
-
 LINES_MAX: Final = 10
 """Lines shown of each list; ``--json`` has them all."""
 

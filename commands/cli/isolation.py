@@ -7,8 +7,6 @@ from commands.campaign.run.world_errors import world_errors
 from commands.cli.output import print_notice
 from harness.scenario import Scenario
 
-__all__ = ["ensure_isolation", "prepare_worlds"]
-
 
 def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None:
     """Make the worlds of `scenarios` ready; see `ensure_isolation` and `commands.campaign.run.jobs.prepare`."""

@@ -15,8 +15,6 @@ import click
 from commands.cli.file_owner import take_owner
 from harness.errors import UserMistake
 
-__all__ = ["NodesType", "command", "key_file_option"]
-
 EXIT_STATUS: Final = {"ok": 0, "refused": 1, "unknown": 2}
 _ADDRESS_EXAMPLE: Final = "NAME=HOST:PORT,..."
 

@@ -21,8 +21,6 @@ import click
 
 from commands.cli.exit_codes import Exit
 
-__all__ = ["run_to_end"]
-
 _PR_SET_CHILD_SUBREAPER = 36
 _GRACE_S = 10.0
 """Time for processes that clean up after their parent."""

@@ -18,8 +18,6 @@ from harness.checkers.checker import verdict_word
 if TYPE_CHECKING:
     from commands.campaign.systems.client_lint import MethodLint
 
-__all__ = ["command"]
-
 
 @click.command(name="lint")
 @click.option(

@@ -11,8 +11,6 @@ import click
 from cluster.command_name import CALLED, REPRISE
 from harness.errors import UserMistake
 
-__all__ = ["command"]
-
 TEMPLATES = Path(__file__).parents[1] / "templates"
 EXAMPLES = TEMPLATES.parents[1 if REPRISE == "./reprise" else 2] / "examples"  # checkout, package
 

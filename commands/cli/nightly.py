@@ -45,8 +45,6 @@ from harness.records.night_progress import (
     worst,
 )
 
-__all__ = ["command"]
-
 SEARCH_GRACE_S: Final = 120.0
 """Time that a search gets after its budget to store the runs it found."""
 ENDING_GRACE_S: Final = 30.0

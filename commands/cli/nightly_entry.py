@@ -39,8 +39,6 @@ from harness.scenario import Scenario
 from harness.store import RunFolder, Store, open_run
 from reports.loading import write_report
 
-__all__ = ["ERROR_FILE", "LOG_FILE", "run_entry"]
-
 ERROR_FILE = "error.txt"
 LOG_FILE = "log.txt"
 

@@ -28,26 +28,6 @@ if TYPE_CHECKING:
     from harness.scenario import Known, Scenario
     from harness.store import RunFolder
 
-__all__ = [
-    "WORLDS",
-    "Request",
-    "bug_option",
-    "check_store",
-    "host_options",
-    "jobs_option",
-    "key_value_option",
-    "known",
-    "known_in",
-    "output_options",
-    "reach_from",
-    "read_text",
-    "request_from",
-    "scenario_options",
-    "scheduler_option",
-    "store_option",
-    "system_option",
-    "verbose_option",
-]
 
 WORLDS: Final = ("sim", "local", "docker", "ssh")
 """The worlds that a scenario can run in."""

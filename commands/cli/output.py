@@ -30,21 +30,6 @@ from reports.guarantees import faults_phrase, guarantee_table, guarantees
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
 from reports.wording import counted, options_phrase, version_phrase, versions_phrase
 
-__all__ = [
-    "VERDICT_WORDS",
-    "cause_lines",
-    "finding_lines",
-    "finish",
-    "guarantee_lines",
-    "print_finding",
-    "print_json",
-    "print_notice",
-    "print_reproduction",
-    "print_result",
-    "print_summary",
-    "print_worlds",
-]
-
 VERDICT_WORDS: Final = {valid: verdict_word(valid).upper() for valid in (True, False, UNKNOWN)}
 """Only for programs that import it."""
 

@@ -12,8 +12,6 @@ import click
 
 from harness.errors import UserMistake, allowed_names
 
-__all__ = ["DURATION", "KEY_VALUE", "LIST", "unknown_name"]
-
 _SECONDS: Final = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "": 1.0}
 
 

@@ -15,8 +15,6 @@ from typing import Final, Protocol, TextIO
 from commands.cli.terminal import guarded_streams, unguarded
 from harness.history.shown import printable
 
-__all__ = ["PLAIN_LINE_INTERVAL_NS", "PlainProgress", "Progress", "progress"]
-
 PLAIN_LINE_INTERVAL_NS: Final = 5_000_000_000
 
 

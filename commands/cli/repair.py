@@ -15,8 +15,6 @@ from commands.cli.file_owner import take_owner
 from commands.cli.keys import NodesType, key_file_option
 from harness.errors import UserMistake
 
-__all__ = ["command"]
-
 _DATA_DIR: Final = click.argument("data_dir", type=click.Path(path_type=Path))
 _YES: Final = click.option("--yes", is_flag=True, help="Do it; without this, only say what to do.")
 

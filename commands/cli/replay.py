@@ -16,8 +16,6 @@ from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
 from harness.errors import UserMistake
 
-__all__ = ["command"]
-
 
 @click.command(name="replay")
 @click.argument("run", type=StoredPath(path_type=Path))

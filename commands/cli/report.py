@@ -9,8 +9,6 @@ import click
 
 from commands.cli.find_run import find_run_path
 
-__all__ = ["command"]
-
 
 @click.command(name="report")
 @click.argument("path", type=click.Path(path_type=Path), default=Path("store/latest"))

@@ -32,8 +32,6 @@ from harness.scenario import Scenario
 from harness.store import Store
 from reports.wording import counted
 
-__all__ = ["command"]
-
 SEEDS = 100
 
 

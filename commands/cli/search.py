@@ -33,8 +33,6 @@ from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import Store, open_run
 
-__all__ = ["command"]
-
 USUAL_SEEDS = 1000
 REAL_TIME_SEEDS = 20
 """Each of these takes as long as its load."""

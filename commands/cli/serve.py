@@ -9,8 +9,6 @@ import click
 from commands.cli.options import store_option
 from harness.errors import UserMistake
 
-__all__ = ["command"]
-
 HOST = "127.0.0.1"
 
 

@@ -13,8 +13,6 @@ from commands.cli.find_run import StoredPath
 from commands.cli.options import host_options, jobs_option, output_options, store_option
 from commands.cli.parameter_types import DURATION
 
-__all__ = ["command"]
-
 
 @click.command(name="shrink")
 @click.argument("run", type=StoredPath(path_type=Path))

@@ -17,8 +17,6 @@ from commands.cli.progress import progress
 from harness.run_result import Summary
 from harness.store import RunFolder
 
-__all__ = ["conclude", "conclude_reproduction", "job_for"]
-
 _EXITS: Final = {
     "confirmed": Exit.VALID,
     "unconfirmed": Exit.UNKNOWN,

@@ -14,8 +14,6 @@ from typing import Any, TextIO
 
 from harness.history.shown import printable
 
-__all__ = ["guarded_streams", "unguarded"]
-
 
 class _Guarded:
     """A text stream that escapes what is written to it."""

@@ -12,8 +12,6 @@ import click
 from commands.cli.leftover_processes import run_to_end
 from harness.errors import UserMistake
 
-__all__ = ["command"]
-
 _ROOT = Path(__file__).resolve().parents[2]
 
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
-__all__ = ["start_time_now"]
-
 
 def start_time_now() -> str:
     """Return the current UTC time to the millisecond: ``20261129T220159.897Z``."""

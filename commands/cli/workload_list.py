@@ -6,8 +6,6 @@ from __future__ import annotations
 
 import click
 
-__all__ = ["WorkloadCommand"]
-
 
 class WorkloadCommand(click.Command):
     """A command whose help ends with all workloads."""

@@ -14,8 +14,6 @@ import click
 from harness.checkers.checker import verdict_word
 from harness.run_result import Summary
 
-__all__ = ["compare", "print_comparison"]
-
 _FACTS: Final = (
     "crash_points_hit",
     "replayed_entries",

@@ -34,8 +34,6 @@ from harness.history.answers import first_unfitting
 from harness.history.columns import ABSENT, FAIL, NUMBER_MAX, Codes, Columns, Misfit
 from harness.history.values import frozen, frozen_all
 
-__all__ = ["EncodedCalls", "calls_of"]
-
 
 class EncodedCalls(msgspec.Struct, frozen=True):
     """Calls, and the row of `Columns` that each came from."""

@@ -4,8 +4,6 @@ Such a write is not part of the counterexample, because it is taken never to hav
 the cause: the system applied what it refused, or the client took an unknown outcome for a failure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cached_property
 from typing import Any, Final
@@ -19,8 +17,6 @@ from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Ki
 from harness.checkers.linearizable.vectors import register_accesses
 from harness.history.columns import FAIL, INFO, Columns, Misfit
 from harness.history.text import as_data
-
-__all__ = ["FailedWrites"]
 
 _MANY: Final = (Kind.READ_MANY, Kind.WRITE_MANY, Kind.TXN_MANY)
 _WRITING: Final = (Kind.WRITE, Kind.APPEND, Kind.ADD, Kind.INSERT)

@@ -8,8 +8,6 @@
   fields of `Steps` with numbered values stay empty.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from operator import itemgetter
 from pathlib import Path

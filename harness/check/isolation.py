@@ -26,7 +26,6 @@ from harness.history.journal import without_collector
 if TYPE_CHECKING:
     from harness.check.request import Question
 
-__all__ = ["BUDGET_S", "UNTIMED_MODEL", "any_order", "isolation"]
 
 BUDGET_S: Final = 60.0
 """The budget of time for which the search for version orders may try `EDGES_MAX` edges."""

@@ -6,8 +6,6 @@ invalid key. If values are not unique it shows where the longest order ends: a m
 takes longer than the run, and shrinking judges hundreds of failing runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
@@ -30,8 +28,6 @@ from harness.history.columns import NEVER, Columns, columns_of
 from harness.history.conventions import independent
 from harness.history.operation import Operation
 from harness.history.text import as_data
-
-__all__ = ["NAME", "RunHistory", "linearizable"]
 
 NAME: Final = "linearizable"
 

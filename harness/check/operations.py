@@ -5,8 +5,6 @@ must have, and what the operation does to the object if it can be linearizable. 
 are in `harness.check.models`, with the forms and effects that only one model needs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
@@ -16,32 +14,6 @@ from harness.checkers.linearizable.calls import Kind
 from harness.history.answers import problem_with_answer
 from harness.history.conventions import Path, Roles
 from harness.history.paired import Paired
-
-__all__ = [
-    "ACQUIRE",
-    "ADD",
-    "ANY",
-    "ANY_INITIAL",
-    "APPEND",
-    "CAS",
-    "IGNORED",
-    "INSERT",
-    "INTEGER",
-    "LIST",
-    "READ",
-    "READ_LIST",
-    "RELEASE",
-    "REMOVE",
-    "TRANSACTION",
-    "WHOLE",
-    "WRITE",
-    "Effect",
-    "Form",
-    "OperationSpec",
-    "Specs",
-    "is_compared",
-    "problem_with",
-]
 
 
 class Form(msgspec.Struct, frozen=True):

@@ -4,8 +4,6 @@
 understood in a special way is in `notes`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from functools import cached_property
@@ -34,8 +32,6 @@ from harness.history.columns import (
 from harness.history.conventions import Convention, independent
 from harness.history.operation import NEMESIS, Operation
 from harness.history.paired import paired
-
-__all__ = ["Question", "passed"]
 
 STIMULUS: Final = "stimulus"
 """The invariant in findings of a checker that had nothing to judge."""

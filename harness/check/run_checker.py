@@ -3,15 +3,11 @@
 numpy and the models are loaded when a history is judged, not before: many runs need neither.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from msgspec.structs import replace
 
 from harness.checkers.checker import Run, Verdict
-
-__all__ = ["Knowledge", "Linearizability", "LinearizableObject"]
 
 Knowledge = Callable[[Run], Mapping[int, bool]]
 """From a run to positions of invocations with unknown outcome: whether they took effect."""

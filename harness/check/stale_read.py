@@ -5,14 +5,10 @@ Works for registers with unique values. The operations are data as in the eviden
 ``f``, ``value``, ``type`` and the positions and times of both ends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 import msgspec
-
-__all__ = ["StaleRead", "find_stale_read"]
 
 _Operation = Mapping[str, Any]
 _NOTHING_SEEN = object()

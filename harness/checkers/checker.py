@@ -6,8 +6,6 @@ unknown before True. A checker that raises yields ``unknown``, never a pass. As 
 verdict and its `valid` are true only for a pass.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
 from typing import Any, Final, Literal, Protocol, cast
@@ -18,17 +16,6 @@ from cluster.ledger import LedgerPart
 from cluster.trace import Event
 from harness.history.operation import Operation
 from harness.user_files import mistake_in_file, words_of
-
-__all__ = [
-    "UNKNOWN",
-    "Checker",
-    "Run",
-    "Valid",
-    "Verdict",
-    "check_safely",
-    "merge_valid",
-    "verdict_word",
-]
 
 Valid = bool | Literal["unknown"]
 

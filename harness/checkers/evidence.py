@@ -4,16 +4,12 @@
 are described in `harness.checkers.checker`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from cluster.trace import Applied, Event, HitPoint, Started, Stopped
 from harness.checkers.checker import Verdict
 from harness.checkers.invariant_names import CODES
 from harness.history.shown import short_lines
-
-__all__ = ["EVIDENCE_MAX", "LastCrash", "concluded", "finding", "prioritise_findings", "untested"]
 
 EVIDENCE_MAX = 100
 """Findings kept by one checker. A broken run can have thousands, and the first ones show the cause."""

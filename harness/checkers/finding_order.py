@@ -7,16 +7,12 @@ them in time usually caused the others. All findings of replica agreement are on
 state that differs once goes on to differ.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 import msgspec
 
 from harness.checkers.invariant_names import named_finding
-
-__all__ = ["FindingKind", "alike", "finding_kinds", "summary"]
 
 _LATER: Final = 2**63
 

@@ -4,20 +4,8 @@ Checkers, output and pages use the names; stored findings keep the short codes o
 An invariant without a code, such as ``G1c``, is stored and shown as it is, and needs no row here.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
-
-__all__ = [
-    "CODES",
-    "DURABLE_WRITES",
-    "NAMES",
-    "name_of",
-    "named_cause",
-    "named_finding",
-    "writer_name",
-]
 
 NAMES: Final = {
     "I1": "replay-changes-nothing",

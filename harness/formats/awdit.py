@@ -12,8 +12,6 @@ All transactions are committed; empty ones are ignored. There is no initial valu
 must be written in the file.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any, Final
@@ -21,8 +19,6 @@ from typing import Any, Final
 from harness.formats.sessions import SESSIONS_MAX, micro_operation, transaction
 from harness.formats.source import Source
 from harness.history.operation import Operation
-
-__all__ = ["read"]
 
 _LINE: Final = re.compile(r"\s*(?:([rwRW])\s+(\S+)\s+(\S+)|(-+)|(=+))\s*\Z")
 

@@ -5,8 +5,6 @@ pattern matches the beginning of a file is chosen, so a specific pattern must st
 one.
 """
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Callable, Iterator
@@ -37,17 +35,6 @@ from harness.history.conventions import Convention
 from harness.history.journal import HistoryDamaged
 from harness.history.operation import Operation
 from harness.text_files import open_decoded
-
-__all__ = [
-    "FORMATS",
-    "Format",
-    "detect",
-    "events_located",
-    "find_history",
-    "load_columns",
-    "load_operations",
-    "opened",
-]
 
 
 class Format(msgspec.Struct, frozen=True, kw_only=True):

@@ -22,8 +22,6 @@ from harness.formats.sessions import transaction
 from harness.formats.source import Source
 from harness.history.operation import Operation
 
-__all__ = ["logs_of", "read"]
-
 _INITIAL: Final = frozenset((0xBEBEEBEE, 0xDEADBEEF))
 _COLLECTED: Final = frozenset((0x23332333, 0x66666666))
 _WORDS: Final = {ord("S"): 1, ord("C"): 1, ord("W"): 3, ord("R"): 4}

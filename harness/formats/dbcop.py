@@ -10,8 +10,6 @@ Every variable begins with 0. Writes that failed, or whose transaction did, beco
 transactions. Layout: https://github.com/rnbguy/dbcop (``History``), as PolySI reads it too.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from typing import Any, Final
@@ -20,8 +18,6 @@ from harness.formats import dbcop_json
 from harness.formats.sessions import INITIAL, SESSIONS_MAX, failed_transaction, transaction
 from harness.formats.source import Source
 from harness.history.operation import Operation
-
-__all__ = ["fits", "read"]
 
 _NUMBERS: Final = 5
 _STRINGS: Final = 3

@@ -10,8 +10,6 @@ was not committed become aborted transactions.
 Layout: docs/history-format.md of https://github.com/rnbguy/dbcop.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any, Final
@@ -21,8 +19,6 @@ import msgspec
 from harness.formats.sessions import SESSIONS_MAX, failed_transaction, transaction
 from harness.formats.source import LINE_BYTES_MAX, UNREADABLE, Source, reason_of
 from harness.history.operation import Operation
-
-__all__ = ["BEGINS", "read"]
 
 BEGINS: Final = re.compile(
     r'\s*(?:\{\s*"(?:params|info|start|end|data)"\s*:'

@@ -34,8 +34,6 @@ from harness.history.values import (
     thawed,
 )
 
-__all__ = ["EdnDamaged", "EdnUnfinished", "atoms", "read_form", "skip_blank", "write_form"]
-
 DEPTH_MAX: Final = 1_000
 """Maximum nesting of collections."""
 

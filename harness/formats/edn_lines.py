@@ -7,16 +7,12 @@ brackets, integers, ``nil`` and the words ``:append``, ``:r`` and ``:w`` are rea
 a wrong replacement cannot give valid JSON. `jepsen_edn` reads everything else.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 
 import msgspec
 
 from harness.history.operation import Operation
-
-__all__ = ["Run", "no_run", "run_at"]
 
 _PATTERNS: Final = {
     "index": r"(-?(?:0|[1-9][0-9]{0,17}))",

@@ -4,8 +4,6 @@
 operations without a process.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, Final
 
@@ -31,8 +29,6 @@ from harness.formats.source import Source
 from harness.history.columns import INFO, INVOKE, Events, events_from
 from harness.history.operation import Operation
 from harness.history.values import Keyword
-
-__all__ = ["read_events"]
 
 SCANNED_BYTES_MIN: Final = 16 << 20
 """File size from which scanning gains more time than compiling the scanner takes."""

@@ -8,8 +8,6 @@ they were numbers, as in the balances of a bank. Without ``f``, a list of lists 
 for operations without a process see `missing_processes`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any, Final
@@ -21,8 +19,6 @@ from harness.formats.missing_processes import UNNAMED, add_processes
 from harness.formats.source import LINE_BYTES_MAX, UNREADABLE, Source, reason_of
 from harness.history.journal import HistoryDamaged
 from harness.history.operation import NEMESIS, Kind, Operation
-
-__all__ = ["read"]
 
 _AT_BYTE: Final = re.compile(r"\(byte (\d+)\)")
 

@@ -14,8 +14,6 @@ vectors of these, so that both ways give the same values. Sequences of transacti
 faster (`edn_lines`).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
@@ -27,17 +25,6 @@ from harness.formats.missing_processes import UNNAMED, add_processes
 from harness.formats.source import LINE_BYTES_MAX, Source
 from harness.history.operation import NEMESIS, Kind, Operation
 from harness.history.values import Keyword, Tagged
-
-__all__ = [
-    "FIELD",
-    "micro_operations",
-    "operation_of",
-    "operations",
-    "parse_field",
-    "read",
-    "with_results",
-    "write",
-]
 
 Make = Callable[[Mapping[str, Any]], Operation]
 

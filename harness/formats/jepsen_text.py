@@ -18,8 +18,6 @@ An error, or a value of the nemesis, may go on in further lines, as the message 
 Where tabs became spaces, only what failed or has an unknown outcome can have an error.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any, Final
@@ -30,8 +28,6 @@ from harness.formats.reused_processes import renumber_processes
 from harness.formats.source import Source
 from harness.history.operation import NEMESIS, Operation
 from harness.history.values import Keyword
-
-__all__ = ["read"]
 
 _PREFIX: Final = re.compile(r"(?:.*?\s)??INFO\s(?:[^\t]|\t(?=\[))*?jepsen\.util(?:\s-|:|(?=\s))\s*")
 LOG: Final = re.compile(

@@ -6,8 +6,6 @@ once; it scans large files with `scanner`. A line can be split at newlines becau
 inside values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Any, BinaryIO, Final
@@ -33,8 +31,6 @@ from harness.history.columns import BLOCK_OPERATIONS, Events, EventsBuilder, wit
 from harness.history.journal import HistoryInvalid
 from harness.history.operation import Kind, Operation
 from harness.history.values import plain
-
-__all__ = ["read", "read_events", "write"]
 
 SCANNED_BYTES_MIN: Final = 48 << 20
 """File size from which scanning outweighs the import of the compiler."""

@@ -1,24 +1,8 @@
 """What the lines of a large file look like, for `scanning` and the compiled `scanner`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec
-
-__all__ = [
-    "ERROR",
-    "INDEX",
-    "NODE",
-    "PROCESS",
-    "SKIPPED",
-    "TIME",
-    "TYPE",
-    "VALUE",
-    "F",
-    "NotScannable",
-    "Shape",
-]
 
 INDEX, TIME, PROCESS, TYPE, F, VALUE, ERROR, NODE, SKIPPED = range(9)
 """The fields of an operation; the scanner ignores the last."""

@@ -7,8 +7,6 @@ of the history. Each is taken as invoked as early as possible, so that the real-
 only what is certain. A history must have all of its invocations or none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import chain
 from typing import Final
@@ -17,8 +15,6 @@ from msgspec.structs import replace
 
 from harness.formats.source import Source
 from harness.history.operation import NEMESIS, Operation
-
-__all__ = ["add_invocations"]
 
 _NOTE: Final = (
     "the history has no invocations: each transaction is taken as invoked when its process "

@@ -7,8 +7,6 @@ is refused. Each process has one operation at a time, and is not used again afte
 history must name all of its processes or none.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterator
 from itertools import chain
@@ -20,8 +18,6 @@ from harness.formats.missing_invocations import add_invocations
 from harness.formats.reused_processes import renumber_processes
 from harness.formats.source import Source
 from harness.history.operation import NEMESIS, Operation
-
-__all__ = ["UNNAMED", "add_processes"]
 
 UNNAMED: Final = -2
 """The process of an operation without one."""

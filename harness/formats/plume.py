@@ -9,8 +9,6 @@ failed transaction, its reads are ignored. Every key begins with 0, which means 
 be written.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any, Final
@@ -24,8 +22,6 @@ from harness.formats.sessions import (
 )
 from harness.formats.source import Source
 from harness.history.operation import Operation
-
-__all__ = ["read"]
 
 ABORTED: Final = -1
 """The number that marks aborted transactions."""

@@ -19,8 +19,6 @@ Porcupine judges intervals and only draws clients, so ``ClientId`` may be missin
 another process if that of its client is busy, or ended with an unknown outcome.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -31,8 +29,6 @@ import msgspec
 from harness.formats.source import UNREADABLE, Source, reason_of
 from harness.history.operation import Kind, Operation
 from harness.text_files import open_decoded
-
-__all__ = ["OF_CLIENTS", "clients_of", "read", "report_around"]
 
 OF_CLIENTS: Final = "client-*/operations.json"
 """The files of a report of etcd's robustness tests."""

@@ -7,8 +7,6 @@ Values are strings, ``append`` joins them, and ``get`` of a key that was never w
 ``""``. The operations have ``[key, value]`` as their value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -16,8 +14,6 @@ from harness.formats.edn import EdnDamaged
 from harness.formats.jepsen_edn import operation_of, operations
 from harness.formats.source import Source
 from harness.history.operation import Operation
-
-__all__ = ["read"]
 
 
 def read(source: Source) -> Iterator[Operation]:

@@ -8,8 +8,6 @@ viewer; an operation that never returned ends after all others. `PartialLineariz
 since no order is computed. Failed operations are left out.
 """
 
-from __future__ import annotations
-
 from typing import Any, BinaryIO
 
 import msgspec
@@ -17,8 +15,6 @@ import numpy as np
 
 from harness.history.columns import FAIL, NEVER, Columns
 from harness.history.text import in_words
-
-__all__ = ["viewer_data", "write"]
 
 
 def write(columns: Columns, file: BinaryIO) -> None:

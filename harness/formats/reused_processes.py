@@ -6,8 +6,6 @@ and the process starts a new session. Here process 4 continues as 1,000,004, the
 Histories of Reprise must not contain this and are not read through this module.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 
@@ -15,8 +13,6 @@ from msgspec.structs import replace
 
 from harness.formats.source import Source
 from harness.history.operation import Operation
-
-__all__ = ["PROCESS_OFFSET", "renumber_processes"]
 
 PROCESS_OFFSET: Final = 1_000_000
 """Added to the number of a process each time it continues after ``info``. Such a file must not use

@@ -12,8 +12,6 @@ allocation.
 
 # ruff: noqa: PLR0917 - compiled functions cannot have keyword-only arguments
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -21,8 +19,6 @@ import numpy as np
 from harness.checkers.linearizable.compiled import compiled, kernel
 from harness.formats.line_shape import NODE, PROCESS, SKIPPED, TYPE, VALUE, F, NotScannable, Shape
 from harness.history.columns import Codes, Events
-
-__all__ = ["Scanner"]
 
 _DIGITS_MAX: Final = 18
 _NEWLINE, _SPACE, _QUOTE, _COMMA, _MINUS, _BACKSLASH = 10, 32, 34, 44, 45, 92

@@ -5,21 +5,10 @@ and a completion with the session as its process. The order between sessions mea
 `Format.timed` is false, and checkers that need real time refuse these formats.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 
 from harness.history.operation import Operation
-
-__all__ = [
-    "INITIAL",
-    "SESSIONS_MAX",
-    "failed_transaction",
-    "micro_operation",
-    "number_or_text",
-    "transaction",
-]
 
 SESSIONS_MAX: Final = 1_000_000
 """Maximum number of sessions in a file."""

@@ -4,8 +4,6 @@ A reader gets a `Source` and yields operations while it reads. `Source.line` is 
 the last yielded operation begins.
 """
 
-from __future__ import annotations
-
 import io
 from codecs import BOM_UTF8
 from collections.abc import Iterator
@@ -15,16 +13,6 @@ from typing import BinaryIO
 import msgspec
 
 from harness.history.journal import HistoryDamaged
-
-__all__ = [
-    "BLOCK_BYTES",
-    "HEAD_BYTES",
-    "LINE_BYTES_MAX",
-    "TOO_DEEP",
-    "UNREADABLE",
-    "Source",
-    "reason_of",
-]
 
 UNREADABLE = (msgspec.MsgspecError, RecursionError)
 """Errors of a JSON decoder: invalid JSON, or lists nested without end."""

@@ -7,8 +7,6 @@ happened; otherwise it is left out. Failed transactions are left out if the form
 them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, BinaryIO, Final
 
@@ -19,8 +17,6 @@ from harness.formats import jepsen_edn, jsonl
 from harness.formats.sessions import INITIAL
 from harness.history.operation import NEMESIS, Operation
 from harness.history.values import frozen
-
-__all__ = ["WRITERS", "write_awdit", "write_plume"]
 
 Transaction = tuple[int, list[Any], bool]
 """Session, micro-operations, and whether it was committed."""

@@ -5,8 +5,6 @@ combinators, with Jepsen's names; `context` is the argument of every generator, 
 what a generator returns.
 """
 
-from __future__ import annotations
-
 from harness.generator.base import (
     NOTHING,
     PENDING,

@@ -38,24 +38,6 @@ from harness.errors import GeneratorFailed
 from harness.generator.context import Context
 from harness.history.operation import NEMESIS, Kind, Operation
 
-__all__ = [
-    "NOTHING",
-    "PENDING",
-    "SECOND_NS",
-    "Answer",
-    "Deaf",
-    "Generator",
-    "Generatorish",
-    "Item",
-    "Log",
-    "Pending",
-    "Sleep",
-    "Wrapper",
-    "generator",
-    "numbered",
-    "retimed",
-]
-
 SECOND_NS: Final = 1_000_000_000
 
 EMPTY_MAKES_MAX: Final = 1_000

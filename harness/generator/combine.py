@@ -5,8 +5,6 @@ generators have an operation, the earliest wins; a weighted draw breaks ties, be
 would starve the later ones. Names and semantics are Jepsen's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec
@@ -24,25 +22,6 @@ from harness.generator.base import (
 )
 from harness.generator.context import Context, RandomSource
 from harness.history.operation import Operation
-
-__all__ = [
-    "Candidate",
-    "any_of",
-    "beside",
-    "concat",
-    "cycle",
-    "earliest",
-    "flip_flop",
-    "limit",
-    "mix",
-    "once",
-    "phases",
-    "process_limit",
-    "repeat",
-    "synchronize",
-    "then",
-    "until_ok",
-]
 
 FOREVER = -1
 

@@ -19,8 +19,6 @@ import msgspec
 
 from harness.history.operation import NEMESIS
 
-__all__ = ["CLIENTS_MASK", "NEMESIS_MASK", "Context", "RandomSource", "mask_of", "new_context"]
-
 NEMESIS_MASK = 1
 CLIENTS_MASK = ~NEMESIS_MASK
 

@@ -4,8 +4,6 @@ Generators are user code. An exception or an invalid item becomes one `Generator
 problems, the context and the generator, so that one run is enough to find the defect.
 """
 
-from __future__ import annotations
-
 import reprlib
 from typing import Any
 
@@ -15,8 +13,6 @@ from harness.errors import GeneratorFailed
 from harness.generator.base import PENDING, Answer, Generator, Generatorish, Log, Sleep, generator
 from harness.generator.context import Context
 from harness.history.operation import NEMESIS, Operation
-
-__all__ = ["validate"]
 
 _INVOCATION_TYPES = {False: "invoke", True: "info"}
 """The type of an invocation, by whether the nemesis makes it."""

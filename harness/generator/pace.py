@@ -4,8 +4,6 @@ All durations and times are nanoseconds of the run. Rates are for the whole run,
 Names and semantics are Jepsen's, whose durations are seconds.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from harness.generator.base import (
@@ -23,8 +21,6 @@ from harness.generator.base import (
     retimed,
 )
 from harness.generator.context import Context
-
-__all__ = ["delay", "log", "sleep", "stagger", "time_limit"]
 
 
 class _Stagger(Wrapper, frozen=True, gc=False):

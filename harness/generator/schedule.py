@@ -5,8 +5,6 @@ They carry out the exact faults of a scenario (`harness.scenario.FaultEntry`) an
 Jepsen has no equivalent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec
@@ -22,8 +20,6 @@ from harness.generator.base import (
 )
 from harness.generator.context import Context
 from harness.history.operation import NEMESIS, Kind, Operation
-
-__all__ = ["TRIGGER_PREFIX", "after", "at", "in_order", "on_trigger", "refused_without_leader"]
 
 TRIGGER_PREFIX = "moment/"
 """Prefix of the `f` of events that report a trigger; no operation has such a name."""

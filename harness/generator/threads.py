@@ -4,8 +4,6 @@ Each restricts the context that its inner generators see, and passes an update o
 whose thread caused it. Names and semantics are Jepsen's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 import msgspec
@@ -14,8 +12,6 @@ from harness.generator.base import NOTHING, PENDING, Answer, Generator, Generato
 from harness.generator.combine import Candidate, any_of, earliest
 from harness.generator.context import CLIENTS_MASK, NEMESIS_MASK, Context, mask_of
 from harness.history.operation import Operation
-
-__all__ = ["clients", "each_process", "each_thread", "nemesis", "on_threads", "reserve"]
 
 
 class _OnMask(msgspec.Struct, frozen=True, gc=False):

@@ -6,14 +6,10 @@ invocation without micro-operations (nil or an empty list, as some recorders wri
 answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import chain
 from operator import itemgetter
 from typing import Any, Final
-
-__all__ = ["first_unfitting", "problem_with_answer"]
 
 _WRITES: Final = frozenset(("w", "write", "append"))
 _SHOWN_MAX: Final = 60

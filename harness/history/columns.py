@@ -9,8 +9,6 @@ Two kinds of input raise a `Misfit`, which names the event: histories that no ru
 fit the convention.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from itertools import islice, repeat
 from typing import Any, Final

@@ -13,8 +13,6 @@ from typing import Any
 
 import msgspec
 
-__all__ = ["Convention", "Path", "Roles", "independent", "parts"]
-
 Path = tuple[int | str, ...]
 """Indexes and keys that lead to a part of a value; ``()`` is the whole value."""
 

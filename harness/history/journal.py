@@ -10,8 +10,6 @@ last chunk, and an unfinished line shows by its missing newline. Lines, not bina
 ``grep`` must be able to read a history.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

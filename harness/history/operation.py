@@ -12,8 +12,6 @@ from typing import Any, Literal
 
 import msgspec
 
-__all__ = ["NEMESIS", "WRONG_ANSWER", "Kind", "Operation"]
-
 NEMESIS = -1
 
 WRONG_ANSWER = "wrong answer: "

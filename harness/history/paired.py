@@ -5,8 +5,6 @@
 the history, so "before" compares two numbers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from operator import attrgetter
 from typing import Any, Literal
@@ -15,17 +13,6 @@ import msgspec
 
 from harness.errors import HarnessError
 from harness.history.operation import NEMESIS, Operation
-
-__all__ = [
-    "NEVER",
-    "HistoryInvalid",
-    "Paired",
-    "failed_words",
-    "other_ends",
-    "pair",
-    "paired",
-    "shown",
-]
 
 NEVER = 1 << 62
 """Return position of an operation with unknown outcome: it may take effect at any time."""

@@ -2,15 +2,11 @@
 characters that a terminal would obey or XML forbids.
 """
 
-from __future__ import annotations
-
 import re
 from itertools import islice
 from typing import Any, Final
 
 from harness.history.values import Tagged, thawed
-
-__all__ = ["brief", "printable", "short_lines", "shortened"]
 
 LINE_MAX: Final = 2_000
 """Characters of a line of a message or finding, and of a string in its data."""

@@ -1,13 +1,9 @@
 """Operations in columns as text, and as data for the evidence of a verdict."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from harness.history.columns import ABSENT, NEVER, Columns
 from harness.history.shown import brief
-
-__all__ = ["as_data", "in_words"]
 
 _TYPES: Final = ("invoke", "ok", "fail", "info")
 

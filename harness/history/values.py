@@ -5,26 +5,10 @@ type is a subclass of the plain type that checkers expect (a `Keyword` is a stri
 colon): checkers need not know them, and writers can still use them.
 """
 
-from __future__ import annotations
-
 from fractions import Fraction
 from typing import Any, Final
 
 import msgspec
-
-__all__ = [
-    "ATOMS",
-    "Character",
-    "Keyword",
-    "Parenthesised",
-    "Symbol",
-    "Tagged",
-    "Unordered",
-    "frozen",
-    "frozen_all",
-    "plain",
-    "thawed",
-]
 
 
 class Keyword(str):

@@ -6,8 +6,6 @@ The cause of an invalid run is the one that shrinking preserves
 that returned unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Protocol
 
@@ -16,8 +14,6 @@ import msgspec
 from harness.checkers.checker import verdict_word
 from harness.records.failure_cause import main_cause
 from harness.run_result import RunResult
-
-__all__ = ["CAUSES_KEPT_MAX", "FailedRun", "Group", "cause_of", "grouped"]
 
 CAUSES_KEPT_MAX = 20
 """How many causes of each verdict get a run folder; for further causes only the seeds are reported."""

@@ -11,8 +11,6 @@ that this costs little compared with the run (benchmarks/default_scenario.py). S
 American fuzzy lop; abstract states of Raft as in Mallory (Meng et al. 2023) and ModelFuzz.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeAlias
@@ -33,8 +31,6 @@ from cluster.trace import (
     Stopped,
     Transferred,
 )
-
-__all__ = ["CRASH", "ENTRY", "RAFT", "Cell", "cells_of"]
 
 Cell: TypeAlias = tuple[str | int, ...]
 """The kind (`CRASH`, `RAFT`, `ENTRY`), then the fields of that kind."""

@@ -1,7 +1,5 @@
 """The coverage of a search: ``coverage.json`` in the folder of the run that the search shows."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec
@@ -9,8 +7,6 @@ import msgspec
 from harness.records.cause_groups import Group
 from harness.records.coverage import Cell
 from harness.store import NotARunFolder, RunFolder
-
-__all__ = ["Coverage", "coverage_file", "page_file", "read_coverage"]
 
 
 class Coverage(msgspec.Struct, frozen=True, kw_only=True):

@@ -8,8 +8,6 @@ Some checkers conclude from what is missing at the end of a history, and assume 
 asked for everything. `PRESUMED` has their condition, because shrinking leaves operations out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
@@ -18,8 +16,6 @@ import msgspec
 from harness.checkers.invariant_names import named_cause
 from harness.history.operation import Operation
 from harness.run_result import RunResult
-
-__all__ = ["PRESUMED", "Cause", "causes_of", "fails_for", "main_cause"]
 
 _NO_ANOMALY = frozenset({"", "stimulus"})
 _LATER = 2**63

@@ -28,16 +28,6 @@ from harness.errors import UserMistake
 from harness.records.night_progress import Began, Line, Progress, RunLine, fold
 from harness.store import write_atomically
 
-__all__ = [
-    "GOES_ON_FOR_S",
-    "NightFolder",
-    "nights_of",
-    "open_night",
-    "read_runs",
-    "whole_lines",
-    "write_run",
-]
-
 GOES_ON_FOR_S = 20 * 3600
 """A killed nightly run continues if it is started again within this time; after that a new one begins."""
 

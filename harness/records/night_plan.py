@@ -1,14 +1,10 @@
 """The checked plan of a nightly run."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec
 
 from harness.scenario import Scenario
-
-__all__ = ["Expected", "NightPlan", "Step"]
 
 Expected = Literal["valid", "invalid", "unknown"]
 

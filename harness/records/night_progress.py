@@ -6,8 +6,6 @@ interrupted one is repeated or continued. An entry that was interrupted `ATTEMPT
 given up, so that an entry that kills the nightly run does not prevent the others.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Any, Literal
 
@@ -18,26 +16,6 @@ from harness.checkers.finding_order import summary as summary_of
 from harness.records.failure_cause import Cause, main_cause
 from harness.records.night_plan import Step
 from harness.run_result import Summary
-
-__all__ = [
-    "ATTEMPTS_MAX",
-    "Began",
-    "Begun",
-    "Done",
-    "Ended",
-    "Grade",
-    "Line",
-    "Outcome",
-    "Progress",
-    "RunLine",
-    "Stopped",
-    "fold",
-    "given_up",
-    "grade",
-    "run_line",
-    "took_s",
-    "worst",
-]
 
 ATTEMPTS_MAX = 3
 """How often an entry is started before it is given up."""

@@ -8,8 +8,6 @@ RUN/shrunk/
     answers.txt                      what was tried, so that an interrupted job can continue
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec
@@ -17,8 +15,6 @@ import msgspec
 from cluster.trace import Event
 from harness.records.failure_cause import Cause
 from harness.store import NotARunFolder, RunFolder
-
-__all__ = ["ClosestPassingRun", "Shrunk", "ShrunkFiles"]
 
 
 class ClosestPassingRun(msgspec.Struct, frozen=True, kw_only=True):

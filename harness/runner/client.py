@@ -15,16 +15,6 @@ from typing import Protocol
 from cluster.worlds.world import World
 from harness.history.operation import NEMESIS, Operation
 
-__all__ = [
-    "NO_CLIENT",
-    "Client",
-    "IdleNemesis",
-    "Nemesis",
-    "WrongAnswer",
-    "completion_problems",
-    "watchers_of",
-]
-
 
 class WrongAnswer(Exception):
     """A node answered with something that no correct node says. The text names node and answer."""

@@ -37,8 +37,6 @@ from harness.runner.test import Test
 from harness.runner.trigger_polling import TriggerPoller
 from harness.runner.workers import Workers
 
-__all__ = ["run"]
-
 PENDING_WAIT_NS = 10_000_000
 """First wait before a pending generator is asked again, if nothing happens in the meantime."""
 

@@ -5,8 +5,6 @@ A workload module has a function ``workload(options: Mapping[str, Any]) -> Workl
 combines load, faults, healing and final generator in the order that all tests share.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -34,8 +32,6 @@ from harness.generator import (
 from harness.runner.client import NO_CLIENT, Client, Nemesis
 from harness.scenario import THERE, After, At, FaultEntry, InOrder, OnEvent
 from harness.triggers import Trigger, trigger_event
-
-__all__ = ["OVERTIME_NS", "Test", "Workload", "arrange", "exact_faults", "triggers_of"]
 
 AFTER_FAULTS_NS = SECOND_NS // 2
 """Load after the last fault, if the load lasts as long as the faults."""

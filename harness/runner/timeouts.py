@@ -3,15 +3,11 @@
 The system states its timeouts (`cluster.systems.system.System`); this module fills in the defaults.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.systems.system import System
 from harness.checkers.run.availability import recovery_limit_ns, rejoin_limit_ns
 from harness.generator import SECOND_NS
-
-__all__ = ["ClientTimeouts", "RecoveryLimits", "final_timeout_ns", "recovery_limits"]
 
 FINAL_TIMEOUT_S = 60.0
 """The least time for a final operation, unless the system states one."""

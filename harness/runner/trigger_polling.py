@@ -7,16 +7,12 @@ and charges its duration to the disk, so an event may be traced before its time 
 then. Polling ends when every trigger has fired.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.trace import Event
 from cluster.worlds.world import World
 from harness.history.operation import NEMESIS, Operation
 from harness.triggers import Trigger, TriggerMatcher, trigger_event
-
-__all__ = ["LOOK_NS", "TriggerPoller"]
 
 LOOK_NS = {True: 1_000_000, False: 20_000_000}
 """Polling interval, by whether time is simulated. Polling a real world reads files."""

@@ -6,8 +6,6 @@ a new one. Exceptions of clients and nemeses do not reach the interpreter: the o
 ``info``, because it may have taken effect, and the defect is counted and noted.
 """
 
-from __future__ import annotations
-
 from typing import Any, Protocol
 
 from cluster.worlds.world import Mailbox, World
@@ -16,8 +14,6 @@ from harness.history.journal import Journal
 from harness.history.operation import NEMESIS, WRONG_ANSWER, Operation
 from harness.runner.client import Client, Nemesis, WrongAnswer, completion_problems
 from harness.runner.test import Test
-
-__all__ = ["Workers"]
 
 CLOSE_WAIT_NS = 5_000_000_000
 """How long the end of a run waits for workers that are busy."""

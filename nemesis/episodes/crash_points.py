@@ -6,8 +6,6 @@ which it happened (under load, at a start, in a maintenance operation), and chos
 where it can come again. Rare steps are where snapshots are made and logs are cut, so they come first.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable
@@ -19,8 +17,6 @@ import msgspec
 from cluster.ledger import LedgerRecord
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import DiskOperation
-
-__all__ = ["LOAD", "LOG", "REJOIN", "START", "CrashPoint", "LearnedSteps", "file_kind", "line_kind"]
 
 LOAD: Final = "load"
 START: Final = "start"

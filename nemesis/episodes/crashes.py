@@ -12,8 +12,6 @@ from nemesis.episodes.crash_points import LOAD, LearnedSteps
 from nemesis.episodes.faults import Faults
 from nemesis.episodes.waits import wait_until
 
-__all__ = ["Crashes"]
-
 _POLL_NS: Final = SECOND_NS // 500
 """How often logs are read while a line is awaited."""
 

@@ -1,7 +1,5 @@
 """The faults in force during an episode, and the nodes that its roles stand for."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, cast
 
@@ -17,8 +15,6 @@ from nemesis.members import configuration_of, members_in
 from nemesis.partition import GRUDGES, Links, between
 from nemesis.process import at_once, start_all
 from nemesis.targets import leader_of
-
-__all__ = ["Faults"]
 
 DRIFT_PPM: Final = 500_000
 """How much slower a slow clock runs, and how much faster all others."""

@@ -15,8 +15,6 @@ from nemesis.episodes.schedule import Author, Scope, Steps, draw_episode, episod
 from nemesis.episodes.steps import CHANGES, points_matching
 from nemesis.package import Package
 
-__all__ = ["MADE_OF", "any_episodes"]
-
 MADE_OF: Final = {
     **{name: name for name in ("kill", "power", "pause")},
     "partition": "cut",

@@ -21,8 +21,6 @@ from nemesis.episodes.waits import wait_until
 from nemesis.members import first_members
 from nemesis.targets import leader_of
 
-__all__ = ["ReferenceSteps"]
-
 _ASK_NS: Final = SECOND_NS // 25
 _RETRY_NS: Final = SECOND_NS // 200
 TAIL_BYTES: Final = 512

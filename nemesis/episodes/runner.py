@@ -26,8 +26,6 @@ from nemesis.package import ListedNemesis
 from nemesis.partition import between, star
 from nemesis.ready import until_ready
 
-__all__ = ["EpisodeNemesis"]
-
 _MS: Final = 1_000_000
 FIRST_PATIENCE_NS: Final = {True: 15 * SECOND_NS, False: 4 * SECOND_NS}
 WORK_NS: Final = {True: 3 * SECOND_NS, False: SECOND_NS}

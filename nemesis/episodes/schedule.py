@@ -29,8 +29,6 @@ from nemesis.episodes.steps import EPISODE, VERBS
 from nemesis.package import Package, random_faults
 from nemesis.targets import shuffled
 
-__all__ = ["EPISODES", "Author", "Scope", "Steps", "damage", "draw_episode", "episodes", "openings"]
-
 Item = TypeVar("Item")
 Steps = list[str]
 

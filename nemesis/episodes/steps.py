@@ -4,8 +4,6 @@ Words are separated and quoted as in a shell. To add a verb, add a row to `VERBS
 name to `nemesis.episodes.runner`.
 """
 
-from __future__ import annotations
-
 import fnmatch
 import re
 import shlex
@@ -19,17 +17,6 @@ from cluster.worlds.world import DiskOperation
 from harness.errors import UserMistake
 from nemesis.fault_arguments import check_word
 from nemesis.partition import GRUDGES
-
-__all__ = [
-    "CHANGES",
-    "EPISODE",
-    "ROLES",
-    "VERBS",
-    "check_steps",
-    "needs_of",
-    "points_matching",
-    "with_fewer_steps",
-]
 
 EPISODE: Final = "episode"
 """The operation of the nemesis."""

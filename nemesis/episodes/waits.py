@@ -1,7 +1,5 @@
 """Wait for the effect of a fault, for as long as the run has shown that such things take."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Final
 
@@ -9,8 +7,6 @@ from cluster.worlds.world import World
 from harness.checkers.objects.revisions import REVISION
 from harness.generator import SECOND_NS
 from harness.history.operation import NEMESIS, Operation
-
-__all__ = ["Clients", "Patience", "wait_until"]
 
 POLL_NS: Final = SECOND_NS // 50
 

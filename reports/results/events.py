@@ -15,8 +15,6 @@ from harness.formats.source import Source
 from harness.history.columns import Events, EventsBuilder, without_collector
 from harness.history.operation import NEMESIS, Kind, Operation
 
-__all__ = ["KINDS", "events_of", "nemesis_operations", "read_events"]
-
 KINDS: tuple[Kind, ...] = ("invoke", "ok", "fail", "info")
 """The types by their codes."""
 

@@ -22,7 +22,6 @@ from reports.results.run_data import Result
 if TYPE_CHECKING:
     import pandas as pd
 
-__all__ = ["FRAMES", "WRITERS", "export"]
 
 FRAMES: Final = ("operations", "faults", "events")
 """The frames that are written, one file each."""

@@ -20,7 +20,6 @@ from reports.fault_spans import FaultSpan
 if TYPE_CHECKING:
     import pandas as pd
 
-__all__ = ["EVENT_COLUMNS", "events_frame", "faults_frame", "operations_frame"]
 
 Integers = npt.NDArray[np.int64]
 

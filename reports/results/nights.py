@@ -14,7 +14,6 @@ from reports.results.run_data import needs_analysis
 if TYPE_CHECKING:
     import pandas as pd
 
-__all__ = ["COLUMNS", "load_nights", "write_trends"]
 
 COLUMNS: Final = (
     "plan",

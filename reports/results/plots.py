@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     import pandas as pd
     from matplotlib.axes import Axes
 
-__all__ = ["PICTURES", "write_plots"]
 
 Floats = npt.NDArray[np.float64]
 

@@ -27,8 +27,6 @@ from reports.results.events import events_of, nemesis_operations, read_events
 if TYPE_CHECKING:
     import pandas as pd
 
-__all__ = ["Result", "load", "needs_analysis"]
-
 
 class Result:
     """One run, or one ``reprise check``. Files are read when they are first needed."""

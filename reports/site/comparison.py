@@ -1,7 +1,5 @@
 """Two runs side by side: scenario, verdicts, facts, latencies, and where their histories part."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import zip_longest
 from typing import Any, Final
@@ -15,8 +13,6 @@ from reports.columns import rows
 from reports.facts import single_facts, tables
 from reports.results.run_data import Result
 from reports.wording import compact, duration_phrase, time_phrase
-
-__all__ = ["Comparison", "Line", "compare"]
 
 NEAR: Final = 3
 """Number of operations shown before and after the first difference."""

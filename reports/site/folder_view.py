@@ -3,8 +3,6 @@
 Nothing outside the store is read: a path with ``..`` or a link that leads out of it does not exist.
 """
 
-from __future__ import annotations
-
 import tempfile
 import zipfile
 from collections.abc import Sequence
@@ -16,8 +14,6 @@ import msgspec
 from harness.history.operation import Operation
 from harness.store import NotARunFolder, RunFolder
 from reports.results.run_data import Result, load
-
-__all__ = ["StoredFile", "inside", "load_inside", "pack", "stored_files"]
 
 FILES_MAX = 2_000
 """Maximum number of files in a list; the archive has all."""

@@ -1,13 +1,9 @@
 """Filter the rows of a store by words, verdict, kind, workload, world, version and date."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 
 from reports.index_page import IndexRow
-
-__all__ = ["CHOICES", "choices", "matching"]
 
 CHOICES: Final = ("verdict", "kind", "workload", "world", "version")
 """Fields with a list of values to choose from."""

@@ -11,8 +11,6 @@ Only names of this machine are answered, so that a page from elsewhere cannot re
 the browser. Nothing is written to the store.
 """
 
-from __future__ import annotations
-
 import socket
 import tempfile
 import threading
@@ -31,8 +29,6 @@ from reports.site.comparison import compare
 from reports.site.folder_view import inside, load_inside, pack, stored_files
 from reports.site.search import choices, matching
 from reports.wording import start_phrase
-
-__all__ = ["make_app", "make_server"]
 
 ROWS_MAX: Final = 200
 """Number of runs on a page."""

@@ -3,8 +3,6 @@
 Known from real stores.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any
 
@@ -18,8 +16,6 @@ from cluster.reference.machine.snapshot_stream import SnapshotHeader, encode_dum
 from cluster.reference.node.replica import Replica
 from cluster.reference.raft.messages import Entry
 from cluster.reference.storage.state_store import APPLIED_INDEX_KEY
-
-__all__ = ["BUGS"]
 
 _BETWEEN = "eng.after_apply_before_set_applied"
 """The crash point these bugs add between effect and index. A correct machine writes

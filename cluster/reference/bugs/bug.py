@@ -4,16 +4,12 @@ finds it. Data only.
 `Pending` describes known bugs of other systems that cannot be planted here yet.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec
 
 from cluster.reference.machine.components import Components
 from cluster.reference.old_fields import OldFields
-
-__all__ = ["Bug", "BugScenario", "Pending", "bug_of"]
 
 
 class BugScenario(msgspec.Struct, frozen=True, kw_only=True):

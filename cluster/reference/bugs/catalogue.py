@@ -1,7 +1,5 @@
 """All seeded bugs by id. Add a new module of bugs to `_ALL`."""
 
-from __future__ import annotations
-
 from cluster.reference.bugs import (
     apply_bugs,
     commit_bugs,

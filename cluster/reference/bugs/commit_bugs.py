@@ -3,8 +3,6 @@
 Known from real Raft implementations.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec
@@ -15,8 +13,6 @@ from cluster.reference.raft.core import Raft
 from cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
 from cluster.reference.raft.progress import Progress
 from cluster.reference.raft.quorum import agreed_value, majority_value
-
-__all__ = ["BUGS"]
 
 
 class AloneWithoutSync(Raft):

@@ -3,8 +3,6 @@
 Known from real systems.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from cluster.reference.bugs.bug import BugScenario, bug_of
@@ -15,8 +13,6 @@ from cluster.reference.raft.core import Raft
 from cluster.reference.raft.errors import RaftInvariantBroken
 from cluster.reference.storage.disk import DiskFault, DiskFull
 from cluster.reference.storage.wal import WriteAheadLog
-
-__all__ = ["BUGS"]
 
 
 class _FaultyLogDisk:

@@ -8,8 +8,6 @@ beside the data, so that all replicas make the same mistake, also after a restar
 wrong use of the old state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.reference.bugs.bug import BugScenario, bug_of
@@ -34,8 +32,6 @@ from cluster.reference.machine.rows import USER_PREFIX, user_key
 from cluster.reference.machine.transactions import Changes, transact
 from cluster.reference.node.replica import Replica
 from cluster.reference.raft.messages import Entry
-
-__all__ = ["BUGS"]
 
 _PAST = USER_PREFIX + b"\x00past|"
 _PAST_MAX = 8

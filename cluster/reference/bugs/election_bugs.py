@@ -5,8 +5,6 @@ They only show when two nodes campaign in one term. So their scenarios cause con
 election timeouts hardly longer than the message delay, late heartbeats, and crashes within a term.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec
@@ -15,8 +13,6 @@ from cluster.reference.bugs.bug import BugScenario, bug_of
 from cluster.reference.raft.config import Restored
 from cluster.reference.raft.core import Raft
 from cluster.reference.raft.messages import Entry, HardState, Message, VoteReply, VoteRequest
-
-__all__ = ["BUGS"]
 
 
 class VoteForgotten(Raft):

@@ -3,8 +3,6 @@
 Each class behaves as the public system does at one place (docs/data-keys.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 
@@ -16,8 +14,6 @@ from cluster.reference.encryption.payloads import Registration
 from cluster.reference.node.fatal_errors import REFUSALS
 from cluster.reference.node.halted import NodeHalted
 from cluster.reference.node.replica import Replica
-
-__all__ = ["BUGS"]
 
 
 class OtherGroupWritesKeys(KeyApplier):

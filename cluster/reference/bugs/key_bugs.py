@@ -4,8 +4,6 @@ Each class behaves as the public system does at one place (docs/data-keys.md). `
 of them together, which is what ``--compat original`` means for nodes with data keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
@@ -36,8 +34,6 @@ from cluster.reference.machine.entries import is_raft_cutover
 from cluster.reference.node.replica import Replica
 from cluster.reference.raft.errors import NotNow
 from cluster.reference.storage.disk import Disk
-
-__all__ = ["BUGS", "original_parts"]
 
 
 class BootstrapHaltsAfterRotation(KeyApplier):

@@ -5,8 +5,6 @@ that made it. Bugs that evaluate a request too early, when the leader receives i
 `early_bugs`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec
@@ -17,8 +15,6 @@ from cluster.reference.machine.machine import MachineConfig, StateMachine
 from cluster.reference.machine.transactions import transact
 from cluster.reference.node.queries import Query
 from cluster.reference.node.replica import Replica
-
-__all__ = ["BUGS"]
 
 
 class StaleReads(Replica):

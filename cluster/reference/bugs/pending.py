@@ -3,11 +3,7 @@
 Data only.
 """
 
-from __future__ import annotations
-
 from cluster.reference.bugs.bug import Pending
-
-__all__ = ["PENDING"]
 
 _MIXED = "runs in which nodes differ in their settings"
 _DESIGN = "design and history of the public writer registry"

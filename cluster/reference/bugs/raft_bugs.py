@@ -5,8 +5,6 @@ The default scenario of ``register`` or ``set`` finds most of them. For ``R-A`` 
 source names a system that had the mistake; ``R-P`` omit a rule of the paper.
 """
 
-from __future__ import annotations
-
 from cluster.reference.bugs.bug import BugScenario, bug_of
 from cluster.reference.raft.core import Raft
 from cluster.reference.raft.messages import (
@@ -19,8 +17,6 @@ from cluster.reference.raft.messages import (
     VoteRequest,
 )
 from cluster.reference.raft.peer import LEADER_MESSAGES
-
-__all__ = ["BUGS"]
 
 
 class AppendBeforeSync(Raft):

@@ -3,8 +3,6 @@
 Known from real systems.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from cluster.reference.bugs.bug import BugScenario, bug_of
@@ -14,8 +12,6 @@ from cluster.reference.node.replica import Replica
 from cluster.reference.raft.core import Raft
 from cluster.reference.raft.messages import Entry, Message
 from cluster.requests import ok
-
-__all__ = ["BUGS"]
 
 
 class ReadsWhileRecovering(Replica):

@@ -4,8 +4,6 @@ Each class or function is wrong in one way, as the registry that this one models
 be. `BUGS` says with which replay mode and guard each one shows.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.reference.bugs.bug import Bug, BugScenario, bug_of
@@ -22,8 +20,6 @@ from cluster.reference.machine.halt_check import HaltCheck
 from cluster.reference.node.replica import Replica
 from cluster.reference.probe import Probe
 from cluster.reference.storage.state_store import StateStore
-
-__all__ = ["BUGS"]
 
 
 class EqualEpochHalts(EncryptionApplier):

@@ -2,8 +2,6 @@
 snapshot and log.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from cluster.reference.bugs.bug import BugScenario, bug_of
@@ -13,8 +11,6 @@ from cluster.reference.raft.core import Raft
 from cluster.reference.raft.log import NO_TERM
 from cluster.reference.raft.messages import Append, AppendReply, SnapshotMeta
 from cluster.reference.storage.snapshot_files import SnapshotFiles
-
-__all__ = ["BUGS"]
 
 
 class LogDroppedFirst(Replica):

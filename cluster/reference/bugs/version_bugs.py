@@ -4,8 +4,6 @@ Most are hazards or old mistakes of the public system whose rules `cluster.refer
 `cluster.reference.node.commit_stamps` repair.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator
 from typing import Any, Final
 
@@ -38,8 +36,6 @@ from cluster.reference.node.commit_stamps import CommitStamps
 from cluster.reference.node.forwarded_writes import ForwardedWrites
 from cluster.reference.node.queries import Query
 from cluster.reference.node.replica import Replica
-
-__all__ = ["BUGS"]
 
 _SOURCE: Final = "public store that this one models"
 

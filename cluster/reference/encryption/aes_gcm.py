@@ -1,12 +1,8 @@
 """AES-256-GCM with the library `cryptography`, which the extra ``encryption`` installs."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from cluster.reference.encryption.errors import BadKeySize, IntegrityError
-
-__all__ = ["KEY_BYTES", "NONCE_BYTES", "TAG_BYTES", "check_key", "decrypt", "encrypt"]
 
 KEY_BYTES: Final = 32
 NONCE_BYTES: Final = 12

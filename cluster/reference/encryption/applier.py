@@ -6,8 +6,6 @@ the replica: they need a key-encryption key, and a node with one uses `key_appli
 the registry. A row keeps the index of its last change, so that a replayed entry is recognised.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec
@@ -31,8 +29,6 @@ from cluster.reference.encryption.registry_rows import (
     registry_key,
 )
 from cluster.reference.probe import Probe
-
-__all__ = ["Decision", "EncryptionApplier", "RegistrationResult", "RowReplayGuard"]
 
 RowReplayGuard = Literal["index", "epoch"]
 """``index``: replayed old entries are recognised by their raft index. ``epoch``: they are not.

@@ -4,8 +4,6 @@ Layout: ``version 0x01 ‖ flags 0x00 ‖ key id u32be ‖ nonce 12 ‖ cipherte
 data binds an envelope to its layer; `stored_values` binds those of values to their place as well.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Final
 
@@ -19,16 +17,6 @@ from cluster.reference.encryption.errors import (
     RaftUnwrapFailed,
 )
 from cluster.reference.encryption.keystore import Keystore
-
-__all__ = [
-    "ENVELOPE_EXTRA_BYTES",
-    "Envelope",
-    "decode_envelope",
-    "encode_envelope",
-    "envelope_head",
-    "unwrap_payload",
-    "wrap_payload",
-]
 
 _VERSION: Final = 1
 _FLAGS: Final = 0

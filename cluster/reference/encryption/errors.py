@@ -5,56 +5,7 @@ the entry, so every restart applies it again. Other errors prevent a start. The 
 traces, so changing one changes fingerprints.
 """
 
-from __future__ import annotations
-
 import msgspec
-
-__all__ = [
-    "BadKeySize",
-    "EncryptedValueReservedState",
-    "EncryptionApplyError",
-    "EncryptionNotWired",
-    "EncryptionStartRefused",
-    "EnvelopeCutoverDivergence",
-    "EnvelopeShort",
-    "EnvelopeVersion",
-    "FsmWireMalformed",
-    "FsmWireSubtagError",
-    "FsmWireVersionError",
-    "InsecureKekFile",
-    "IntegrityError",
-    "KekMismatch",
-    "KekNotConfigured",
-    "KekRequiredWithFlag",
-    "KeyConflict",
-    "KeyServiceFailed",
-    "LocalEpochExhausted",
-    "LocalEpochRollback",
-    "NodeIdCollision",
-    "RaftEnvelopeNeedsOneGroup",
-    "RaftUnwrapFailed",
-    "RegistryInconsistent",
-    "RegistryKeyMalformed",
-    "RegistryStorageFailed",
-    "RegistryValueMalformed",
-    "ReservedKeyId",
-    "RowSeen",
-    "SidecarActiveKeyMissing",
-    "SidecarActivePurposeMismatch",
-    "SidecarError",
-    "SidecarKeyIdFormat",
-    "SidecarMalformed",
-    "SidecarPresentWithoutFlag",
-    "SidecarPurposeError",
-    "SidecarReservedKeyId",
-    "SidecarVersionError",
-    "UnknownEncryptionOpcode",
-    "UnknownKeyId",
-    "UnsupportedFilesystem",
-    "UnsupportedStoreForWriterRegistry",
-    "WriteCountExhausted",
-    "WriterUint16Collision",
-]
 
 
 class RowSeen(msgspec.Struct, frozen=True, gc=False):

@@ -3,10 +3,6 @@
 Source: Fowler, Noll and Vo's FNV-1a (64 bit).
 """
 
-from __future__ import annotations
-
-__all__ = ["NODE_ID_MASK", "NO_NODE", "fnv1a64", "full_node_id", "node16"]
-
 NO_NODE = 0
 """The full id of the empty raft id, and of no other."""
 

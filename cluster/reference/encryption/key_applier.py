@@ -5,8 +5,6 @@ sidecar; the applied index moves last. Everything is checked before the first of
 An invalid entry is rejected, the same on every replica; only a failure of this replica halts it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 
@@ -46,8 +44,6 @@ from cluster.reference.encryption.registry_rows import (
     registry_key,
 )
 from cluster.reference.probe import Probe
-
-__all__ = ["ONE_LOG", "KeyApplier"]
 
 ONE_LOG: Final = "log entries can be encrypted only on nodes with one group"
 

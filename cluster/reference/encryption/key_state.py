@@ -6,8 +6,6 @@ entry that was applied before changes nothing, also when the row is ahead of the
 state then holds exactly what the entry would install.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 
@@ -25,19 +23,6 @@ from cluster.reference.encryption.payloads import (
     Rotation,
 )
 from cluster.reference.encryption.registry_rows import INDEX_PREFIX, encode_index
-
-__all__ = [
-    "KEYS_ROW",
-    "PURPOSE_NAMES",
-    "InstalledKey",
-    "KeyEntryRejected",
-    "KeyState",
-    "after_bootstrap",
-    "after_rotation",
-    "decode_key_state",
-    "key_state_rows",
-    "new_rows",
-]
 
 KEYS_ROW: Final = b"!encryption|keys"
 """The store key of the state."""

@@ -3,8 +3,6 @@
 `cluster.reference.node.key_file` opens the file.
 """
 
-from __future__ import annotations
-
 import stat
 from typing import Final
 
@@ -17,8 +15,6 @@ from cluster.reference.encryption.aes_gcm import (
     encrypt,
 )
 from cluster.reference.encryption.errors import EnvelopeShort, InsecureKekFile
-
-__all__ = ["WRAPPED_BYTES", "check_key_file_mode", "unwrap_key", "wrap_key"]
 
 WRAPPED_BYTES: Final = NONCE_BYTES + KEY_BYTES + TAG_BYTES
 

@@ -1,13 +1,9 @@
 """`Keystore`: the unwrapped data keys of a node, in memory only."""
 
-from __future__ import annotations
-
 import hmac
 
 from cluster.reference.encryption.aes_gcm import check_key
 from cluster.reference.encryption.errors import KeyConflict, ReservedKeyId, UnknownKeyId
-
-__all__ = ["Keystore"]
 
 
 class Keystore:

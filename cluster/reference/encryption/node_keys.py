@@ -9,8 +9,6 @@ A process begins an epoch of its own, durably, before its first nonce and never 
 that cannot start does not use up epochs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 
@@ -38,8 +36,6 @@ from cluster.reference.encryption.stored_values import (
 from cluster.reference.probe import Probe
 from cluster.reference.storage.disk import Disk
 from cluster.trace import EpochBegun, KeysStored
-
-__all__ = ["EPOCH_MAX", "SEALED", "NodeKeys", "is_sealed", "sidecar_of"]
 
 EPOCH_MAX: Final = 0xFFFF
 

@@ -5,14 +5,10 @@ because the writer registry gives (key, node16) to one node, and that node makes
 durable before the first nonce of each process.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Final
 
 from cluster.reference.encryption.errors import WriteCountExhausted
-
-__all__ = ["NonceFactory"]
 
 _NONCE: Final = struct.Struct(">HHQ")
 _COUNT_MAX: Final = 0xFFFFFFFFFFFFFFFF

@@ -5,8 +5,6 @@ an extra byte are errors, because replicas that interpret bytes differently woul
 integers are big-endian.
 """
 
-from __future__ import annotations
-
 import struct
 
 import msgspec

@@ -6,8 +6,6 @@ failure of the store becomes `RegistryStorageFailed`, which halts the replica. T
 ``reg.*_error`` and ``reg.row_corrupt`` inject such failures here.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from cluster.reference.encryption.errors import (
@@ -17,8 +15,6 @@ from cluster.reference.encryption.errors import (
 from cluster.reference.encryption.registry_rows import decode_index, encode_index, index_key
 from cluster.reference.probe import Probe
 from cluster.reference.storage.state_store import StateStore, StoreFailed
-
-__all__ = ["StateStoreRegistry", "WriterRegistryStore", "writer_registry_for"]
 
 _DAMAGED_ROW_BYTES = 11
 _ROW_BYTES = 12

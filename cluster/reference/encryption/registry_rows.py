@@ -6,8 +6,6 @@ index of its last change, so that a replayed old entry is recognised. Ids are ra
 contain ``|``, so a key is decoded by offset, not split.
 """
 
-from __future__ import annotations
-
 import struct
 
 import msgspec

@@ -4,8 +4,6 @@ Only the codec and its checks; no file is touched here. `created` and `local_epo
 node, everything else is equal on all nodes of a cluster.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Annotated, Final
@@ -21,18 +19,6 @@ from cluster.reference.encryption.errors import (
     SidecarReservedKeyId,
     SidecarVersionError,
 )
-
-__all__ = [
-    "SIDECAR_NAME",
-    "SIDECAR_VERSION",
-    "ActiveKeys",
-    "Sidecar",
-    "SidecarKey",
-    "check_sidecar",
-    "decode_sidecar",
-    "encode_sidecar",
-    "utc_text",
-]
 
 SIDECAR_NAME: Final = "keys.json"
 SIDECAR_VERSION: Final = 2

@@ -1,7 +1,5 @@
 """Read and replace the sidecar on the disk of a node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import Final
@@ -14,8 +12,6 @@ from cluster.reference.encryption.sidecar import (
     encode_sidecar,
 )
 from cluster.reference.storage.disk import Disk
-
-__all__ = ["read_sidecar", "write_sidecar"]
 
 _TEMPORARY: Final = f"{SIDECAR_NAME}.tmp"
 _OWNER_ONLY: Final = 0o600

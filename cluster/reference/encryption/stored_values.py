@@ -4,8 +4,6 @@ Header: ``flags u8 ‖ expire_at u64le``. Flag bit 0 marks a tombstone, bits 1 a
 cleartext, 1 envelope. An envelope is bound to header and key, so that it cannot be moved.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Final
 
@@ -25,19 +23,6 @@ from cluster.reference.encryption.errors import (
     IntegrityError,
 )
 from cluster.reference.encryption.keystore import Keystore
-
-__all__ = [
-    "HEADER_BYTES",
-    "StoredValue",
-    "decode_value",
-    "encode_cleartext",
-    "encode_encrypted",
-    "encode_tombstone",
-    "end_of_version",
-    "is_envelope",
-    "split_version_key",
-    "version_key",
-]
 
 _HEADER: Final = struct.Struct("<BQ")
 HEADER_BYTES: Final = _HEADER.size

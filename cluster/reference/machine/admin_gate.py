@@ -5,16 +5,12 @@ every mutator is refused before its arguments are checked, so no client can put 
 encryption entry into the log. Every answer is definite: nothing was proposed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
 import msgspec
 
 from cluster.reference.encryption.identity import full_node_id
-
-__all__ = ["METHODS", "MUTATORS", "AdminAnswer", "AdminNode", "answer_admin"]
 
 MUTATORS = (
     "BootstrapEncryption",

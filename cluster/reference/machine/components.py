@@ -5,8 +5,6 @@ A node builds its components with these factories. The defaults are the correct 
 bugs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 
@@ -19,8 +17,6 @@ from cluster.reference.encryption.registry import WriterRegistryStore, writer_re
 from cluster.reference.machine.machine import StateMachine
 from cluster.reference.probe import Probe
 from cluster.reference.storage.state_store import StateStore
-
-__all__ = ["Components"]
 
 
 class Components(msgspec.Struct, frozen=True, kw_only=True):

@@ -8,34 +8,9 @@ The opcodes 0x03-0x07 are reserved for encryption: a replica halts at one that i
 instead of skipping it.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from cluster.reference.encryption import payloads
-
-__all__ = [
-    "ENCRYPTION_OPCODES",
-    "NO_OPCODE",
-    "OPCODE_BATCH",
-    "OPCODE_BOOTSTRAP",
-    "OPCODE_KV",
-    "OPCODE_LEASE",
-    "OPCODE_REGISTRATION",
-    "OPCODE_ROTATION",
-    "STAGED_OPCODES",
-    "LeaseMalformed",
-    "body_of",
-    "decode_lease",
-    "encode_bootstrap_payload",
-    "encode_entry",
-    "encode_lease_payload",
-    "encode_registration_payload",
-    "encode_rotation_payload",
-    "is_raft_cutover",
-    "opcode_of",
-    "proposal_id_of",
-]
 
 NO_OPCODE: Final = -1
 """Returned by `opcode_of` for an entry that is a no-op for the state machine."""

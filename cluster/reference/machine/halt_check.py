@@ -10,8 +10,6 @@ The check is valid only on the leader, after it has applied the no-op of its own
 the caller raises `NotReady`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from cluster.reference.encryption.errors import EncryptionApplyError, RegistryValueMalformed
@@ -20,15 +18,6 @@ from cluster.reference.encryption.payloads import Registration, decode_registrat
 from cluster.reference.encryption.registry_rows import RegistryRow, decode_row, registry_key
 from cluster.reference.machine.entries import OPCODE_REGISTRATION, body_of, opcode_of
 from cluster.reference.raft.messages import Entry
-
-__all__ = [
-    "CollisionRefused",
-    "HaltCheck",
-    "NotReady",
-    "RegistrationRefused",
-    "RollbackRefused",
-    "RowUnreadable",
-]
 
 
 class RegistrationRefused(Exception):

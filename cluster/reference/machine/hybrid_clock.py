@@ -5,11 +5,7 @@ Timestamps lie at the *ceiling*, which the leader leases ahead of its wall clock
 between nodes cannot make timestamps fall. Pure: the wall clock is an argument.
 """
 
-from __future__ import annotations
-
 from typing import Final
-
-__all__ = ["COUNTER_BITS", "CeilingExpired", "HybridClock"]
 
 COUNTER_BITS: Final = 16
 

@@ -4,11 +4,7 @@ Each group has an equal range of the CRC-32 of keys. Clients send a request to t
 and nodes refuse keys of other groups.
 """
 
-from __future__ import annotations
-
 from zlib import crc32
-
-__all__ = ["group_of"]
 
 
 def group_of(key: str, groups: int) -> int:

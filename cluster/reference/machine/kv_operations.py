@@ -4,8 +4,6 @@ Retries are handled in `sessions`, durability in `machine`. An operation that ca
 returns an error response, the same on every replica; only a failing store raises an exception.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from cluster.reference.machine.kv_requests import (
@@ -19,8 +17,6 @@ from cluster.reference.machine.kv_requests import (
 from cluster.reference.machine.row_keys import user_key
 from cluster.reference.machine.rows import StagedRows
 from cluster.reference.machine.transactions import transact
-
-__all__ = ["execute"]
 
 _DONE = KvResponse(True)
 _MISMATCH = KvResponse(False, None, "mismatch")

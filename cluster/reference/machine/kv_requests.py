@@ -10,8 +10,6 @@ A transaction is a request with op ``txn`` and key ``""``. Its value is an array
 micro-operations make the whole entry malformed, so an entry is rejected as a whole or not at all.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Annotated, Any, Final, Literal
 
@@ -25,29 +23,6 @@ from cluster.reference.machine.entries import (
     opcode_of,
     proposal_id_of,
 )
-
-__all__ = [
-    "BATCH_MAX",
-    "MICRO_OPERATIONS_MAX",
-    "STALE",
-    "TTL_MS_MAX",
-    "KvMalformed",
-    "KvOp",
-    "KvRequest",
-    "KvResponse",
-    "MicroOp",
-    "MicroOperation",
-    "decode_batch",
-    "decode_kv",
-    "decode_value",
-    "encode_batch",
-    "encode_kv",
-    "encode_value",
-    "is_read_only",
-    "kv_request",
-    "micro_operations",
-    "stamped",
-]
 
 BATCH_MAX = 4096
 """Limit for the requests in one entry."""

@@ -15,8 +15,6 @@ further entry is applied. Any other invalid entry is invalid on every replica; i
 response, and the index advances.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterator, Sequence
 from functools import partial
 from typing import Any, Literal

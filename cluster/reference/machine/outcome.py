@@ -1,14 +1,10 @@
 """`Outcome`: the result of applying one log entry, and its trace event."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec
 
 from cluster.trace import Applied
-
-__all__ = ["Outcome"]
 
 
 class Outcome(msgspec.Struct, frozen=True):

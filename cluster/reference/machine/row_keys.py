@@ -4,11 +4,7 @@ The prefix of a key tells the kind of row. The keys of the writer registry are i
 `cluster.reference.encryption.registry_rows`.
 """
 
-from __future__ import annotations
-
 from typing import Final
-
-__all__ = ["SESSION_PREFIX", "USER_PREFIX", "VERSION_PREFIX", "session_key", "user_key"]
 
 USER_PREFIX = b"kv|"
 SESSION_PREFIX = b"!session|"

@@ -3,8 +3,6 @@
 The key functions are those of `row_keys`; this module exports them too.
 """
 
-from __future__ import annotations
-
 from cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, session_key, user_key
 from cluster.reference.machine.state_hash import StateHash
 from cluster.reference.storage.state_store import StateStore

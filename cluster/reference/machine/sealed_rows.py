@@ -4,8 +4,6 @@ Versions are encrypted behind their header, which tells whether they are, and bo
 to header, key and timestamp. Other rows have no header and begin with `SEALED`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from cluster.reference.encryption.envelope import decode_envelope
@@ -14,8 +12,6 @@ from cluster.reference.encryption.node_keys import SEALED, NodeKeys, is_sealed
 from cluster.reference.encryption.stored_values import HEADER_BYTES, is_envelope
 from cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, VERSION_PREFIX
 from cluster.reference.storage.state_store import StateStore, StoreFailed
-
-__all__ = ["SealedRows", "has_keys_of", "is_encrypted", "key_of"]
 
 _CLIENTS = (USER_PREFIX, SESSION_PREFIX)
 """Only these rows are encrypted."""

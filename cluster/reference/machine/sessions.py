@@ -10,8 +10,6 @@ dropped first, so all replicas drop the same one. A client without a session is 
 the limit must exceed the number of clients that may still retry.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec
@@ -19,8 +17,6 @@ import msgspec
 from cluster.reference.machine.kv_requests import STALE, KvRequest, KvResponse
 from cluster.reference.machine.row_keys import SESSION_PREFIX, session_key
 from cluster.reference.machine.rows import StagedRows
-
-__all__ = ["Session", "Sessions"]
 
 _STALE = KvResponse(False, None, STALE)
 

@@ -20,17 +20,6 @@ from collections.abc import Callable, Iterable, Iterator
 
 import msgspec
 
-__all__ = [
-    "SnapshotDumpMalformed",
-    "SnapshotError",
-    "SnapshotHeader",
-    "SnapshotHeaderInvalidLength",
-    "SnapshotHeaderUnknownMagic",
-    "encode_dump",
-    "encode_header",
-    "restore_pairs",
-]
-
 HEADER_LENGTH_MIN = 16
 HEADER_LENGTH_MAX = 1024
 CHUNK_BYTES = 64 * 1024

@@ -7,8 +7,6 @@ are left out: meta keys and the raft index records of registry rows. Each replic
 when it likes, so they stay in the hash: a meta key has the part of those that are gone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from hashlib import blake2b
 from typing import Final
@@ -16,8 +14,6 @@ from typing import Final
 from cluster.reference.encryption.key_state import KEYS_ROW
 from cluster.reference.encryption.registry_rows import REGISTRY_PREFIX
 from cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, VERSION_PREFIX
-
-__all__ = ["REPLICATED", "StateHash", "row_hash"]
 
 _COMPACTED_KEY: Final = b"_meta_compacted_hash"
 """The key of the sum of the hashes of all deleted versions, a little-endian u64."""

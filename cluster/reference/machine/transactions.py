@@ -9,8 +9,6 @@ the transaction with an error, the same on every replica. The size of the result
 because the session stores them (`RESULT_BYTES_MAX`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
@@ -22,8 +20,6 @@ from cluster.reference.machine.kv_requests import (
     encode_value,
 )
 from cluster.reference.machine.row_keys import user_key
-
-__all__ = ["RESULT_BYTES_MAX", "Changes", "transact"]
 
 RESULT_BYTES_MAX = 1 << 20
 """Limit for the encoded size of the results of one transaction."""

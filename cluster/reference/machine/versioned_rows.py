@@ -8,8 +8,6 @@ Old versions are deleted up to a watermark (`compact`). It is durable before the
 *pending*, and older reads are refused from then on; it is *final* after the last one.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Generator, Sequence
 from typing import Any, Final
@@ -29,16 +27,6 @@ from cluster.reference.machine.rows import StagedRows
 from cluster.reference.machine.state_hash import StateHash
 from cluster.reference.probe import Probe
 from cluster.reference.storage.state_store import StateStore, StoreFailed, StoreRefused
-
-__all__ = [
-    "COMPACTION_ROWS",
-    "FINAL_WATERMARK_KEY",
-    "LAST_COMMIT_KEY",
-    "PENDING_WATERMARK_KEY",
-    "VersionedRows",
-    "has_versions",
-    "read_version",
-]
 
 LAST_COMMIT_KEY: Final = b"_meta_last_commit_ts"
 FINAL_WATERMARK_KEY: Final = b"_meta_min_retained_ts"

@@ -6,13 +6,9 @@ harness can change its rate. No decision of a node needs a correct wall clock. A
 integers, so that a deadline converted to world time and back is never early.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec
-
-__all__ = ["NodeClock", "NodeTimestamp", "TimestampSource", "WallClock", "no_wall_clock"]
 
 _MILLION = 1_000_000
 

@@ -6,8 +6,6 @@ the log. A lease counts as soon as it is in the leader's log, because an entry b
 only with it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from cluster.reference.machine.entries import (
@@ -21,8 +19,6 @@ from cluster.reference.machine.kv_requests import stamped
 from cluster.reference.machine.machine import StateMachine
 from cluster.reference.node.group_state import GroupState
 from cluster.reference.raft.errors import NotLeader, NotNow, TooManyInFlight
-
-__all__ = ["CommitStamps"]
 
 _MS = 1_000_000
 _RENEWALS = 10

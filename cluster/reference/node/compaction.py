@@ -1,13 +1,9 @@
 """`Compaction`: when a replica deletes old versions. Each replica does so by itself, in small steps."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
 
 from cluster.reference.machine.hybrid_clock import COUNTER_BITS
 from cluster.reference.node.group_state import GroupState
-
-__all__ = ["Compaction"]
 
 _MS = 1_000_000
 

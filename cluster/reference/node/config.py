@@ -1,12 +1,8 @@
 """Configuration of a node. Data only; times are nanoseconds of the node's own monotonic clock."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec
-
-__all__ = ["Durability", "NodeConfig", "RowReplayGuard"]
 
 Durability = Literal["every", "data", "snapshot"]
 RowReplayGuard = Literal["index", "epoch"]

@@ -33,15 +33,6 @@ from cluster.reference.node.process_config import Address
 from cluster.reference.raft.messages import Message
 from cluster.requests import Request
 
-__all__ = [
-    "CLIENT_BUFFER_BYTES_MAX",
-    "ENTRANCES_MAX",
-    "PEER_BUFFER_BYTES_MAX",
-    "ConnectionOwner",
-    "IncomingConnection",
-    "PeerConnection",
-]
-
 PEER_BUFFER_BYTES_MAX = 4 * 1024 * 1024
 """Further messages to a peer are dropped while more than this many bytes wait for it."""
 

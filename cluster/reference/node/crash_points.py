@@ -10,26 +10,12 @@ replaced, so that a crash between them leads to another restore, never to an app
 the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol
 
 from cluster.reference.storage.disk import Disk
 from cluster.requests import CrashOrder
 from cluster.trace import Event, FalseClaim, HitPoint, Passed
-
-__all__ = [
-    "ALL_POINTS",
-    "CATALOGUE",
-    "FAILURE_POINTS",
-    "KEY_POINTS",
-    "VERSION_POINTS",
-    "NodeProbe",
-    "Strike",
-    "UnknownCrashPoint",
-    "check_order",
-]
 
 CATALOGUE: dict[str, str] = {
     "wal.before_append": "an entry or vote is about to be written to the log",

@@ -3,8 +3,6 @@
 `real_disk` opens files for writing and creates what is missing, so it is not used here.
 """
 
-from __future__ import annotations
-
 import fcntl
 import re
 from collections.abc import Iterator
@@ -14,8 +12,6 @@ from typing import Final
 from cluster.reference.node.dump import disk_with
 from cluster.reference.storage.sim_disk import SimDisk
 from cluster.reference.storage.undo_file import UNDO_DIRECTORY
-
-__all__ = ["FolderRefused", "read_data_folder"]
 
 _GROUP: Final = re.compile(r"g\d+", re.ASCII)
 _PARTS: Final = ("peers.json", "wal", "snap", "store")

@@ -5,8 +5,6 @@ torn, an interrupted replacement of the store stays interrupted. The result is p
 unreadable parts are reported in it, not raised.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable
 from typing import Any
@@ -28,8 +26,6 @@ from cluster.reference.storage.disk import Disk
 from cluster.reference.storage.sim_disk import SimDisk
 from cluster.reference.storage.snapshot_files import SnapshotFiles, SnapshotUnusable
 from cluster.reference.storage.store_directory import StoreDirectory
-
-__all__ = ["copy_disk", "disk_with", "dump_disk"]
 
 _UNFINISHED = (".tmp", ".spool", ".backup", ".new")
 

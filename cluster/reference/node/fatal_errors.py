@@ -5,8 +5,6 @@ Worlds report these as one line and an exit code. Any other exception of a node 
 stay visible.
 """
 
-from __future__ import annotations
-
 from cluster.reference.encryption.errors import (
     EncryptionApplyError,
     EncryptionStartRefused,
@@ -20,8 +18,6 @@ from cluster.reference.raft.errors import NotInLog, RaftInvariantBroken, RaftMis
 from cluster.reference.storage.snapshot_files import SnapshotUnusable
 from cluster.reference.storage.state_store import StoreFailed, StoreRefused
 from cluster.reference.storage.wal import LogDamaged, LogFailed
-
-__all__ = ["REFUSALS"]
 
 REFUSALS: tuple[type[Exception], ...] = (
     EncryptionApplyError,

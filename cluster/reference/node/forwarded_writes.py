@@ -4,16 +4,12 @@ The leader does not answer. The follower knows the outcome when it applies the e
 recognizes by client and number of the request; a lost write is one with unknown outcome.
 """
 
-from __future__ import annotations
-
 from cluster.reference.machine.entries import OPCODE_KV, body_of, opcode_of
 from cluster.reference.machine.kv_requests import KvMalformed, decode_kv
 from cluster.reference.node.group_state import GroupState
 from cluster.reference.node.outbox import Outbox
 from cluster.reference.raft.messages import Entry, ForwardedWrite
 from cluster.requests import Reply, unknown
-
-__all__ = ["FORWARDED_MAX", "FORWARDED_TIMEOUT_NS", "ForwardedWrites"]
 
 FORWARDED_MAX = 4096
 """Limit for the writes that wait at one follower."""

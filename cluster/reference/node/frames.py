@@ -14,8 +14,6 @@ TCP's 16-bit checksum misses one damaged segment in 65,536, and 32 more bits are
 does not match ends the connection, because the next frame's start is unknown.
 """
 
-from __future__ import annotations
-
 import struct
 from typing import Literal, TypeVar
 
@@ -24,25 +22,6 @@ from crc32c import crc32c
 
 from cluster.reference.raft.messages import Message
 from cluster.requests import Reply, Request
-
-__all__ = [
-    "FRAME_BYTES_MAX",
-    "PROTOCOL_VERSION",
-    "REQUEST_BYTES_MAX",
-    "FrameDamaged",
-    "FrameReader",
-    "FrameTooLarge",
-    "Hello",
-    "PeerFrame",
-    "RejectionFrame",
-    "ReplyFrame",
-    "RequestFrame",
-    "decode_hello",
-    "decode_peer_frame",
-    "decode_reply_frame",
-    "decode_request_frame",
-    "frame",
-]
 
 PROTOCOL_VERSION = 2
 

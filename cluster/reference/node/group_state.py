@@ -5,16 +5,12 @@ core.
 (`snapshots`, `membership`) take a `GroupState`.
 """
 
-from __future__ import annotations
-
 from cluster.reference.machine.components import Components
 from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.crash_points import NodeProbe
 from cluster.reference.node.recovery import RecoveredGroup
 from cluster.reference.raft.core import Raft
 from cluster.reference.storage.disk import Disk
-
-__all__ = ["GroupState"]
 
 
 class GroupState:

@@ -1,11 +1,7 @@
 """`NodeHalted`: a replica cannot apply an entry, and its process must end."""
 
-from __future__ import annotations
-
 import json
 from typing import Final
-
-__all__ = ["SAME_EVERYWHERE", "NodeHalted"]
 
 SAME_EVERYWHERE: Final = (
     "FsmWireMalformed",

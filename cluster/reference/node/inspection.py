@@ -55,8 +55,6 @@ from cluster.reference.storage.sim_disk import SimDisk
 from cluster.reference.storage.snapshot_files import SnapshotFiles, SnapshotUnusable
 from cluster.reference.storage.sqlite_store import DATABASE_NAME, SqliteStore
 
-__all__ = ["inspect_disk"]
-
 _STALE: Final = (".tmp", ".spool", ".backup", ".new")
 
 

@@ -26,8 +26,6 @@ from cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
 from cluster.reference.storage.disk import Disk
 from cluster.reference.storage.wal import LogDamaged, WriteAheadLog
 
-__all__ = ["Journal", "RecoveredLog"]
-
 ENTRY, STATE, SNAPSHOT, RESET = 1, 2, 3, 4
 
 _ENTRY_HEAD = struct.Struct(">QQ")

@@ -3,8 +3,6 @@
 Both hold the key itself, or the key as a key service has encrypted it (`key_service`).
 """
 
-from __future__ import annotations
-
 import os
 from base64 import b64decode
 from collections.abc import Callable, Mapping
@@ -15,8 +13,6 @@ from cluster.reference.encryption.aes_gcm import KEY_BYTES, check_key
 from cluster.reference.encryption.errors import BadKeySize
 from cluster.reference.encryption.key_wrapping import check_key_file_mode
 from cluster.reference.node.key_service import unwrap_text
-
-__all__ = ["KEY_VARIABLE", "key_source", "read_key_file"]
 
 KEY_VARIABLE: Final = "REPRISE_NODE_KEY"
 """Its value is the key in base64."""

@@ -6,8 +6,6 @@ is decided when the store is open (`key_applier`), and an epoch begins with the 
 (`node_keys`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
 from typing import Any, Final
@@ -36,8 +34,6 @@ from cluster.reference.node.config import NodeConfig
 from cluster.reference.probe import Probe
 from cluster.reference.raft.messages import Entry
 from cluster.reference.storage.disk import Disk
-
-__all__ = ["KeySource", "check_own_registrations", "open_keys"]
 
 KeySource = Callable[[], bytes]
 """Returns the key-encryption key. Raises InsecureKekFile, BadKeySize or OSError."""

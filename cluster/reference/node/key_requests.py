@@ -56,8 +56,6 @@ from cluster.reference.node.replica import Replica
 from cluster.reference.raft.errors import NotLeader, NotNow
 from cluster.requests import Reply, ok, refused
 
-__all__ = ["KEY_METHODS", "answer_key_request", "keys_as_data"]
-
 KeyId = Annotated[int, msgspec.Meta(ge=1, le=0xFFFFFFFF)]
 _PURPOSES: Final = {name: purpose for purpose, name in PURPOSE_NAMES.items()}
 

@@ -5,8 +5,6 @@ that a node knows of one. `VaultTransit` speaks the protocol of Vault's transit 
 does. Each request carries the token, so it uses no proxy and follows only the redirect of a standby.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import ssl
@@ -19,8 +17,6 @@ from urllib.parse import SplitResult, unquote_to_bytes, urljoin, urlsplit
 
 from cluster.reference.encryption.aes_gcm import check_key
 from cluster.reference.encryption.errors import KeyServiceFailed
-
-__all__ = ["KeyService", "VaultTransit", "unwrap_text", "wrap_text"]
 
 ADDRESS: Final = "VAULT_ADDR"
 TOKEN: Final = "VAULT_TOKEN"  # noqa: S105 - the name of a variable

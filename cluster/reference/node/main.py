@@ -12,8 +12,6 @@ The only module that ends a process. The exit codes are an interface:
 ====  ============================================================================================
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import ctypes
@@ -41,8 +39,6 @@ from cluster.reference.node.trace_file import TraceFile
 from cluster.reference.storage.mounted_disk import MountedDisk
 from cluster.reference.storage.real_disk import RealDisk
 from cluster.requests import CrashOrder
-
-__all__ = ["EXIT_CONFIG", "EXIT_MISTAKE", "EXIT_REFUSED", "main"]
 
 EXIT_REFUSED = 1
 EXIT_CONFIG = 2

@@ -5,15 +5,11 @@ may be started without them. So the change is refused, with no effect, unless ev
 answers in time and is capable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from cluster.reference.encryption.identity import full_node_id
 from cluster.reference.raft.messages import Capability, CapabilityRequest
 from cluster.requests import Reply, refused
-
-__all__ = ["MemberPoll", "capability"]
 
 
 class MemberPoll:

@@ -8,8 +8,6 @@ in log and snapshot.
 A change registers no writer: a new node registers itself (`writer_registration`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 
@@ -20,8 +18,6 @@ from cluster.reference.node.peers import Peers, save_peers
 from cluster.reference.raft.configuration import Change, Configuration
 from cluster.reference.raft.core import Raft
 from cluster.requests import Reply, ok, refused, unknown
-
-__all__ = ["PendingTransfer", "configuration_as_data", "parse_change", "save_configuration"]
 
 HANDOVER_TIMEOUTS = 4
 """Election timeouts to wait for a leader before a transfer ends as ``unknown``."""

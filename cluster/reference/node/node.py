@@ -29,8 +29,6 @@ from cluster.reference.storage.disk import Disk
 from cluster.requests import CrashOrder, Request
 from cluster.trace import Event
 
-__all__ = ["Node"]
-
 
 class Node:
     """A running node. Create it with `open`; after `receive` or `request`, call `work`."""

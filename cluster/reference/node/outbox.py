@@ -1,13 +1,9 @@
 """`Outbox`: where a node's messages and replies go. The protocol only."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from cluster.reference.raft.messages import Message
 from cluster.requests import Reply
-
-__all__ = ["Outbox"]
 
 
 class Outbox(Protocol):

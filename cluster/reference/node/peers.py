@@ -4,8 +4,6 @@ It prevents a node that is started on another node's disk from voting twice. It 
 newest configuration to people who inspect the disk; the valid one is in the log.
 """
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import msgspec
@@ -13,8 +11,6 @@ import msgspec
 from cluster.reference.probe import Probe
 from cluster.reference.raft.configuration import Configuration
 from cluster.reference.storage.disk import Disk
-
-__all__ = ["Peers", "WrongDisk", "check_peers", "save_peers"]
 
 
 class WrongDisk(ValueError):

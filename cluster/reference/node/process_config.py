@@ -4,8 +4,6 @@ The file is JSON, written by whatever starts the node. Times are nanoseconds of 
 which all processes of one machine share.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 
@@ -13,15 +11,6 @@ import msgspec
 
 from cluster.reference.node.config import NodeConfig
 from cluster.requests import CrashOrder
-
-__all__ = [
-    "Address",
-    "ClockRate",
-    "ConfigRefused",
-    "LinkCuts",
-    "ProcessConfig",
-    "read_process_config",
-]
 
 Address = tuple[str, int]
 """Host and port."""

@@ -1,15 +1,11 @@
 """Read requests to a state machine."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec
 
 from cluster.reference.machine.kv_requests import MicroOperation
 from cluster.reference.machine.machine import StateMachine
-
-__all__ = ["Query"]
 
 
 class Query(msgspec.Struct, frozen=True):

@@ -6,8 +6,6 @@ replays committed entries. If recovery refuses to start, nothing on disk has cha
 tail.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable, Iterable
 from contextlib import ExitStack
@@ -42,8 +40,6 @@ from cluster.reference.storage.snapshot_files import (
 )
 from cluster.reference.storage.store_directory import StoreDirectory
 from cluster.trace import Appended, Started
-
-__all__ = ["RecoveredGroup", "open_group", "open_machine"]
 
 NO_SNAPSHOT = SnapshotMeta(index=0, term=0, voters=())
 

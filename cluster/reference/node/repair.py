@@ -4,8 +4,6 @@ The `plan` functions read a copy of the disk and write nothing. Each returns a `
 RepairRefused; `carry_out` writes it and keeps a copy of the file that it replaces.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import closing, suppress
 from typing import Any, Final
@@ -48,17 +46,6 @@ from cluster.reference.storage.directories import parent_of
 from cluster.reference.storage.disk import Disk
 from cluster.reference.storage.sim_disk import SimDisk
 from cluster.reference.storage.store_directory import StoreDirectory
-
-__all__ = [
-    "Repair",
-    "RepairRefused",
-    "carry_out",
-    "keeps_versions",
-    "owner_of",
-    "plan_epoch",
-    "plan_resync",
-    "plan_skip",
-]
 
 EPOCHS_LEFT_OUT: Final = 16
 """Starts of the node that may have used an epoch and ended before it was registered."""

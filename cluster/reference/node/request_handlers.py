@@ -43,8 +43,6 @@ A node refuses ``inspect.*`` and ``crash.*`` unless its configuration allows the
 the node.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -74,9 +72,6 @@ from cluster.reference.node.replica import Outbox, Replica
 from cluster.reference.raft.core import NotLeader, NotNow, TooManyInFlight
 from cluster.requests import CrashOrder, Reply, Request, ok, refused
 from cluster.trace import ReadAsked
-
-__all__ = ["RequestHandlers"]
-
 
 _INVALID_ARGUMENTS = (
     KeyError,

@@ -10,8 +10,6 @@ and are sent together. `flush` sends them earlier, before an armed crash point s
 ends the process, so that nothing completed before the end is lost.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time
@@ -33,8 +31,6 @@ from cluster.reference.node.frames import (
 from cluster.reference.node.process_config import ClockRate, LinkCuts, ProcessConfig
 from cluster.reference.raft.messages import Message
 from cluster.requests import Reply, Request, ok, refused, unknown
-
-__all__ = ["ServedNode", "Server"]
 
 _CLOSE_TIMEOUT_S = 0.5
 """How long a node that stops waits for its last replies to be sent."""

@@ -4,16 +4,12 @@ Each replica has its own list, because each halts by itself. An entry is named b
 another entry that took its place in the log is applied.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import closing
 
 import msgspec
 
 from cluster.reference.storage.disk import Disk
-
-__all__ = ["SkippedEntry", "encode_skipped", "read_skipped", "skipped_file"]
 
 
 class SkippedEntry(msgspec.Struct, frozen=True):

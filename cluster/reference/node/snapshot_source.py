@@ -4,12 +4,8 @@ Adapts `SnapshotFiles` to `cluster.reference.raft.config.SnapshotSource`. The ne
 in memory, so that a leader reads only snapshot content from the disk.
 """
 
-from __future__ import annotations
-
 from cluster.reference.raft.messages import SnapshotMeta
 from cluster.reference.storage.snapshot_files import SnapshotFiles, SnapshotMissing
-
-__all__ = ["StoredSnapshots"]
 
 
 class StoredSnapshots:

@@ -10,8 +10,6 @@ replaced. A crash between the last two leaves an applied index below the snapsho
 restore at the next start.
 """
 
-from __future__ import annotations
-
 import io
 from collections.abc import Generator
 from contextlib import closing
@@ -27,8 +25,6 @@ from cluster.reference.raft.messages import SnapshotMeta
 from cluster.reference.storage.snapshot_files import SnapshotUnusable
 from cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StateStore, StoreFailed
 from cluster.trace import Installed, SnapshotTaken
-
-__all__ = ["install_received", "take_snapshot"]
 
 CHUNK_BYTES = 256 * 1024
 

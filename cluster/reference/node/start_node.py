@@ -6,8 +6,6 @@ and replaces this process with the node (`cluster.reference.node.main`). Worlds 
 themselves.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys
@@ -18,8 +16,6 @@ import msgspec
 
 from cluster.reference.node.config import NodeConfig
 from cluster.reference.node.process_config import Address, ProcessConfig, read_process_config
-
-__all__ = ["CLUSTER", "PORT", "main", "parse_addresses"]
 
 CLUSTER = "by-hand"
 PORT = 7000

@@ -4,8 +4,6 @@ An administrator inside the node's process: it asks the node over its own port, 
 another node leads, the wish stays in memory until this one does or its process ends.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from base64 import b64encode
@@ -16,8 +14,6 @@ from cluster.reference.encryption.aes_gcm import KEY_BYTES, NONCE_BYTES
 from cluster.reference.encryption.key_wrapping import wrap_key
 from cluster.reference.node.process_config import ProcessConfig
 from cluster.requests import Request
-
-__all__ = ["rotate_once"]
 
 _PURPOSES: Final = ("storage", "raft")
 _RETRY_S: Final = 0.2

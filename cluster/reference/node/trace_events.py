@@ -4,8 +4,6 @@ Emits events and changes nothing else. `TraceEmitter.tracing` is False when noth
 check it first to save the call.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Sequence
 from typing import Any
@@ -30,8 +28,6 @@ from cluster.trace import (
     Transferred,
     VoteDecided,
 )
-
-__all__ = ["TraceEmitter", "reconfigured"]
 
 
 def reconfigured(configuration: Configuration, *, applied: bool, **origin: Any) -> Reconfigured:

@@ -5,16 +5,12 @@ and the last events before the kill are the interesting ones. A process killed d
 a torn last line; the next incarnation cuts it off, and readers stop before it.
 """
 
-from __future__ import annotations
-
 import os
 import time
 
 import msgspec
 
 from cluster.trace import Event
-
-__all__ = ["TraceFile"]
 
 _TAIL_BYTES = 1 << 16
 

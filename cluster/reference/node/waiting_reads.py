@@ -1,7 +1,5 @@
 """`WaitingReads`: reads that wait until a leader confirms their index and the replica has applied it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.reference.node.group_state import GroupState
@@ -10,8 +8,6 @@ from cluster.reference.node.queries import Query
 from cluster.reference.node.trace_events import TraceEmitter
 from cluster.reference.raft.ready import ReadState
 from cluster.requests import ok, refused, unknown
-
-__all__ = ["READ_TIMEOUT_NS", "WaitingReads"]
 
 READ_TIMEOUT_NS = 10_000_000_000
 """Limit for a read: its request or reply between nodes may have been lost."""

@@ -5,8 +5,6 @@ that the process uses. A leader proposes the registration itself, another node a
 again and again until the row is applied here: an attempt whose outcome is unknown may have succeeded.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from cluster.reference.encryption.errors import LocalEpochRollback
@@ -16,8 +14,6 @@ from cluster.reference.encryption.payloads import Registration
 from cluster.reference.encryption.registry_rows import decode_row, registry_key
 from cluster.reference.machine.machine import StateMachine
 from cluster.reference.raft.errors import NotNow
-
-__all__ = ["WriterRegistration"]
 
 _PURPOSES: Final = ("storage", "raft")
 

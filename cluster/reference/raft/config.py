@@ -1,15 +1,11 @@
 """What a new peer needs: its settings, the state on its disk, and access to its snapshots."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Protocol
 
 import msgspec
 
 from cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
-
-__all__ = ["RaftConfig", "Restored", "SnapshotSource"]
 
 
 class RaftConfig(msgspec.Struct, frozen=True, kw_only=True):

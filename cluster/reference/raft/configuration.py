@@ -14,21 +14,9 @@ learners]``: the whole configuration, not the difference, so that a peer can sta
 other entry begins with that byte.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.reference.raft.errors import ChangeRefused
-
-__all__ = [
-    "NOBODY",
-    "Change",
-    "Configuration",
-    "configuration_after",
-    "decode_configuration",
-    "encode_configuration",
-    "is_configuration",
-]
 
 _TAG = b"\x02"
 

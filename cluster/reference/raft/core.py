@@ -5,8 +5,6 @@ decisions are in the mixins that `Raft` combines; this module dispatches message
 collects the work for each `Ready`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -11,18 +11,6 @@ They have no common base class because each cause needs its own handling. Their 
 histories and traces, so changing one changes fingerprints.
 """
 
-from __future__ import annotations
-
-__all__ = [
-    "ChangeRefused",
-    "NotInLog",
-    "NotLeader",
-    "NotNow",
-    "RaftInvariantBroken",
-    "RaftMisused",
-    "TooManyInFlight",
-]
-
 
 class NotLeader(Exception):
     """The call had no effect because this peer does not lead.

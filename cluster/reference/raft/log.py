@@ -15,8 +15,6 @@ Source of the conflict hint: etcd-io/raft `findConflictByTerm`, an idea of the p
 ("the follower can include the term of the conflicting entry").
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.reference.raft.configuration import (
@@ -27,8 +25,6 @@ from cluster.reference.raft.configuration import (
 )
 from cluster.reference.raft.errors import NotInLog
 from cluster.reference.raft.messages import Entry
-
-__all__ = ["NO_TERM", "Log"]
 
 NO_TERM = -1
 """Returned by `Log.term_at` for an index that is not in the log."""

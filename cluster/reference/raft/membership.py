@@ -13,8 +13,6 @@ longest matching log and becomes a follower; until then it leads without countin
 at voters that hear from their leader (section 4.2.3).
 """
 
-from __future__ import annotations
-
 from cluster.reference.raft.configuration import (
     Change,
     Configuration,
@@ -25,8 +23,6 @@ from cluster.reference.raft.errors import NotLeader, NotNow
 from cluster.reference.raft.messages import Entry, TimeoutNow
 from cluster.reference.raft.peer import Peer
 from cluster.reference.raft.progress import Progress
-
-__all__ = ["CAUGHT_UP_ENTRIES", "Membership"]
 
 CAUGHT_UP_ENTRIES = 16
 """How many committed entries a learner may lack when it becomes a voter."""

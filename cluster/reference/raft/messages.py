@@ -6,32 +6,9 @@ paper), Ongaro's thesis 2014 §4.2.3 (pre-vote), §6.4 (read index), §3.10 (lea
 etcd-io/raft (conflict hints, check quorum).
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.reference.raft.configuration import Configuration
-
-__all__ = [
-    "Append",
-    "AppendReply",
-    "Capability",
-    "CapabilityRequest",
-    "Entry",
-    "HardState",
-    "Heartbeat",
-    "HeartbeatReply",
-    "Message",
-    "ReadReply",
-    "ReadRequest",
-    "RegisterWriter",
-    "SnapshotChunk",
-    "SnapshotMeta",
-    "SnapshotReply",
-    "TimeoutNow",
-    "VoteReply",
-    "VoteRequest",
-]
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):

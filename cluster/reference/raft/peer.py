@@ -10,8 +10,6 @@ section 10.2.1). `_promise` sends after the write: for votes, acknowledgements a
 term.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import Any, Literal
@@ -33,8 +31,6 @@ from cluster.reference.raft.messages import (
 from cluster.reference.raft.progress import Progress
 from cluster.reference.raft.ready import Decision, ReadState, Ready
 from cluster.trace import Event
-
-__all__ = ["LEADER_MESSAGES", "NOT_COUNTED", "CommitCount", "Incoming", "Peer", "ReadRound", "Role"]
 
 LEADER_MESSAGES = (Append, Heartbeat, SnapshotChunk, TimeoutNow)
 """The messages that only the leader of a term sends."""

@@ -14,14 +14,10 @@ still set when the reply to that heartbeat or a later one arrives, the follower 
 message was lost.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Literal
 
 from cluster.reference.raft.messages import SnapshotMeta
-
-__all__ = ["Progress"]
 
 State = Literal["probe", "replicate", "snapshot"]
 

@@ -4,14 +4,10 @@ A decision needs a majority of the voters and, in a joint configuration, also a 
 outgoing voters. Learners never count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Literal
 
 from cluster.reference.raft.configuration import Configuration
-
-__all__ = ["agreed_value", "election_result", "majority_value", "vote_result"]
 
 VoteResult = Literal["won", "lost", "pending"]
 

@@ -10,15 +10,11 @@ The node must never reuse a `request` number, not even after a restart: a reply 
 process may still arrive, with an index that is too old for the new read.
 """
 
-from __future__ import annotations
-
 from cluster.reference.raft.messages import ReadReply, ReadRequest
 from cluster.reference.raft.peer import Peer, ReadRound
 from cluster.reference.raft.quorum import agreed_value
 from cluster.reference.raft.ready import ReadState
 from cluster.trace import ReadConfirmed
-
-__all__ = ["READS_HELD_MAX", "Reads"]
 
 READS_HELD_MAX = 4096
 """Limit for each queue of waiting reads; further reads are refused."""

@@ -16,16 +16,12 @@ else:
 A node that cannot do one of these steps must stop: `Raft` has no call that reports a failed step.
 """
 
-from __future__ import annotations
-
 from typing import Any, TypeAlias
 
 import msgspec
 
 from cluster.reference.raft.messages import Entry, HardState, Message, SnapshotChunk, SnapshotMeta
 from cluster.trace import Event
-
-__all__ = ["Decision", "ReadState", "Ready"]
 
 Decision: TypeAlias = tuple[type[Event], dict[str, Any]]
 """A trace event of the consensus: its type and the fields that this type adds to all events."""

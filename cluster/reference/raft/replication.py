@@ -7,8 +7,6 @@ committed by counting replicas (Figure 8), and the leader's own copy counts once
 Follower: an append is accepted if the previous entry matches; the reply is sent after the fsync.
 """
 
-from __future__ import annotations
-
 from cluster.reference.raft.errors import RaftInvariantBroken
 from cluster.reference.raft.log import NO_TERM
 from cluster.reference.raft.messages import Append, AppendReply, Entry
@@ -16,8 +14,6 @@ from cluster.reference.raft.peer import CommitCount, Peer
 from cluster.reference.raft.progress import Progress
 from cluster.reference.raft.quorum import agreed_value
 from cluster.trace import MatchLost, Truncated
-
-__all__ = ["Replication"]
 
 
 class Replication(Peer):

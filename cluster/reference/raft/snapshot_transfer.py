@@ -5,14 +5,10 @@ lost, repeated and reordered chunks only cost time. A first chunk restarts the s
 ends when the reply equals the total size; then log replication continues.
 """
 
-from __future__ import annotations
-
 from cluster.reference.raft.errors import RaftInvariantBroken, RaftMisused
 from cluster.reference.raft.messages import SnapshotChunk, SnapshotMeta, SnapshotReply
 from cluster.reference.raft.peer import Incoming, Peer
 from cluster.reference.raft.progress import Progress
-
-__all__ = ["REFUSED", "SnapshotTransfer"]
 
 REFUSED = -1
 """The `SnapshotReply.next_offset` of a follower that could not install the snapshot."""

@@ -6,14 +6,10 @@ leader. The leader steps down when it sees the new term. If it does not within a
 it continues to lead; a delayed request to campaign may still replace it later.
 """
 
-from __future__ import annotations
-
 from cluster.reference.raft.errors import ChangeRefused, NotLeader, NotNow
 from cluster.reference.raft.messages import TimeoutNow
 from cluster.reference.raft.peer import Peer
 from cluster.reference.raft.progress import Progress
-
-__all__ = ["LeadershipTransfer"]
 
 
 class LeadershipTransfer(Peer):

@@ -1,10 +1,6 @@
 """Durable creation of directories."""
 
-from __future__ import annotations
-
 from cluster.reference.storage.disk import Disk
-
-__all__ = ["make_directories", "parent_of"]
 
 
 def parent_of(path: str) -> str:

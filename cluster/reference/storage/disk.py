@@ -16,19 +16,7 @@ The guarantees, and no more than these:
 Paths are relative, ``/``-separated, without ``..``; ``""`` is the root of the disk.
 """
 
-from __future__ import annotations
-
 from typing import Protocol
-
-__all__ = [
-    "Disk",
-    "DiskFault",
-    "DiskFull",
-    "File",
-    "Lines",
-    "Lock",
-    "LockHeld",
-]
 
 Lines = list[str]
 """An alias because `list` is a method of `Disk`."""

@@ -5,8 +5,6 @@ durable (`durable_by`). With `durable_by` a checker finds the fsync that made an
 operation durable, or that there was none. Reads are not recorded.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -14,8 +12,6 @@ from dataclasses import dataclass
 from cluster.ledger import LedgerRecord
 from cluster.reference.storage.disk import Disk, File, Lines, Lock
 from cluster.reference.storage.unsynced import TrackedFile, Unsynced
-
-__all__ = ["Durability", "RecordingDisk"]
 
 _RECORDS_MAX = 1_000_000
 """Limit for the number of records; the oldest are dropped."""

@@ -1,13 +1,9 @@
 """`MemoryStore`: a `StateStore` in a dict, for unit tests. Nothing in it is durable."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from cluster.reference.probe import Probe
 from cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StoreFailed
-
-__all__ = ["MemoryStore"]
 
 
 class MemoryStore:

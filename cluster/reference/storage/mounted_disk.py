@@ -4,8 +4,6 @@ The file system is `cluster.worlds.host.power_disk`. It tracks itself what is du
 programs that use it. `cluster.mount_protocol` has its interface.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 
@@ -16,8 +14,6 @@ from cluster.power_loss import Below
 from cluster.reference.storage.disk import Lines, Lock
 from cluster.reference.storage.real_disk import RealDisk
 from cluster.reference.storage.unsynced import Unsynced
-
-__all__ = ["MountedDisk"]
 
 
 class MountedDisk(RealDisk):

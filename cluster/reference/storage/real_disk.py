@@ -25,8 +25,6 @@ from cluster.reference.storage.undo_file import (
 )
 from cluster.reference.storage.unsynced import TrackedFile, Unsynced
 
-__all__ = ["RealDisk"]
-
 
 class _RealFile:
     """An open file without an undo log."""

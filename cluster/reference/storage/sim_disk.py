@@ -24,8 +24,6 @@ from cluster.reference.storage.sim_faults import DiskFaults
 from cluster.reference.storage.sim_tree import Directory, Inode, Node, copy_directory
 from cluster.reference.storage.unsynced import below_or_at, step_towards
 
-__all__ = ["SimDisk"]
-
 _EMPTY = bytearray()
 
 

@@ -3,14 +3,10 @@
 `sim_disk` applies them. A flipped bit is a single event and not a rule: see `SimDisk.flip_bit`.
 """
 
-from __future__ import annotations
-
 import errno
 from dataclasses import dataclass
 
 from cluster.reference.storage.disk import DiskFault
-
-__all__ = ["DiskFaults"]
 
 
 @dataclass(slots=True)

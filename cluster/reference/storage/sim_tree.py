@@ -13,8 +13,6 @@ from cluster.power_loss import (
     surviving_entries,
 )
 
-__all__ = ["Directory", "Inode", "Node", "copy_directory"]
-
 
 class Node:
     """A file or directory; `parent` is None after its name was removed."""

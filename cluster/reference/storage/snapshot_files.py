@@ -28,21 +28,6 @@ from cluster.reference.probe import Probe
 from cluster.reference.storage.directories import make_directories
 from cluster.reference.storage.disk import Disk, File
 
-__all__ = [
-    "TOKEN_BYTES",
-    "Search",
-    "SnapshotCorrupt",
-    "SnapshotFiles",
-    "SnapshotMissing",
-    "SnapshotPair",
-    "SnapshotTokenMismatch",
-    "SnapshotTooSmall",
-    "SnapshotUnusable",
-    "SnapshotWriter",
-    "decode_token",
-    "encode_token",
-]
-
 _TOKEN = struct.Struct(">4sBQI")
 _WORD = struct.Struct(">I")
 _TOKEN_MAGIC = b"EKVT"

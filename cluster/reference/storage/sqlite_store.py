@@ -41,8 +41,6 @@ from cluster.reference.storage.vfs import (
     seal_page,
 )
 
-__all__ = ["CHECKPOINT_LOG_BYTES", "DATABASE_NAME", "SqliteStore"]
-
 DATABASE_NAME = "db"
 CHECKPOINT_LOG_BYTES = 64 * (PAGE_BYTES + 24)
 """Log size that triggers a checkpoint; a small log keeps recovery after a crash short."""

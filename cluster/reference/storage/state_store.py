@@ -3,12 +3,8 @@
 Implementations: `sqlite_store` (SQLite on a `Disk`) and `memory_store` (for unit tests).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Protocol
-
-__all__ = ["APPLIED_INDEX_KEY", "StateStore", "StoreFailed", "StoreRefused"]
 
 APPLIED_INDEX_KEY = b"_meta_applied_index"
 """The key of the durable applied index, a little-endian u64."""

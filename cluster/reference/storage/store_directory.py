@@ -5,8 +5,6 @@ the new one to ``<path>``, syncs the parent, and removes the backup. After a cra
 either the live directory or the backup is a complete store, and `open` uses that one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from cluster.reference.probe import Probe
@@ -14,8 +12,6 @@ from cluster.reference.storage.directories import make_directories, parent_of
 from cluster.reference.storage.disk import Disk
 from cluster.reference.storage.sqlite_store import SqliteStore
 from cluster.reference.storage.state_store import StoreFailed, StoreRefused
-
-__all__ = ["StoreDirectory"]
 
 
 class StoreDirectory:

@@ -18,8 +18,6 @@ A WRITE is recorded before the write, a CHANGE after the change. If the process 
 the two, a write that never happened is undone, or a change counts as durable. POSIX allows both.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import struct
@@ -34,8 +32,6 @@ from cluster.power_loss import (
     surviving_content,
     surviving_entries,
 )
-
-__all__ = ["UNDO_DIRECTORY", "DirectoryChange", "Pending", "UndoFile", "inodes_below", "roll_back"]
 
 UNDO_DIRECTORY = ".undo"
 _LOG_BYTES_MAX = 8 << 20

@@ -4,11 +4,7 @@
 speed.
 """
 
-from __future__ import annotations
-
 from cluster.reference.storage.disk import Lines
-
-__all__ = ["TrackedFile", "Unsynced", "below_or_at", "step_towards"]
 
 
 def below_or_at(at: str, path: str) -> bool:

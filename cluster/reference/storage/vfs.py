@@ -23,8 +23,6 @@ itself is `sqlite_store`.
 
 # ruff: noqa: N802  (apsw asks for SQLite's own names of the methods)
 
-from __future__ import annotations
-
 import errno
 import hashlib
 import itertools
@@ -38,17 +36,6 @@ from crc32c import crc32c
 
 from cluster.power_loss import SECTOR_BYTES
 from cluster.reference.storage.disk import Disk, File
-
-__all__ = [
-    "PAGE_BYTES",
-    "RESERVED_BYTES",
-    "VFS_NAME",
-    "Opening",
-    "PageDamaged",
-    "install_vfs",
-    "seal_page",
-    "seed_sqlite_randomness",
-]
 
 PAGE_BYTES = 4096
 RESERVED_BYTES = 8

@@ -19,23 +19,10 @@ detect damage in the frames of the last fsync before another frame is written. L
 (RocksDB, SQLite) silently drop acknowledged records after any flipped byte.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 
 from crc32c import crc32c
-
-__all__ = [
-    "FRAME_HEADER_BYTES",
-    "SEGMENT_HEADER_BYTES",
-    "Record",
-    "decode_segment_header",
-    "encode_frame",
-    "encode_segment_header",
-    "find_later_durable_frame",
-    "read_frames",
-]
 
 Record = tuple[int, bytes]
 """Kind (0..255) and bytes; the log does not interpret them."""

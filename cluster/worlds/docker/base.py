@@ -22,7 +22,6 @@ from cluster.worlds.errors import WorldFailed, WorldMissing
 if TYPE_CHECKING:
     from docker import DockerClient
 
-__all__ = ["OFFICIAL", "base_image", "bootstrap_tag", "has_image", "known_base"]
 
 OFFICIAL = "python:3.11-slim-bookworm"
 """The default of the Dockerfile; any image with glibc and Python 3.11 or later works."""

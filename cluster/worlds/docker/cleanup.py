@@ -21,7 +21,6 @@ if TYPE_CHECKING:
     from docker.models.containers import Container
     from docker.models.networks import Network
 
-__all__ = ["HARNESS", "RUN", "is_dead", "labels", "remove_leftovers", "remove_run", "this_harness"]
 
 _TRIES = 5
 _RETRY_S = 0.1

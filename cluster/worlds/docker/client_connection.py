@@ -12,8 +12,6 @@ from collections.abc import Callable
 from cluster.reference.client import NodeConnection
 from cluster.requests import Reply, Request, refused
 
-__all__ = ["ContainerConnection"]
-
 
 class ContainerConnection:
     """Implements `cluster.worlds.world.Connection`."""

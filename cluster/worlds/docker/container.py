@@ -22,7 +22,6 @@ from cluster.worlds.process.host import AwaitedProcess, ExitCallback
 if TYPE_CHECKING:
     from docker.models.containers import Container
 
-__all__ = ["ContainerProcess"]
 
 _EXIT_POLLS = 100
 _EXIT_POLL_S = 0.001

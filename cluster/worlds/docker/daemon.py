@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from docker import DockerClient
     from docker.models.containers import Container
 
-__all__ = ["connect", "require_daemon_here", "require_host", "require_visible"]
 
 _SOCKET = "unix:///var/run/docker.sock"
 _CONNECTIONS_MAX = 32

@@ -12,8 +12,6 @@ import fcntl
 import os
 import struct
 
-__all__ = ["exit_code_of"]
-
 _INFO = struct.Struct("=Q52xi")
 """Mask, unused fields, status as of waitpid(2)."""
 _INFO_EXIT = 1 << 3

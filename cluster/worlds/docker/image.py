@@ -24,7 +24,6 @@ from cluster.worlds.errors import WorldFailed
 if TYPE_CHECKING:
     from docker import DockerClient
 
-__all__ = ["NAME", "USER_ID", "host_image", "node_image", "present_image", "program_files"]
 
 NAME = "reprise-node"
 USER_ID = 10001

@@ -16,7 +16,6 @@ if TYPE_CHECKING:
     from docker import DockerClient
     from docker.models.networks import Network
 
-__all__ = ["FIRST_HOST", "POOL", "free_subnets", "make_network", "routed_networks"]
 
 Subnet = ipaddress.IPv4Network
 

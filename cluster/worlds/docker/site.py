@@ -36,7 +36,6 @@ if TYPE_CHECKING:
     from docker import DockerClient
     from docker.models.containers import Container
 
-__all__ = ["PORT", "DockerSite"]
 
 PORT = 7000
 _HOME = "/node"

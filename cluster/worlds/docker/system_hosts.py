@@ -40,7 +40,6 @@ if TYPE_CHECKING:
     from docker.models.containers import Container
     from docker.types import Mount
 
-__all__ = ["ContainerHost", "ContainerHosts"]
 
 _PASSWORDS = "/etc/passwd"
 _SHARED_MEMORY = "1g"

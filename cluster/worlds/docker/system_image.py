@@ -22,7 +22,6 @@ from cluster.worlds.errors import WorldFailed, WorldMissing
 if TYPE_CHECKING:
     from docker import DockerClient
 
-__all__ = ["NAME", "ImageSource", "system_image"]
 
 NAME = "reprise-system"
 _LABELS = {"reprise": "system-image"}

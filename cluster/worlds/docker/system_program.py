@@ -21,7 +21,6 @@ from cluster.worlds.isolated.process import members_of, process_space
 if TYPE_CHECKING:
     from docker import DockerClient
 
-__all__ = ["ContainerProgram"]
 
 _SIGNALLED = 128
 """Added to the signal's number in Docker's exit code of a killed process."""

@@ -20,8 +20,6 @@ import msgspec
 
 from cluster.worlds.errors import WorldFailed
 
-__all__ = ["IMAGE", "ImagePython", "fetch_wheels", "make_wheels", "pins"]
-
 IMAGE = Path(__file__).parents[2] / "image"
 """The folder with the Dockerfile."""
 

@@ -25,8 +25,6 @@ from cluster.worlds.process.same_host import DisksAndClocks, SameHostOptions, Sa
 from cluster.worlds.process.world import ProcessOptions
 from cluster.worlds.world import Limits, LinkFault
 
-__all__ = ["DockerOptions", "DockerWorld"]
-
 
 class DockerOptions(SameHostOptions, frozen=True, kw_only=True):
     """Options of the world `docker`."""

@@ -19,8 +19,6 @@ from pathlib import Path
 
 from cluster.worlds.errors import WorldFailed, WorldMissing
 
-__all__ = ["ClockFile", "built_library", "environment"]
-
 SOURCE = Path(__file__).with_suffix(".c")
 _COMPILERS = ("cc", "gcc", "clang")
 _CLOCK = struct.Struct("=Qqqq")

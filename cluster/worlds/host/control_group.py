@@ -15,8 +15,6 @@ from cluster.worlds.host.programs import LocalRunner, Runner
 from cluster.worlds.host.repair_journal import Change, ChangeLog
 from cluster.worlds.world import Limits
 
-__all__ = ["ControlGroup"]
-
 _ROOT = Path("/sys/fs/cgroup")
 
 

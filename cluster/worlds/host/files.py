@@ -15,8 +15,6 @@ from urllib.parse import quote
 from cluster.reference.storage.undo_file import UNDO_DIRECTORY
 from cluster.worlds.host.sparse_files import copy_file
 
-__all__ = ["DirectoryTree", "swap_directories"]
-
 _TEMPORARY = ".reprise-swap"
 
 

@@ -19,8 +19,6 @@ from cluster.worlds.host.programs import module_path
 from cluster.worlds.host.repair_journal import changes_directory, repair
 from cluster.worlds.local.cleanup import end_leftovers, lists_directory
 
-__all__ = ["Guard", "main"]
-
 _SETTLE_S = 0.2
 """Time for the kernel to end the children of the process."""
 _END_S = 5.0

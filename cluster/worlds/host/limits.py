@@ -14,8 +14,6 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.repair_journal import Change, ChangeLog
 from cluster.worlds.world import Limits
 
-__all__ = ["GroupLimits", "group_files", "group_of", "limit_open_files"]
-
 _PERIOD_US = 100_000
 _NO_LIMIT = {1: "-1", 2: "max"}
 

@@ -20,8 +20,6 @@ from typing import Any, Literal
 
 import msgspec
 
-__all__ = ["Drops", "Family", "Matrix", "read_drops", "render", "render_removal"]
-
 Link = tuple[str, str]
 Family = Literal["bridge", "ip"]
 """``bridge``: filter at the bridge between the nodes.

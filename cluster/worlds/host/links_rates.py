@@ -20,8 +20,6 @@ from cluster.worlds.host.programs import Runner, missing_programs
 from cluster.worlds.host.repair_journal import ROOT_QDISC
 from cluster.worlds.world import LinkFault
 
-__all__ = ["has_netem", "is_held", "overtakable", "render_tree", "shape", "uses_netem"]
-
 _FULL_SPEED_BPS = 32_000_000_000
 _BURST_BYTES = 16_384
 _QUEUE_PACKETS = 1000

@@ -10,8 +10,6 @@ from cluster.worlds.host.links import Drops, Family, Matrix, read_drops, render
 from cluster.worlds.host.programs import Runner
 from cluster.worlds.host.repair_journal import Change
 
-__all__ = ["LinksTable"]
-
 
 class LinksTable:
     """The nft table `name` (letters, digits and ``_``) on the host where `run` runs programs."""

@@ -23,8 +23,6 @@ from cluster.worlds.errors import WorldMissing
 from cluster.worlds.host.programs import LocalRunner, missing_programs
 from cluster.worlds.local.cleanup import start_ticks
 
-__all__ = ["FileSystem", "LoopDisk", "remove_stale", "require_loop_disks"]
-
 FileSystem = Literal["ext4", "xfs"]
 
 _IMAGES = Path("/dev/shm")  # noqa: S108 - images are kept in memory; names include the process id

@@ -24,8 +24,6 @@ from cluster.worlds.host.programs import LocalRunner, elevation, in_namespace, m
 from cluster.worlds.host.repair_journal import Change, ChangeLog
 from cluster.worlds.world import LinkFault
 
-__all__ = ["PacketQueue", "render_rules"]
-
 _BRIDGE_SWITCH = "/proc/sys/net/bridge/bridge-nf-call-iptables"
 _END_S = 5.0
 

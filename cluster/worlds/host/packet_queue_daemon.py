@@ -30,8 +30,6 @@ from cluster.worlds.host.packet_queue_netlink import (
 )
 from cluster.worlds.world import LinkFault
 
-__all__ = ["DOUBLE_MARK", "Counts", "Order", "main"]
-
 DOUBLE_MARK = 0x7E57
 """The mark of duplicates, which the rules do not queue again."""
 

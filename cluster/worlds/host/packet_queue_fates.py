@@ -18,8 +18,6 @@ import msgspec
 
 from cluster.worlds.world import LinkFault
 
-__all__ = ["DelayQueue", "Fate", "fate_of"]
-
 Item = TypeVar("Item")
 
 _DRAWS = struct.Struct(">5Q")

@@ -12,15 +12,6 @@ from collections.abc import Iterator
 
 import msgspec
 
-__all__ = [
-    "NETLINK_NETFILTER",
-    "QueuedPacket",
-    "addresses_of",
-    "configuration",
-    "read_packets",
-    "verdict",
-]
-
 NETLINK_NETFILTER = 12
 
 _QUEUE = 3 << 8

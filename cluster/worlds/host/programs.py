@@ -17,16 +17,6 @@ from typing import Protocol
 import cluster
 from cluster.worlds.errors import WorldFailed
 
-__all__ = [
-    "LocalRunner",
-    "Runner",
-    "elevation",
-    "in_namespace",
-    "missing_programs",
-    "module_path",
-    "search_path",
-]
-
 _SYSTEM_FOLDERS = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 _OWN_NAMESPACE = "/proc/self/ns/net"
 _TIMEOUT_S = 30.0

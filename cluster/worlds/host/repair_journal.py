@@ -18,8 +18,6 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.programs import LocalRunner
 from cluster.worlds.local.cleanup import lists_directory, start_ticks
 
-__all__ = ["Change", "ChangeLog", "changes_directory", "repair", "undo"]
-
 ROOT_QDISC = "7e57:"
 """The handle of every root queue that we add to a device; queues with other handles are left alone.
 """

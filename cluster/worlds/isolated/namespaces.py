@@ -16,8 +16,6 @@ from functools import cache
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.programs import LocalRunner
 
-__all__ = ["BRIDGE_ADDRESS", "DEVICE", "NETWORK", "NetworkNamespace", "addresses", "join"]
-
 DEVICE = "eth0"
 """The network device of every host."""
 BRIDGE_ADDRESS = "10.77.0.254"

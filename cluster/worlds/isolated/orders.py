@@ -18,7 +18,6 @@ from cluster.worlds.system.programs import which
 if TYPE_CHECKING:
     from cluster.worlds.isolated.first import Order
 
-__all__ = ["Surroundings", "find_account", "make_order"]
 
 _SHARED_MEMORY = "/dev/shm"  # noqa: S108 - not a file
 _INSTALLED = ("bin", "lib", "libexec", "sbin", "share")

@@ -21,7 +21,6 @@ from cluster.worlds.isolated.namespaces import NetworkNamespace
 if TYPE_CHECKING:
     from cluster.worlds.isolated.first import Order
 
-__all__ = ["Program", "RunningProgram", "members_of", "process_space"]
 
 _FIRST = Path(__file__).with_name("first.py")
 

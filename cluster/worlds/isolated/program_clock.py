@@ -17,8 +17,6 @@ from cluster.worlds.isolated.wall_clock import (
     wait_stopped,
 )
 
-__all__ = ["ProgramClock"]
-
 _WATCH_S = 0.05
 """How soon the clock of a process that was executed later is changed."""
 _TRIES = 20

@@ -17,8 +17,6 @@ from cluster.worlds.host.power_disk.power_disk import require_fuse
 from cluster.worlds.host.programs import missing_programs
 from cluster.worlds.platforms import require_linux
 
-__all__ = ["enter_user_namespace", "exists_here", "require_isolation"]
-
 _ENTER = ("unshare", "--user", "--map-root-user", "--net", "--mount")
 _PROGRAMS = {"ip": "iproute2", "nft": "nftables", "nsenter": "util-linux", "unshare": "util-linux"}
 """Program -> Debian's package."""

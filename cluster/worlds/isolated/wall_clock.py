@@ -19,8 +19,6 @@ import msgspec
 
 from cluster.worlds.errors import WorldFailed, WorldMissing
 
-__all__ = ["CODE", "ClockError", "is_set", "require_patchable", "set_clock", "wait_stopped"]
-
 CODE = bytes.fromhex(
     "000000000000000000000000000000000000000000000000b8e40000000f0585c0754c85ff740583ff057543"
     "48690e00ca9a3b48034e084889c8482b05c7ffffff48f72dc8ffffff41b840420f0049f7f84801c8480305a5"

@@ -17,8 +17,6 @@ import msgspec
 
 from cluster.worlds.errors import WorldFailed
 
-__all__ = ["ProcessList", "end_leftovers", "lists_directory", "start_ticks"]
-
 
 class _Process(msgspec.Struct, frozen=True):
     """A process: its id, start time (clock ticks since boot) and one argument of its

@@ -13,8 +13,6 @@ from collections.abc import Sequence
 
 from cluster.reference.node.process_config import Address
 
-__all__ = ["HOST", "HeldPorts"]
-
 HOST = "127.0.0.1"
 
 

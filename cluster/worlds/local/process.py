@@ -14,8 +14,6 @@ from pathlib import Path
 from cluster.worlds.host.programs import module_path
 from cluster.worlds.process.host import AwaitedProcess, ExitCallback
 
-__all__ = ["NodeProcess"]
-
 
 class NodeProcess(AwaitedProcess):
     """A running ``python -m cluster.reference.node.main``, in its own process group so that Ctrl-C does not

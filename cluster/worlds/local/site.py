@@ -20,8 +20,6 @@ from cluster.worlds.process.disks import NodeDisk
 from cluster.worlds.process.host import ExitCallback, Host
 from cluster.worlds.process.same_host import DisksAndClocks
 
-__all__ = ["LocalSite"]
-
 
 class LocalSite:
     """Implements `Site`.

@@ -15,8 +15,6 @@ from cluster.reference.node.config import NodeConfig
 from cluster.worlds.local.site import LocalSite
 from cluster.worlds.process.same_host import DisksAndClocks, SameHostOptions, SameHostWorld
 
-__all__ = ["LocalOptions", "LocalWorld"]
-
 
 class LocalOptions(SameHostOptions, frozen=True, kw_only=True):
     """Options of the local world."""

@@ -18,8 +18,6 @@ from cluster.worlds.lockstep.linux import int32
 from cluster.worlds.lockstep.scheduler import NOW
 from cluster.worlds.lockstep.system_calls import NAMES
 
-__all__ = ["CallLog", "first_different_call"]
-
 _SHOWN_BYTES = 48
 _FORMS = {
     "ib": "read write pread64 pwrite64 recvfrom sendto getdents64",

@@ -20,8 +20,6 @@ from cluster.worlds.lockstep.linux import ptrace, read_file
 from cluster.worlds.lockstep.scheduler import MONOTONIC, NOW, WALL
 from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled
 
-__all__ = ["ClockPage"]
-
 _FILE = f"{HIDDEN}/clock"
 _ADDRESS, _PAGE_BYTES = 0x70000000, 4096
 """Where guests have the page of code; that of the clock follows it."""

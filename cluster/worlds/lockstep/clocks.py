@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-__all__ = ["EPOCH_NS", "MILLISECOND_NS", "SECOND_NS", "START_NS", "NodeClock"]
-
 SECOND_NS, MILLISECOND_NS = 10**9, 10**6
 START_NS = 1000 * SECOND_NS
 """The time of the world, and of monotonic clocks, when a simulation starts."""

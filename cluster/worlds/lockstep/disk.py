@@ -26,8 +26,6 @@ from cluster.worlds.lockstep.guests import Node
 from cluster.worlds.lockstep.linux import BIND, mount
 from cluster.worlds.lockstep.mapped_files import MappedFile
 
-__all__ = ["Crashed", "Disk"]
-
 _RECORDS_MAX = 20_000
 
 

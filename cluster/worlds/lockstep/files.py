@@ -18,8 +18,6 @@ from cluster.worlds.lockstep.mapped_files import MappedFile
 from cluster.worlds.lockstep.scheduler import NOW, WALL, Scheduler
 from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled, handles
 
-__all__ = ["Files"]
-
 _SYNC_MIN_NS, _SYNC_SPREAD_NS = 500_000, 2 * MILLISECOND_NS
 _SLOW_CHECK_NS = 20 * MILLISECOND_NS
 """How soon a sync on a slow disk notices that this was healed."""

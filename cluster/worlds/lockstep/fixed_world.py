@@ -18,8 +18,6 @@ from cluster.worlds.lockstep.scheduler import MONOTONIC, NOW, WALL
 from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, handles
 from cluster.worlds.lockstep.waits import WALL_CLOCKS
 
-__all__ = ["HIDDEN", "RUN", "Facts", "FixedWorld", "memory_folder"]
-
 _ROOT = "/tmp/simulation"  # noqa: S108 - in a mount namespace
 RUN, HIDDEN = f"{_ROOT}/run", f"{_ROOT}/supervisor"
 _TEMPORARY = ("/tmp", "/var/tmp", "/run", "/dev/shm")  # noqa: S108 - in a mount namespace

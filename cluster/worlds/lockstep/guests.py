@@ -14,8 +14,6 @@ from cluster.worlds.lockstep.clocks import NodeClock
 from cluster.worlds.lockstep.linux import AT_CWD, SET_REGISTERS, int32, libc, ptrace
 from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, Handler, NotModelled
 
-__all__ = ["ARGUMENTS", "CALL", "POINTER", "RESULT", "Node", "Process", "Program", "Thread"]
-
 RESULT, CALL, POINTER, STACK = 10, 15, 16, 19
 """Places of the registers rax, orig_rax, rip and rsp."""
 ARGUMENTS = (14, 13, 12, 7, 9, 8)

@@ -24,8 +24,6 @@ from cluster.worlds.lockstep.system_calls import NUMBERS
 from cluster.worlds.system.programs import find_program, search_path
 from cluster.worlds.world import DiskCrash, Limits
 
-__all__ = ["PASSED_ON", "SUPERVISOR", "SimulatedHosts"]
-
 PASSED_ON = ("PATH", "LD_LIBRARY_PATH", "JAVA_HOME", "PYTHONPATH")
 """The variables that guests get from the harness: programs need them to be found and loaded."""
 _PATH_LENGTH = 4096

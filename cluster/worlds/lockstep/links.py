@@ -10,8 +10,6 @@ from collections.abc import Callable, Sequence
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS, SECOND_NS
 from cluster.worlds.world import LinkFault
 
-__all__ = ["CLIENTS", "Links", "retry_ns"]
-
 CLIENTS = "clients"
 """The name of the runner's node."""
 

@@ -7,8 +7,6 @@ import os
 from pathlib import Path
 from typing import Any
 
-__all__ = ["call", "int32", "libc", "mount", "ptrace", "read_file", "stand_for"]
-
 libc = ctypes.PyDLL(None)
 """Without errno, types of arguments or a release of the GIL: each would add to every stop of a guest."""
 ptrace = libc.ptrace

@@ -8,8 +8,6 @@ from collections.abc import Callable
 from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span, whole_pages
 from cluster.worlds.host.power_disk.sparse_file import undo_of
 
-__all__ = ["MappedFile"]
-
 _CHUNK_BYTES = 16 * PAGE_BYTES
 _ZEROS = bytes(_CHUNK_BYTES)
 _ALL: Span = (0, 1 << 62)

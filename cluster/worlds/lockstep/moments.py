@@ -12,8 +12,6 @@ from cluster.worlds.lockstep.network import Network
 from cluster.worlds.lockstep.scheduler import Scheduler
 from cluster.worlds.world import Moment
 
-__all__ = ["ArmedMoment"]
-
 
 class ArmedMoment:
     """At most one moment. `report` returns a function that writes to a pipe of the runner, and closes it."""

@@ -16,8 +16,6 @@ from cluster.worlds.lockstep.guests import PAIR, Thread
 from cluster.worlds.lockstep.linux import AT_CWD
 from cluster.worlds.lockstep.system_calls import NAMES, handles
 
-__all__ = ["Names"]
-
 _NO_REPLACE, _REMOVE_FOLDER, _FOLLOW, _EMPTY_PATH = 1, 0x200, 0x400, 0x1000
 _UTIME_NOW, _UTIME_OMIT = (1 << 30) - 1, (1 << 30) - 2
 _NAMELESS = os.O_TMPFILE & ~os.O_DIRECTORY

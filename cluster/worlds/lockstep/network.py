@@ -22,8 +22,6 @@ from cluster.worlds.lockstep.links import CLIENTS, Links, retry_ns
 from cluster.worlds.lockstep.linux import NEW_NETWORK, call
 from cluster.worlds.lockstep.scheduler import NOW, Scheduler
 
-__all__ = ["ANY", "Address", "Network", "addresses_in", "name_of"]
-
 Address = tuple[bytes, int]
 """The four bytes of a host, and a port."""
 ANY, LOOPBACK = bytes(4), bytes([127, 0, 0, 1])

@@ -20,8 +20,6 @@ from cluster.worlds.lockstep.guests import Node
 from cluster.worlds.lockstep.linux import call, libc, mount, stand_for
 from cluster.worlds.lockstep.system_calls import NUMBERS, seccomp_filter
 
-__all__ = ["Command", "become_guest", "limit_files", "make_network", "shared_memory", "start"]
-
 _FILTERS = [seccomp_filter(everything=everything) for everything in (False, True)]
 _FILES_MAX = 16384
 _SET_ADDRESS, _SET_MASK, _SET_FLAGS, _UP = 0x8916, 0x891C, 0x8914, 0x49

@@ -9,8 +9,6 @@ from typing import Any
 from cluster.worlds.lockstep.clocks import EPOCH_NS, MILLISECOND_NS
 from cluster.worlds.lockstep.guests import Node, Thread
 
-__all__ = ["MONOTONIC", "NEVER", "NOW", "WALL", "Scheduler"]
-
 NOW, MONOTONIC, WALL = 0, 2, 3
 """Places in the clock: the time of the world, and what the clocks of the running node add to it."""
 NEVER = 1 << 63

@@ -34,8 +34,6 @@ from cluster.worlds.lockstep.supervisor import Simulation, Stopped, Supervisor
 from cluster.worlds.lockstep.system_calls import NotModelled
 from cluster.worlds.platforms import no_simulator
 
-__all__ = ["Ending", "serve"]
-
 _CHECK_S = 0.5
 _SET_DEATH_SIGNAL = 1
 _LIMITS = {resource.RLIMIT_CORE: 0, resource.RLIMIT_NOFILE: 1 << 20, resource.RLIMIT_STACK: 8 << 20}

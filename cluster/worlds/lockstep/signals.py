@@ -18,8 +18,6 @@ from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled, handles
 from cluster.worlds.lockstep.tracer import Tracer
 from cluster.worlds.lockstep.waits import WALL_CLOCKS, interrupt, time_at
 
-__all__ = ["Signals"]
-
 _ALARM = -1
 """In `Process.timers`, beside the descriptors of timerfd."""
 

@@ -19,8 +19,6 @@ from cluster.worlds.lockstep.server import Ending
 from cluster.worlds.lockstep.supervisor import Simulation
 from cluster.worlds.platforms import no_simulator, require_simulator
 
-__all__ = ["simulate", "try_simulator"]
-
 _FIXED_ADDRESSES = 0x40000
 _INTERRUPT_S = 0.1
 _ENVIRONMENT = {

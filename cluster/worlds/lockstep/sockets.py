@@ -22,8 +22,6 @@ from cluster.worlds.lockstep.scheduler import NEVER
 from cluster.worlds.lockstep.system_calls import NUMBERS, handles
 from cluster.worlds.lockstep.waits import PARKED, READY, SIGNALLED, TIMED_OUT, Waits
 
-__all__ = ["Sockets"]
-
 _FIRST_PORT, _PORTS, _DATAGRAM_MAX = 32768, 28000, 65507
 _INET = pack("H", socket.AF_INET)
 

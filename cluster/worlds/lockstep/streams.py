@@ -19,8 +19,6 @@ from cluster.worlds.lockstep.sockets import Sockets
 from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled, handles
 from cluster.worlds.lockstep.waits import READY, SIGNALLED, TIMED_OUT
 
-__all__ = ["Streams"]
-
 _RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
 _RECVFROM, _SENDTO, _SENDMSG = (NUMBERS[name] for name in ("recvfrom", "sendto", "sendmsg"))
 _VECTORED = frozenset(NUMBERS[name] for name in ("readv", "writev", "pwritev", "pwritev2"))

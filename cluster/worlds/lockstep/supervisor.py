@@ -40,8 +40,6 @@ from cluster.worlds.lockstep.tracer import Tracer
 from cluster.worlds.lockstep.waits import Waits, interrupt
 from cluster.worlds.process.node import log_tail
 
-__all__ = ["Simulation", "Stopped", "Supervisor"]
-
 _FIRST_DEADLINE_S = 600
 _BLOCKED_CHECKS = 4
 

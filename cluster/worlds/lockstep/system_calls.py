@@ -11,8 +11,6 @@ from collections.abc import Callable
 from struct import pack
 from typing import TypeVar
 
-__all__ = ["HARMLESS", "NAMES", "NUMBERS", "Handler", "NotModelled", "handles", "seccomp_filter"]
-
 _FROM_0 = """
 read write open close stat fstat lstat poll lseek mmap mprotect munmap brk rt_sigaction
 rt_sigprocmask rt_sigreturn ioctl pread64 pwrite64 readv writev access pipe select sched_yield

@@ -19,8 +19,6 @@ from cluster.worlds.lockstep.system_calls import HARMLESS, NUMBERS, Handler, Not
 from cluster.worlds.lockstep.waits import interrupt, wake_futex
 from cluster.worlds.platforms import no_simulator
 
-__all__ = ["Tracer"]
-
 _OPTIONS = 0x10009F
 """TRACESYSGOOD, TRACEFORK, TRACEVFORK, TRACECLONE, TRACEEXEC, TRACESECCOMP and EXITKILL."""
 _AT_CALL, _AT_RETURN, _VFORKED, _EXECUTED = 0x7057F, 0x857F, 2, 4

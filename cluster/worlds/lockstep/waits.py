@@ -19,8 +19,6 @@ from cluster.worlds.lockstep.linux import int32, read_file
 from cluster.worlds.lockstep.scheduler import MONOTONIC, NEVER, NOW, WALL, Scheduler
 from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled, handles
 
-__all__ = ["WALL_CLOCKS", "Waits", "interrupt", "time_at", "wake_futex"]
-
 WALL_CLOCKS = (0, 5)
 """CLOCK_REALTIME and its coarse form."""
 PARKED, SIGNALLED, TIMED_OUT, READY = range(4)

@@ -12,8 +12,6 @@ from cluster.worlds.lockstep.hosts import SUPERVISOR
 from cluster.worlds.system.world import PREPARE_TIMEOUT_S, SystemWorld
 from cluster.worlds.world import Moment
 
-__all__ = ["SimulatedWorld"]
-
 _GRACE_NS = 60 * SECOND_NS
 
 

@@ -12,8 +12,6 @@ from cluster.worlds.damage import Damager
 from cluster.worlds.host.files import DirectoryTree, swap_directories
 from cluster.worlds.world import FileDamage
 
-__all__ = ["DataDirectories"]
-
 
 class DataDirectories:
     """The data directories of a world's nodes, by name; saved copies are beside them, in ``kept``.

@@ -25,8 +25,6 @@ from cluster.worlds.host.power_disk.power_disk import PowerDisk
 from cluster.worlds.process.ledgers import LedgerFile
 from cluster.worlds.world import DiskFault
 
-__all__ = ["MountedDisks", "NodeDisk"]
-
 
 class MountedDisks:
     """The mounted disks of a world's nodes, by name.

@@ -16,8 +16,6 @@ from typing import Any, Protocol
 
 from cluster.reference.node.process_config import Address, ProcessConfig
 
-__all__ = ["AwaitedProcess", "ExitCallback", "Host", "ProcessHandle", "Site"]
-
 ExitCallback = Callable[[int, int], None]
 """Called once in the event loop when a process has ended, with exit code (-9: killed by signal 9)
 and CLOCK_MONOTONIC time."""

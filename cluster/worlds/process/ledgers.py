@@ -17,8 +17,6 @@ import msgspec
 from cluster.ledger import LedgerPart
 from cluster.worlds.host.power_disk.power_disk import PowerDisk
 
-__all__ = ["LedgerFile", "image_of"]
-
 
 class LedgerFile:
     """Saves a ledger; iterate over it to read its parts from the beginning."""

@@ -13,8 +13,6 @@ from cluster.reference.node.replica import NodeHalted
 from cluster.requests import CrashOrder
 from cluster.worlds.process.host import ProcessHandle
 
-__all__ = ["NodeRecord", "exit_cause", "log_tail"]
-
 _TAIL_BYTES = 4096
 
 

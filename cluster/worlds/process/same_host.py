@@ -28,8 +28,6 @@ from cluster.worlds.process.wall_clocks import WallClocks
 from cluster.worlds.process.world import ProcessOptions, ProcessWorld
 from cluster.worlds.world import DiskFault, FileDamage, Limits
 
-__all__ = ["DisksAndClocks", "SameHostOptions", "SameHostWorld"]
-
 
 class SameHostOptions(ProcessOptions, frozen=True, kw_only=True):
     """Options of worlds whose nodes run on this machine."""

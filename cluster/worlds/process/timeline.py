@@ -12,8 +12,6 @@ from collections import deque
 from collections.abc import Coroutine
 from typing import Any, Generic, TypeVar
 
-__all__ = ["RealMailbox", "WallTimeline"]
-
 Item = TypeVar("Item")
 
 

@@ -9,8 +9,6 @@ import msgspec
 
 from cluster.trace import Applied, Event
 
-__all__ = ["TraceReader"]
-
 _decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(Event)
 
 

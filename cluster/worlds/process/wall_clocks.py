@@ -14,8 +14,6 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.clock_library import ClockFile, built_library, environment
 from cluster.worlds.local.cleanup import lists_directory
 
-__all__ = ["WallClocks"]
-
 
 class WallClocks:
     """The wall clocks of a world's nodes, by name."""

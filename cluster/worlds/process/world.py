@@ -36,8 +36,6 @@ from cluster.worlds.process.timeline import WallTimeline
 from cluster.worlds.process.trace_reader import TraceReader
 from cluster.worlds.world import Connection
 
-__all__ = ["ProcessOptions", "ProcessWorld"]
-
 _SECOND_NS = 1_000_000_000
 _ADMIN_TIMEOUT_NS = 1 * _SECOND_NS
 """How long a node may take to reply to the world itself. A stalled node handles the

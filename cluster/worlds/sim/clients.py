@@ -16,8 +16,6 @@ from cluster.worlds.sim.node_slot import NodeSlot
 from cluster.worlds.sim.recorder import Recorder
 from cluster.worlds.sim.scheduler import Scheduler
 
-__all__ = ["CLIENT", "Clients", "SimConnection"]
-
 CLIENT = "client"
 
 

@@ -22,8 +22,6 @@ from cluster.reference.storage.disk import Disk
 from cluster.reference.storage.sim_disk import SimDisk
 from cluster.reference.storage.sim_tree import Inode
 
-__all__ = ["ImageSummary", "PowerLossImage", "legal_images"]
-
 DEVIATIONS_MAX = 2
 """If not all images are generated, those with up to this many choices kept or lost come first."""
 

@@ -11,8 +11,6 @@ from contextlib import closing, contextmanager
 from cluster.reference.storage.sim_disk import SimDisk
 from cluster.worlds.sim.node_slot import NodeSlot
 
-__all__ = ["SimTree"]
-
 
 class SimTree:
     """The files on the disk that is currently in a node's slot."""

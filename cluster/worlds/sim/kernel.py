@@ -14,8 +14,6 @@ from collections.abc import Callable, Coroutine, Generator, Iterator
 from heapq import heappop, heappush
 from typing import Any, Generic, TypeVar
 
-__all__ = ["Deadlock", "Future", "Kernel", "SimMailbox"]
-
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 

@@ -13,8 +13,6 @@ from collections.abc import Callable
 
 from cluster.worlds.sim.kernel import Kernel
 
-__all__ = ["Livelock", "LivelockGuard"]
-
 CHECK_EVERY = 10_000
 """Events of the kernel between two checks."""
 EVENTS_PER_REQUEST = 200

@@ -15,8 +15,6 @@ import msgspec
 
 from cluster.worlds.tape import FRACTION_STEPS, Stream, Tape
 
-__all__ = ["LinkModel", "Network"]
-
 _MS = 1_000_000
 
 

@@ -14,8 +14,6 @@ from cluster.reference.storage.sim_disk import SimDisk
 from cluster.requests import CrashOrder, Reply
 from cluster.worlds.sim.kernel import Future
 
-__all__ = ["NEVER_NS", "NodeSlot"]
-
 NEVER_NS = 1 << 63
 
 

@@ -17,8 +17,6 @@ from cluster.requests import Reply
 from cluster.worlds.sim.node_slot import NodeSlot
 from cluster.worlds.sim.world import SimWorld
 
-__all__ = ["ObservedWorld", "WorldObserver"]
-
 
 class WorldObserver(Protocol):
     """The observer. It must not change its arguments."""

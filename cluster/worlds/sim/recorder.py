@@ -15,8 +15,6 @@ from cluster.trace import Applied, Event, Fault
 from cluster.worlds.sim.kernel import Kernel
 from cluster.worlds.sim.node_slot import NodeSlot
 
-__all__ = ["Recorder"]
-
 _stamp = msgspec.structs.force_setattr
 
 

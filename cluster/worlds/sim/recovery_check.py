@@ -20,8 +20,6 @@ from cluster.reference.raft.messages import Message
 from cluster.reference.storage.sim_disk import SimDisk
 from cluster.requests import CrashOrder, Reply
 
-__all__ = ["RecoveryResult", "check_recovery"]
-
 
 class RecoveryResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result. `refusal` is empty if the node started; then `states` has the live state of each

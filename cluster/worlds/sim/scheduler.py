@@ -21,8 +21,6 @@ from cluster.worlds.sim.network import Network
 from cluster.worlds.sim.node_slot import NodeSlot
 from cluster.worlds.sim.recorder import Recorder
 
-__all__ = ["Scheduler"]
-
 
 class Scheduler:
     """Runs the nodes.

@@ -36,8 +36,6 @@ from cluster.worlds.sim.scheduler import Scheduler
 from cluster.worlds.tape import Tape
 from cluster.worlds.world import DiskError, DiskFault, FileDamage, LinkFault
 
-__all__ = ["SimOptions", "SimWorld"]
-
 _MS = 1_000_000
 EPOCH_NS = 1_577_836_800_000_000_000
 """The correct wall clock time at the start of a run: the first moment of 2020."""

@@ -22,8 +22,6 @@ from cluster.worlds.host.repair_journal import Change, ChangeLog, changes_direct
 from cluster.worlds.local.cleanup import lists_directory
 from cluster.worlds.world import LinkFault
 
-__all__ = ["CHECKS", "missing_abilities"]
-
 _BECOME_ROOT = "log in as root, or as a user with `sudo -n`"
 
 

@@ -12,8 +12,6 @@ from typing import Any
 
 import msgspec
 
-__all__ = ["HostAddress", "SshAccess", "parse_host", "parse_options"]
-
 _PORT = 22
 _HOST = re.compile(
     r"(?:(?P<user>[^@\s]+)@)?(?P<host>\[[0-9a-fA-F:.]+\]|[^@:\[\]\s]+)(?::(?P<port>\d{1,5}))?"

@@ -27,8 +27,6 @@ from cluster.worlds.ssh.agent_messages import (
 )
 from cluster.worlds.ssh.system_commands import SystemCommands
 
-__all__ = ["LEASE_S", "main"]
-
 LEASE_S = 20.0
 """How long the node runs at most after the last message from the harness."""
 _READ_BYTES = 1 << 16

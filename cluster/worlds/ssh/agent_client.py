@@ -35,8 +35,6 @@ from cluster.worlds.ssh.clock_alignment import HostClock
 from cluster.worlds.ssh.connection import HostConnection
 from cluster.worlds.ssh.node_commands import DISK
 
-__all__ = ["AgentClient"]
-
 _READ_BYTES = 1 << 16
 _HEARTBEAT_S = 1.0
 _HEARTBEAT_TIMEOUT_S = 30.0

@@ -41,8 +41,6 @@ from cluster.worlds.ssh.file_follower import FileFollower
 from cluster.worlds.ssh.node_commands import DISK, NodeCommands, Send, opened, repair_host
 from cluster.worlds.world import DiskFault, FileDamage, Limits
 
-__all__ = ["AgentCommands", "boot"]
-
 _REACH_TIMEOUT_S = 3.0
 
 

@@ -12,22 +12,6 @@ from typing import Any, Literal
 
 import msgspec
 
-__all__ = [
-    "Answer",
-    "Call",
-    "FileChunk",
-    "FrameDecoder",
-    "HostAbilities",
-    "NodeExit",
-    "OpenOrder",
-    "OpenedNode",
-    "ProgramEnd",
-    "SystemOrder",
-    "ToAgent",
-    "ToHarness",
-    "message_frame",
-]
-
 _LENGTH_BYTES = 4
 _FRAME_BYTES_MAX = 64 << 20
 

@@ -17,8 +17,6 @@ from cluster.worlds.ssh.agent_messages import FileChunk, HostAbilities, NodeExit
 from cluster.worlds.ssh.bundles import Bundles, find_python, upload
 from cluster.worlds.ssh.connection import HostConnection, host_addresses
 
-__all__ = ["Listener", "examine", "examined", "link_fault_obstacle", "on_each", "open_agents"]
-
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 

@@ -28,8 +28,6 @@ from cluster.worlds.host.clock_library import built_library
 from cluster.worlds.local.cleanup import lists_directory
 from cluster.worlds.ssh.connection import HostConnection
 
-__all__ = ["Bundles", "HostPython", "find_python", "launch_script", "upload"]
-
 _PYTHONS = ("python3", "python3.14", "python3.13", "python3.12", "python3.11")
 _PYTHON_VERSION = (
     "import sys, platform; sys.version_info >= (3, 11) or sys.exit(1); "

@@ -19,8 +19,6 @@ import msgspec
 
 from cluster.trace import Committed, Event, RoleChanged, Started
 
-__all__ = ["HostClock", "Translator"]
-
 _READINGS = 32
 _DRIFT_PPM = 100
 """The greatest drift between the clocks of two machines; that of quartz clocks is about half of it.

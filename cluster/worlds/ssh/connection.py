@@ -28,7 +28,6 @@ from cluster.worlds.ssh.known_hosts import KnownKeys, Verdict, known_keys
 if TYPE_CHECKING:
     import paramiko
 
-__all__ = ["HostConnection", "host_addresses", "ssh_options"]
 
 _CONNECT_S = 5.0
 _GIVE_UP_S = 6.0

@@ -7,8 +7,6 @@ from pathlib import Path
 
 from cluster.worlds.ssh.agent_messages import FileChunk
 
-__all__ = ["FileFollower"]
-
 _PIECE_BYTES = 1 << 20
 
 

@@ -15,8 +15,6 @@ from typing import Literal
 
 import msgspec
 
-__all__ = ["KnownKeys", "Verdict", "known_keys"]
-
 Verdict = Literal["known", "unknown", "changed", "revoked"]
 
 _Line = tuple[str, str, bytes]

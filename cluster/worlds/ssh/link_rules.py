@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-__all__ = ["device_of", "render_shut"]
-
 
 def render_shut(table: str, nodes: Sequence[str], port: int) -> str:
     """Return the nft script that drops packets between `port` and all addresses but `nodes`.

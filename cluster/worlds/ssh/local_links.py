@@ -22,8 +22,6 @@ from cluster.worlds.host.repair_journal import Change, ChangeLog
 from cluster.worlds.ssh.link_rules import device_of, render_shut
 from cluster.worlds.world import LinkFault
 
-__all__ = ["LocalLinks"]
-
 Link = tuple[str, str]
 
 

@@ -27,8 +27,6 @@ from cluster.worlds.ssh.file_follower import FileFollower
 from cluster.worlds.ssh.local_links import LocalLinks
 from cluster.worlds.world import LinkFault
 
-__all__ = ["DISK", "HOME", "NodeCommands", "Send", "opened", "repair_host"]
-
 HOME = Path("~/.reprise").expanduser()
 """Folder on the remote host, with ``bundles`` (programs) and ``runs`` (folders of nodes)."""
 DISK = "disk.tar.gz"

@@ -42,8 +42,6 @@ from cluster.worlds.ssh.agent_pool import (
 from cluster.worlds.ssh.clock_alignment import HostClock, Translator
 from cluster.worlds.ssh.node_commands import DISK
 
-__all__ = ["SshHost", "SshProcess", "SshSite"]
-
 _LOG = "node.log"
 _TRACE = "trace.jsonl"
 _REACH_TIMEOUT_S = 3.0

@@ -24,8 +24,6 @@ from cluster.worlds.ssh.node_commands import HOME, NodeCommands, Send, opened, r
 from cluster.worlds.system.programs import missing_program, search_path, version_of, which
 from cluster.worlds.world import DiskCrash, DiskFault, Limits
 
-__all__ = ["SystemCommands"]
-
 _INSTALL_TIMEOUT_S = 600.0
 _APT_OPTIONS = """
 APT::Get::Assume-Yes "true";

@@ -26,8 +26,6 @@ from cluster.worlds.ssh.node_commands import DISK
 from cluster.worlds.system.programs import portable
 from cluster.worlds.world import DiskCrash, DiskFault, Limits, LinkFault
 
-__all__ = ["RemoteHost", "RemoteHosts"]
-
 _INSTALL_TIMEOUT_S = 700.0
 
 Ended = Callable[[int, int], None]

@@ -24,8 +24,6 @@ from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.ssh.site import SshHost, SshSite
 from cluster.worlds.world import DiskFault, FileDamage, Limits, LinkFault
 
-__all__ = ["SshOptions", "SshWorld"]
-
 
 class SshOptions(ProcessOptions, frozen=True, kw_only=True):
     """Options of the world `ssh`."""

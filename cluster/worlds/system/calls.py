@@ -11,8 +11,6 @@ from typing import Any
 
 from cluster.systems.missing_library import with_remedy
 
-__all__ = ["CallThread", "call"]
-
 
 class CallThread:
     """A thread that runs blocking calls one after the other.

@@ -35,8 +35,6 @@ from weakref import WeakKeyDictionary
 from cluster.systems.system import Fail, Node, System
 from cluster.worlds.system.calls import CallThread, call
 
-__all__ = ["end_clients", "keep_errors", "open_client"]
-
 _SHOWN_BYTES = 2000
 _SHOWN_LINES = 3
 _READ_BYTES = 1 << 16

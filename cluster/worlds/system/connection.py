@@ -19,8 +19,6 @@ from cluster.systems.system import Fail, Node, System
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import open_client
 
-__all__ = ["SystemConnection"]
-
 _DEFECTS = (AttributeError, ImportError, NameError, NotImplementedError, TypeError)
 """Exceptions that say that the client is wrong, if its own code raised them."""
 

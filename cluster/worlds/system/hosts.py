@@ -9,8 +9,6 @@ from typing import Any, Protocol
 from cluster.worlds.host.power_disk.messages import LostWork
 from cluster.worlds.world import DiskCrash, DiskFault, Limits
 
-__all__ = ["SystemHost", "SystemHosts"]
-
 
 class SystemHost(Protocol):
     """The place of one node, with a disk that can lose power."""

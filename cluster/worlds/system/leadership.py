@@ -12,8 +12,6 @@ from cluster.trace import RoleChanged
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.node import NodeSlot, role_of
 
-__all__ = ["Leadership"]
-
 _TIMEOUT_S = 0.5
 _INTERVAL_S = 0.5
 

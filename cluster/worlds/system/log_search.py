@@ -8,8 +8,6 @@ from typing import BinaryIO
 
 from cluster.systems.log_errors import LOG_ERRORS, UNCAUGHT
 
-__all__ = ["matching_lines"]
-
 BLOCK_BYTES = 1 << 20
 _OVERLAP_BYTES = 2048
 """How much of a line that is longer than a block is searched again with its next part."""

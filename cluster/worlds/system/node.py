@@ -15,8 +15,6 @@ from cluster.trace import Logged, RoleChanged, Started
 from cluster.worlds.system.hosts import SystemHost
 from cluster.worlds.system.log_search import matching_lines
 
-__all__ = ["Incarnation", "NodeSlot", "matches", "role_of", "started"]
-
 MATCHES_MAX = 20
 """Lines of one node's log that are reported."""
 FAILED_STARTS_MAX = 3

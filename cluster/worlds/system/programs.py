@@ -15,18 +15,6 @@ from cluster.systems.system import Node, System
 from cluster.worlds.errors import SystemMistake, WorldFailed, WorldMissing
 from cluster.worlds.host import programs
 
-__all__ = [
-    "command_of",
-    "find_program",
-    "missing_program",
-    "portable",
-    "program_versions",
-    "search_path",
-    "version_of",
-    "which",
-]
-
-
 _SHELLS = ("sh", "bash")
 """Programs that start the program of a system."""
 _OTHER_PROGRAMS = {"mysqld": "mariadbd"}

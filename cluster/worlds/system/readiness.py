@@ -13,8 +13,6 @@ from cluster.worlds.process.node import log_tail
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.node import NodeSlot
 
-__all__ = ["await_first_start", "await_ready", "let_serve", "not_ready", "require_foreground"]
-
 SERVE_S = 0.5
 """How long a node that was crashed during its recovery serves before the next fault."""
 SERVE_TIMEOUT_NS = 10_000_000_000

@@ -16,8 +16,6 @@ from contextlib import suppress
 from cluster.systems.system import Node
 from cluster.worlds.host.programs import LocalRunner
 
-__all__ = ["ReplyCutter"]
-
 _READ_BYTES = 1 << 16
 
 

@@ -36,8 +36,6 @@ from cluster.worlds.system.node import NodeSlot, matches, started
 from cluster.worlds.system.programs import command_of, program_versions
 from cluster.worlds.world import DiskCrash, DiskFault, FileDamage, Limits, LinkFault
 
-__all__ = ["SystemWorld", "abilities"]
-
 RESTART_DELAY_S = 0.5
 """How long a node that ended by itself stays down."""
 IN_ORDER_WAIT_S = 3.0

@@ -26,8 +26,6 @@ from harness.scenario import FaultEntry, InOrder, OnEvent, Scenario
 from nemesis.crash_replay import STRIKE_WAIT_NS
 from workloads.exact import ExactStep
 
-__all__ = ["leader_in", "scenario_by_events"]
-
 ARMING_S = 0.2
 """Seconds from the beginning of a fault until its crash point is armed, or its link cut, in a world
 of real processes.

@@ -26,14 +26,6 @@ from harness.run_result import Summary
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder, Store, open_run
 
-__all__ = [
-    "FailureToReproduce",
-    "NothingToReproduce",
-    "failure_for_world",
-    "reproduce_failure",
-    "search_reproduction",
-]
-
 
 class NothingToReproduce(UserMistake):
     """The run has no failure to look for in another world."""

@@ -14,8 +14,6 @@ from cluster.trace import Event, Halted, HitPoint, Installed, RoleChanged, Snaps
 from commands.campaign.shrink.recorded_schedule import nemesis_invocations
 from harness.history.operation import NEMESIS, Operation
 
-__all__ = ["main_events", "similarity_of"]
-
 _PREPARED = "transfer"
 """The fault with which a converted run begins; the original run does not have it."""
 

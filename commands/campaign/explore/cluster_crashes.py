@@ -38,15 +38,6 @@ from nemesis.disk_crash import REJOIN
 from nemesis.episodes.crash_points import file_kind
 from nemesis.ready import until_ready
 
-__all__ = [
-    "ClusterCrash",
-    "cluster_crashes",
-    "crashes_in",
-    "explore_cluster",
-    "suspect",
-    "verdict_of",
-]
-
 RATE_HZ = 50.0
 """Operations per second of all clients together: at the end every element is read from every node."""
 RECORDED_S = 2.0

@@ -29,8 +29,6 @@ from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate, simulate_plan
 from harness.scenario import At, FaultEntry, Scenario
 
-__all__ = ["Schedules", "Step", "explore_crashes", "small_scope"]
-
 NODES = 3
 ACTIONS = ("kill", "power")
 RESTART_EVERY_S = 0.2

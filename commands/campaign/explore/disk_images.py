@@ -39,8 +39,6 @@ from harness.checkers.durability.disk_images import (
 from harness.run_keys import KEK
 from harness.scenario import Scenario
 
-__all__ = ["POINTS", "DiskCapture", "ImageCoverage", "explore_images"]
-
 POINTS = tuple(point for point in CATALOGUE if point not in FAILURE_POINTS)
 """Crash points; those that stand for a failing disk are left out."""
 

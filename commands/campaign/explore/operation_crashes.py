@@ -34,15 +34,6 @@ from commands.campaign.run.shared_plan import node_names
 from harness.checkers.checker import Valid
 from harness.errors import UserMistake
 
-__all__ = [
-    "CrashFinding",
-    "OperationCrashes",
-    "crashes_of",
-    "explore_system",
-    "last_error",
-    "start_failure",
-]
-
 KINDS = ("write", "fsync", "rename")
 """Operations at which a node is killed."""
 WRITES = 10

@@ -31,8 +31,6 @@ from cluster.trace import (
 from harness.checkers.durability.disk_images import AcknowledgedState
 from harness.checkers.registry.reference_model import RowKey
 
-__all__ = ["Promises"]
-
 _PROMISING = (AppendReply, HeartbeatReply, SnapshotReply, VoteReply, VoteRequest)
 _ROW_WRITTEN = ("insert", "advance")
 

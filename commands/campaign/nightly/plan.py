@@ -37,8 +37,6 @@ from harness.records.night_plan import Expected, NightPlan, Step
 from harness.scenario import Known, Scenario, check_names, load_scenario
 from harness.toml_reader import NotToml, parse_toml
 
-__all__ = ["Entry", "PlanContext", "load_plan"]
-
 ENTRIES_MAX = 1_000
 _SECONDS = {"s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
 _CHANGES = tuple(name for name in Scenario.__struct_fields__ if name not in ("workload", "world"))

@@ -17,8 +17,6 @@ import msgspec
 from harness.records.night_folder import NightFolder, nights_of
 from harness.store import NotARunFolder, RunFolder, open_run
 
-__all__ = ["Pruned", "prune"]
-
 _START = "%Y%m%dT%H%M%SZ"
 
 

@@ -12,8 +12,6 @@ import msgspec
 from commands.campaign.search.parallel_runs import RunBrief
 from harness.records.night_folder import whole_lines
 
-__all__ = ["search_progress"]
-
 
 class _FinishedSeed(msgspec.Struct, frozen=True):
     brief: RunBrief

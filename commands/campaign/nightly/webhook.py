@@ -18,8 +18,6 @@ from urllib.parse import quote, unquote_to_bytes, urlsplit
 
 import msgspec
 
-__all__ = ["post_summary"]
-
 TIMEOUT_S = 10.0
 
 _DISCORD = re.compile(r"/api(/v\d+)?/webhooks/\d+/[^/]+(/slack)?/?")

@@ -16,8 +16,6 @@ from cluster.worlds.host.power_disk.power_disk import remove_stale, unmount_stal
 from cluster.worlds.host.repair_journal import changes_directory, repair
 from cluster.worlds.local.cleanup import end_leftovers, lists_directory
 
-__all__ = ["clean_up_killed_runs"]
-
 
 def clean_up_killed_runs(*, containers: bool) -> list[str]:
     """Remove all leftovers, with `containers` also Docker's, and return one line for each.

@@ -34,8 +34,6 @@ from harness.checkers.raft.committed_log import GroupLog, committed_logs, kv_req
 from harness.run_keys import revealed
 from harness.run_result import CheckerResult
 
-__all__ = ["ROWS_MAX", "with_differing_rows"]
-
 ROWS_MAX: Final = 20
 """Rows that a finding shows; ``rows_differing`` counts all."""
 

@@ -16,15 +16,6 @@ from commands.campaign.run.plan import ALWAYS, EXACT, make_plan
 from harness.run_result import RunResult
 from harness.scenario import Scenario
 
-__all__ = [
-    "EARNING",
-    "GUARANTEES",
-    "needed_replays",
-    "not_exercised",
-    "standing_alone",
-    "with_gaps",
-]
-
 _WORKLOAD: Final = "registry"
 
 GUARANTEES: Final = {

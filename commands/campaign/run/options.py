@@ -15,8 +15,6 @@ from harness.errors import allowed_names
 from harness.scenario import NODES_MAX, SECONDS_MAX, Percent, ScenarioError
 from workloads.exact import ExactStep
 
-__all__ = ["CLUSTER_OPTIONS", "check_options"]
-
 COUNT_MAX = 2**31 - 1
 MILLISECONDS_MAX = 3_600_000
 

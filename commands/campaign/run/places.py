@@ -38,19 +38,6 @@ from commands.campaign.systems.images import files_of, image_source
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 
-__all__ = [
-    "PLACES",
-    "PORT_MAX",
-    "Needs",
-    "Say",
-    "ignore",
-    "make_hosts",
-    "make_world",
-    "prepare_place",
-    "prepared_image",
-    "reach_from_environment",
-]
-
 PORT_MAX = 65535
 
 Say = Callable[[str], None]

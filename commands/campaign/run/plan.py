@@ -50,8 +50,6 @@ from nemesis.trigger_validation import points_to_watch
 from workloads.catalogue import WORKLOADS
 from workloads.exact import continued, exact_load
 
-__all__ = ["CLOSING", "EXACT", "MODES", "Plan", "make_plan"]
-
 _MS = 1_000_000
 MODES = ("data", "data", "data", "every", "snapshot")
 """Replay modes, repeated by how often they are drawn; `data` is the default of a node."""

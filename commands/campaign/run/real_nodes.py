@@ -20,8 +20,6 @@ from harness.runner.interpreter import run as interpret
 from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
 
-__all__ = ["execute"]
-
 
 def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = None) -> Finished:
     """Run `scenario` on real nodes whose files are in `folder`; the history is written during the

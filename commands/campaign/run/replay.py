@@ -19,8 +19,6 @@ from harness.records.failure_cause import Cause, main_cause
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import NotARunFolder, RunFolder
 
-__all__ = ["CannotReplay", "failure_of", "recorded_plan", "replay"]
-
 
 class CannotReplay(UserMistake):
     """The run was not simulated, so it cannot be replayed byte for byte."""

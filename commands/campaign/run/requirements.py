@@ -19,8 +19,6 @@ from harness.scenario import Scenario
 from workloads.catalogue import WORKLOADS
 from workloads.listed_values import check_listed_values
 
-__all__ = ["UnsupportedByWorld", "check_requirements"]
-
 
 class UnsupportedByWorld(UserMistake):
     """The scenario needs something that its world does not support."""

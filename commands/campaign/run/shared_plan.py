@@ -36,18 +36,6 @@ from nemesis.package import Composed, Package, compose
 from nemesis.process import ProcessNemesis
 from nemesis.trigger_validation import check_trigger
 
-__all__ = [
-    "WARM_UP_NS",
-    "Planned",
-    "exact_package",
-    "expand_groups",
-    "make_test",
-    "node_names",
-    "possible_nemeses",
-    "random_packages",
-    "with_ending",
-]
-
 WARM_UP_NS = SECOND_NS // 2
 """When faults begin. Before a leader is elected all faults have the same effect."""
 

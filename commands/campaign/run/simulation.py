@@ -25,8 +25,6 @@ from harness.history.operation import Operation
 from harness.runner.interpreter import run as interpret
 from harness.scenario import Scenario
 
-__all__ = ["simulate", "simulate_plan"]
-
 
 class _Online:
     """Returns the verdict of the Raft invariants, which were checked after every event of the

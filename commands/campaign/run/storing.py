@@ -14,8 +14,6 @@ from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import RunFolder
 
-__all__ = ["command_of", "store_finished"]
-
 
 def command_of(
     scenario: Scenario,

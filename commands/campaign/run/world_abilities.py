@@ -12,8 +12,6 @@ from typing import Any
 from commands.campaign.run.shared_plan import expand_groups, possible_nemeses
 from harness.scenario import Scenario
 
-__all__ = ["CAPABILITIES", "ON_THIS_MACHINE", "named_nemeses", "supported_faults"]
-
 _PROCESSES = frozenset(
     {"kill", "power", "pause", "cut", "crash-points", "inspect", "disk-dump", "membership"}
 )

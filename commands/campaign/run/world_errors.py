@@ -8,8 +8,6 @@ from contextlib import contextmanager
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from harness.errors import RunFailed, UserMistake
 
-__all__ = ["world_errors"]
-
 
 @contextmanager
 def world_errors(prefix: str = "") -> Iterator[None]:

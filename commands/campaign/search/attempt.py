@@ -11,8 +11,6 @@ from commands.campaign.run.outcome import Finished
 from commands.campaign.subjects.catalogue import subject_of
 from harness.scenario import Scenario
 
-__all__ = ["Attempt", "How", "finish"]
-
 How = Literal["fresh", "again", "altered"]
 """How a search chose an attempt."""
 

@@ -29,8 +29,6 @@ from commands.campaign.search.worker_process import Workers, worker_pool
 from harness.errors import RunFailed
 from harness.scenario import Scenario
 
-__all__ = ["BugScore", "Score", "scenario_of", "score", "search_blind", "search_bug"]
-
 BLIND_SEEDS = 200
 """How many seeds of the default search may look for a bug."""
 

@@ -27,8 +27,6 @@ from commands.campaign.extras import require
 from harness.code_version import environment
 from harness.errors import RunFailed, UserMistake
 
-__all__ = ["LOCAL", "DaskPool", "dask_pool"]
-
 LOCAL: Final = "local"
 """The name of a scheduler that is started here, with workers of its own."""
 

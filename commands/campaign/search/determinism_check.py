@@ -27,8 +27,6 @@ from commands.campaign.subjects.catalogue import subject_of
 from harness.errors import RunFailed
 from harness.history.operation import Operation
 
-__all__ = ["NotDeterministic", "check_determinism", "first_difference", "is_checked", "watched"]
-
 WATCHED_MAX: Final = 3
 """How often a run is watched: the first ones may by chance equal the run that it is compared with."""
 

@@ -41,20 +41,6 @@ from harness.records.cause_groups import CAUSES_KEPT_MAX, Group, grouped
 from harness.records.coverage import Cell
 from harness.scenario import Scenario
 
-__all__ = [
-    "MIXED",
-    "NOTHING_YET",
-    "PLAIN",
-    "Search",
-    "SearchMode",
-    "SearchState",
-    "fact_total",
-    "fresh_attempt",
-    "search",
-    "sum_facts",
-    "verdict_of",
-]
-
 SELF_CHECK_SHARE = 0.01
 """Fraction of the runs that are carried out twice."""
 FIRST_RUN_S = 30.0

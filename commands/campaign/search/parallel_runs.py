@@ -26,15 +26,6 @@ from harness.errors import RunFailed
 from harness.records.cause_groups import cause_of
 from harness.records.coverage import Cell, cells_of
 
-__all__ = [
-    "AttemptResult",
-    "OutOfTime",
-    "RunBrief",
-    "SeedRunner",
-    "WorkerDied",
-    "run_attempts",
-]
-
 
 class WorkerDied(RunFailed):
     """A worker process died; the message names the seed that it ran."""

@@ -24,8 +24,6 @@ from nemesis.episodes.schedule import EPISODES
 from nemesis.episodes.steps import EPISODE
 from workloads.catalogue import WORKLOADS
 
-__all__ = ["KEY_PROFILES", "PROFILES", "VERSION_PROFILES", "draw_profile"]
-
 Changes = dict[str, Any]
 """Fields of a scenario; `options` are added to its own."""
 

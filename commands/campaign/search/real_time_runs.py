@@ -28,8 +28,6 @@ from harness.run_result import Summary
 from harness.scenario import PROFILE, Scenario
 from harness.store import RunFolder, Store
 
-__all__ = ["RealTimeRuns", "carry_out", "fitted", "newest_passed"]
-
 BESIDES_LOAD_S: Final = 6.0
 """How much longer than its load a run takes, until that was measured."""
 LOAD_MIN_S: Final = 3.0

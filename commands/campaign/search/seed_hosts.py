@@ -31,8 +31,6 @@ from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import RunFolder, Store
 
-__all__ = ["SeedHosts", "idle_share", "seed_hosts"]
-
 LOOK_S: Final = 0.25
 JOBS_FOR_EACH_CORE: Final = 3
 IDLE_MIN: Final = 0.3

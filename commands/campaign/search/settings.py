@@ -15,8 +15,6 @@ from cluster.worlds.tape import Stream
 from commands.campaign.run.options import CLUSTER_OPTIONS
 from workloads.catalogue import WorkloadEntry
 
-__all__ = ["draw_fields", "draw_options", "pick"]
-
 Item = TypeVar("Item")
 
 _LINKS: Final = ("loss_percent", "delay_min_ms", "delay_max_ms")

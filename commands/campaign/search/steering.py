@@ -32,8 +32,6 @@ from commands.campaign.search.attempt import Attempt, How
 from harness.records.coverage import Cell
 from harness.scenario import Scenario
 
-__all__ = ["ARCHIVE_MAX", "LAG", "PLAN_STREAMS", "Steering", "altered"]
-
 LAG: Final = 16
 """How many attempts may be in progress before the result of the first is recorded."""
 ARCHIVE_MAX: Final = 1000

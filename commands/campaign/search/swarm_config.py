@@ -19,8 +19,6 @@ from cluster.worlds.tape import Stream
 from commands.campaign.run.world_abilities import named_nemeses
 from harness.scenario import PROFILE, SURVIVABLE, Scenario
 
-__all__ = ["draw_configuration"]
-
 _FIELDS: Final[dict[str, tuple[Any, ...]]] = {
     "nodes": (3, 3, 5, 5, 5),
     "concurrency": (2, 5, 10),

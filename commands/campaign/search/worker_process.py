@@ -13,8 +13,6 @@ from typing import Protocol, TypeVar
 
 from commands.campaign.extensions import registered_files, reload
 
-__all__ = ["Workers", "end_with_parent", "initialise_worker", "worker_pool"]
-
 Returned = TypeVar("Returned")
 
 

@@ -20,8 +20,6 @@ from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenari
 from harness.errors import RunStuck, UserMistake
 from harness.records.shrunk import ClosestPassingRun
 
-__all__ = ["find_closest_passing_run"]
-
 SIBLINGS_MAX = 48
 COMMON_SHOWN, AFTER_SHOWN = 6, 12
 """Number of events kept from before the first difference, and from each run after it."""

@@ -15,8 +15,6 @@ from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenari
 from commands.campaign.shrink.trials import fails_alike, verdict_without_bug
 from harness.records.failure_cause import Cause
 
-__all__ = ["closed"]
-
 LENGTHS = (0, 8, 64)
 """Numbers of closing operations that are tried."""
 

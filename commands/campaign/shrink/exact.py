@@ -29,8 +29,6 @@ from harness.records.shrunk import Shrunk
 from harness.scenario import Known, load_scenario
 from harness.store import RunFolder
 
-__all__ = ["REPLAYS", "CannotShrink", "describe_shrunk", "shrink"]
-
 REPLAYS = 100
 """How often the result is run again, if the budget allows."""
 

@@ -15,8 +15,6 @@ import msgspec
 from harness.code_version import environment
 from harness.scenario import Scenario
 
-__all__ = ["KnownResults", "code_version"]
-
 _LINE = 35
 """Length of a line: 32 characters of digest, a space, 0 or 1, a newline."""
 

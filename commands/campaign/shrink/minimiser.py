@@ -14,8 +14,6 @@ from typing import Protocol
 from commands.campaign.shrink.passes import LAST, PASSES, Pass, Sweep, with_seeds
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule
 
-__all__ = ["SEEDS", "TryCandidates", "minimise"]
-
 SEEDS = (1, 4, 16)
 """Number of seeds for each candidate, round by round."""
 

@@ -21,8 +21,6 @@ from harness.scenario import At, FaultEntry
 from nemesis.episodes.steps import with_fewer_steps
 from workloads.exact import ExactStep
 
-__all__ = ["LAST", "PASSES", "Pass", "Sweep", "singles_left_out", "with_seeds"]
-
 Pass = Callable[[RecordedSchedule], Iterator[RecordedSchedule]]
 One = TypeVar("One")
 

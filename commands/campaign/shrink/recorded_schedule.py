@@ -19,14 +19,6 @@ from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
 from nemesis.catalogue import OPERATIONS
 from workloads.exact import ExactStep, toml_value
 
-__all__ = [
-    "RecordedSchedule",
-    "healing_position",
-    "nemesis_invocations",
-    "scenario_of",
-    "schedule_of",
-]
-
 _MS = 1_000_000
 _AFTER_LAST_S = 1.0
 """Seconds between the last step and the end of the load, so that the last operations and faults

@@ -15,8 +15,6 @@ from harness.records.shrunk import Shrunk, ShrunkFiles
 from harness.scenario import dump_scenario
 from harness.store import RunFolder, write_atomically
 
-__all__ = ["ShrunkFolder", "summary_of"]
-
 _TEST = '''"""The smallest run that fails with {words!r}, written by ``reprise shrink``.
 
 It fails until the failure is fixed. Run it with ``./reprise test {name}``, or with pytest where Reprise is installed.

@@ -29,8 +29,6 @@ from harness.records.failure_cause import fails_for
 from harness.records.shrunk import Shrunk
 from harness.scenario import Scenario, dump_scenario
 
-__all__ = ["shrink_simulated"]
-
 FIRST_SEEDS = 8
 """With so many seeds the written faults are tried; if none fails, the run keeps its random faults."""
 SEEDS = (1, 3)

@@ -14,8 +14,6 @@ import msgspec
 from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
 from nemesis.episodes.steps import with_fewer_steps
 
-__all__ = ["smaller_scenarios"]
-
 LEAD_S = 1.0
 """Load before the first fault, so that there is something to lose."""
 TAIL_S = 1.0

@@ -25,8 +25,6 @@ from harness.errors import UserMistake
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
 
-__all__ = ["PROOF", "describe_shrunk", "fails_reliably", "is_proved", "shrink_system"]
-
 IN_A_ROW = 3
 """Failures without a miss that a smaller scenario needs; two more for a miss. A scenario that fails in half
 of its runs passes this once in six times, one that fails in 95 % nine times in ten.

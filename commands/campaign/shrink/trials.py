@@ -24,8 +24,6 @@ from harness.errors import RunFailed, RunStuck, UserMistake
 from harness.records.failure_cause import Cause, fails_for
 from harness.scenario import Scenario
 
-__all__ = ["OutOfTime", "Trials", "fails_alike", "needs_bug", "verdict_without_bug"]
-
 POOL_PAYS_S = 0.02
 """A shorter run costs less than handing it to another process."""
 

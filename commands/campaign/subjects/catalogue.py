@@ -17,8 +17,6 @@ from harness.scenario import REFERENCE, Scenario
 from harness.store import RunFolder
 from harness.toml_reader import read_toml
 
-__all__ = ["scenario_from_file", "subject_of", "subject_of_run"]
-
 
 def subject_of(system: str | None, sizes: Mapping[str, Mapping[str, Any]] = USUAL) -> Subject:
     """Return the subject for the key ``system`` of a scenario, None if it has none. Nothing is loaded yet.

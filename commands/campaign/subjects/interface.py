@@ -22,8 +22,6 @@ from harness.errors import UserMistake
 from harness.scenario import Known, Scenario
 from harness.store import RunFolder
 
-__all__ = ["Conclusion", "Job", "Subject"]
-
 
 class _Progress(Protocol):
     def at(self, done: int, note: str = "") -> None: ...

@@ -30,8 +30,6 @@ from harness.scenario import Scenario
 from harness.store import RunFolder, open_run
 from workloads.catalogue import WORKLOADS
 
-__all__ = ["MAIN_WORKLOAD", "MANY_SEEDS", "SHRINK_BUDGET_S", "USUAL", "ReferenceCluster"]
-
 USUAL: Final[dict[str, dict[str, Any]]] = {
     "sim": {"nodes": 5, "concurrency": 5, "rate": 20.0, "time_limit_s": 6.0},
     "local": {"nodes": 3, "concurrency": 5, "rate": 20.0, "time_limit_s": 12.0},

@@ -47,8 +47,6 @@ from harness.scenario import Scenario, load_scenario
 from harness.store import RunFolder, folder_name, open_run
 from workloads.on_systems import ON_SYSTEMS
 
-__all__ = ["SystemUnderTest"]
-
 RATE_HZ: Final = 200.0
 SIMULATED_RATE_HZ: Final = 50.0
 """A simulation costs processor time for each operation, and none for waiting."""

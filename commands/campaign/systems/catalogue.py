@@ -28,15 +28,6 @@ from harness.text_files import read_bytes
 from harness.toml_reader import BYTES_MAX, read_toml, read_toml_text
 from harness.user_files import load_module, missing_file, words_of
 
-__all__ = [
-    "absolute_paths",
-    "changed_options",
-    "full_name",
-    "is_file",
-    "load_system",
-    "system_names",
-]
-
 _KEY_MAX = 60
 _MESSAGE_MAX = 300
 _SUFFIXES = (".py", ".toml", ".yml", ".yaml")

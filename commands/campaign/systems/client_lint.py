@@ -27,16 +27,6 @@ from cluster.worlds.system.reply_cutter import ReplyCutter
 from cluster.worlds.system.world import SystemWorld
 from harness.user_files import mistake_in_file, words_of
 
-__all__ = [
-    "METHODS",
-    "ClientFails",
-    "Lost",
-    "MethodLint",
-    "lint_client",
-    "lint_system",
-    "problem_of",
-]
-
 REPLIES_MAX = 30
 """More replies of one operation are not lost."""
 _SETTLE_S = 0.05

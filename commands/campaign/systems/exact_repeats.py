@@ -20,8 +20,6 @@ from harness.errors import RunFailed, UserMistake, allowed_names
 from harness.scenario import Scenario, load_scenario
 from harness.store import RunFolder
 
-__all__ = ["look_into", "replay_exactly", "shrink_exactly"]
-
 
 def replay_exactly(job: Job, times: int) -> Conclusion:
     """Replay the run up to so many `times`, until it differs."""

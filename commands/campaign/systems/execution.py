@@ -37,17 +37,6 @@ from harness.user_files import missing_file
 from workloads.catalogue import WORKLOADS
 from workloads.on_systems import ON_SYSTEMS, variant_for
 
-__all__ = [
-    "check_system",
-    "client_class",
-    "execute_system",
-    "found_system",
-    "judge_system",
-    "name_rule",
-    "store_scenario",
-    "unknown_placeholders",
-]
-
 _FILES_OF_A_RUN = ("scenario.toml", "results.json", "nodes", "hosts")
 
 

@@ -28,8 +28,6 @@ from nemesis.fault_arguments import check_word
 from nemesis.package import Package
 from nemesis.upgrade import UpgradeNemesis
 
-__all__ = ["INTERVALS_S", "SystemFaults", "check_faults", "system_faults"]
-
 INTERVALS_S = {"kill": 2.0, "power": 2.0, "pause": 2.0, "partition": 2.0, "upgrade": 1.0}
 """The pace of the default faults (`System.faults`): the mean seconds between two faults of each nemesis.
 Other nemeses keep their own pace; the option ``interval_s`` sets one for all.

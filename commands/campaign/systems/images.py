@@ -10,8 +10,6 @@ from cluster.worlds.docker.system_image import ImageSource
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 
-__all__ = ["IMAGE_OPTIONS", "files_of", "image_source"]
-
 IMAGE_OPTIONS = ("image", "dockerfile")
 """The options that replace the system's attributes of these names."""
 

@@ -18,8 +18,6 @@ from harness.scenario import ALL_NEMESES, NO_NEMESIS, PROFILE, SURVIVABLE, Scena
 from nemesis.episodes.schedule import EPISODES
 from nemesis.timed import TIMED
 
-__all__ = ["CLUSTER_ROUND", "SINGLE_ROUND", "draw_kind"]
-
 Item = TypeVar("Item")
 
 CLUSTER_ROUND: Final = (

@@ -23,8 +23,6 @@ from harness.runner.interpreter import run as interpret
 from harness.scenario import Scenario
 from harness.store import RunFolder
 
-__all__ = ["Beside", "Observed", "observe"]
-
 Beside = Callable[[SystemWorld], Coroutine[Any, Any, None]]
 
 

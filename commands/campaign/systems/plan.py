@@ -29,8 +29,6 @@ from nemesis.ready import AWAIT_SERVICE, ReadyNemesis
 from workloads.catalogue import WORKLOADS
 from workloads.on_systems import Clients, OnSystem, on_system, variant_for
 
-__all__ = ["SystemPlan", "plan_system", "system_with_options"]
-
 PROMISE = "promise"
 """The option that checks something else than what the system promises."""
 

@@ -22,8 +22,6 @@ from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
 from nemesis.catalogue import ARGUMENTS, OPERATIONS
 from nemesis.ready import AWAIT_SERVICE
 
-__all__ = ["written_down"]
-
 _ROLES = ("leader", "follower")
 """Targets that are found again in each run if its leader is known; all others are the nodes that were hit."""
 

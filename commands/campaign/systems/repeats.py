@@ -28,16 +28,6 @@ from harness.records.failure_cause import Cause, fails_for
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
 
-__all__ = [
-    "TIMES",
-    "Failure",
-    "Repeater",
-    "Trial",
-    "describe_repeats",
-    "recorded_failure",
-    "repeat_failure",
-]
-
 TIMES = 10
 """How often a run is repeated, unless the user says otherwise."""
 

@@ -33,8 +33,6 @@ from harness.scenario import Scenario
 from harness.store import RunFolder
 from harness.user_files import mistake_in_file
 
-__all__ = ["Task"]
-
 
 class Task(msgspec.Struct, frozen=True, kw_only=True):
     """A run, and what the runner needs of the process that wants it."""

@@ -40,8 +40,6 @@ from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
 from workloads.on_systems import ON_SYSTEMS
 
-__all__ = ["client_methods", "first_difference", "run_simulator", "simulate_system"]
-
 Recorded = Mapping[str, Sequence[int]] | None
 
 

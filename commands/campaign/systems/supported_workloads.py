@@ -18,8 +18,6 @@ from harness.errors import UserMistake
 from harness.scenario import Scenario
 from workloads.on_systems import ON_SYSTEMS, variant_for
 
-__all__ = ["supported_workloads"]
-
 
 def supported_workloads(scenario: Scenario, prepare: Callable[[Scenario], None]) -> list[str]:
     """Return the workloads for the system of `scenario`. Raises UserMistake if there is none.

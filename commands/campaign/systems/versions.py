@@ -11,8 +11,6 @@ from cluster.worlds.system.programs import which
 from harness.errors import UserMistake, allowed_names
 from harness.scenario import Scenario
 
-__all__ = ["FIRST_VERSIONS", "VERSIONS", "first_versions", "running_versions", "set_versions"]
-
 VERSIONS = "versions"
 """The option with other versions than those of the system: ``old=PROGRAM,new=PROGRAM`` or a table."""
 

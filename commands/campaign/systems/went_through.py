@@ -7,8 +7,6 @@ from typing import Any
 
 from cluster.systems.system import System
 
-__all__ = ["went_through"]
-
 
 def went_through(
     facts: Mapping[str, Any], system: type[System], nodes: int

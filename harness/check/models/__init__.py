@@ -6,8 +6,6 @@ record to the file of its family; a new family is also named below. `harness.che
 has the functions that make records.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from harness.check.models import (

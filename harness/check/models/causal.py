@@ -1,7 +1,5 @@
 """Causal consistency and session guarantees, which relate operations on all keys."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from harness.check.models.record import across_keys

@@ -1,7 +1,5 @@
 """Counters: linearizable, or with every read within its bounds."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.check.models.record import each_key, linearizable_model

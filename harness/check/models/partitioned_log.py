@@ -1,7 +1,5 @@
 """Partitioned logs like Kafka's."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.check.models.record import each_key

@@ -1,7 +1,5 @@
 """Queues and stacks: linearizable, or without lost and invented elements."""
 
-from __future__ import annotations
-
 from harness.check.models.record import each_key, linearizable_model
 from harness.check.operations import INSERT, LIST, REMOVE, WHOLE, OperationSpec
 from harness.checkers.objects.total_queue import TotalQueue

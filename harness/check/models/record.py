@@ -22,7 +22,6 @@ if TYPE_CHECKING:
     from harness.check.request import Question
     from harness.history.columns import Columns
 
-__all__ = ["STEPS_PER_S", "Judge", "across_keys", "each_key", "linearizable_model"]
 
 STEPS_PER_S: Final = 1_200_000
 """Steps that the compiled searches try in a second; converts a budget of time."""

@@ -1,7 +1,5 @@
 """Linearizable registers, one at a time or several in a transaction."""
 
-from __future__ import annotations
-
 from harness.check.models.record import linearizable_model
 from harness.check.operations import CAS, READ, TRANSACTION, WHOLE, WRITE, OperationSpec
 

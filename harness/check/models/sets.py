@@ -1,7 +1,5 @@
 """Sets that only grow: linearizable, or without lost elements."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from harness.check.models.record import each_key, linearizable_model

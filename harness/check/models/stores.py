@@ -1,7 +1,5 @@
 """Linearizable key-value stores and lists, to which values are appended."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from harness.check.models.record import linearizable_model

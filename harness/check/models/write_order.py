@@ -1,7 +1,5 @@
 """Writes that every reader must see in one order."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.check.models.record import each_key

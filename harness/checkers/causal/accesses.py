@@ -7,8 +7,6 @@ and failed operations are ignored.
 The initial value is None, or a value that no write produced and a ``read-init`` returned.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 
@@ -16,8 +14,6 @@ import msgspec
 
 from harness.history.paired import Paired, failed_words
 from harness.history.values import frozen
-
-__all__ = ["AMBIGUOUS", "INITIAL", "THIN_AIR", "WRITE", "Accesses", "accesses_of"]
 
 INITIAL, WRITE, THIN_AIR, AMBIGUOUS = -1, -2, -3, -4
 """Used in `saw`: the initial value; a write itself; a value never written; one written twice."""

@@ -22,8 +22,6 @@ import numpy.typing as npt
 
 from harness.checkers.causal.accesses import INITIAL, WRITE, Accesses
 
-__all__ = ["Clocks", "NewerWrites"]
-
 Integers = npt.NDArray[np.int64]
 Rows = npt.NDArray[np.uint16 | np.uint32]
 

@@ -9,8 +9,6 @@ unknown which write a read saw; such reads are ignored, and without a violation 
 unknown.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from itertools import pairwise
 from typing import Any, Literal
@@ -21,8 +19,6 @@ from harness.checkers.causal.patterns import Pattern, causal_consistency_pattern
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding
 from harness.history.paired import paired, shown
-
-__all__ = ["CausalConsistency", "Level"]
 
 Level = Literal["consistency", "convergence", "memory"]
 

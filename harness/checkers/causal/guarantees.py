@@ -38,8 +38,6 @@ from harness.checkers.evidence import EVIDENCE_MAX, finding
 from harness.checkers.objects.acyclic import topological_order
 from harness.history.paired import paired, shown
 
-__all__ = ["GUARANTEES", "Guarantee", "SessionGuarantees"]
-
 Guarantee = Literal[
     "read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"
 ]

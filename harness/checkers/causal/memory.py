@@ -15,8 +15,6 @@ so n accesses in k sessions take n k² steps; weaker consistency models take n k
 number of accesses processed is limited, and the remaining sessions are reported as not checked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec
@@ -26,8 +24,6 @@ from harness.checkers.causal.accesses import INITIAL, Accesses
 from harness.checkers.causal.clocks import Clocks
 from harness.checkers.causal.patterns import Pattern, causal_edges, causal_order
 from harness.checkers.objects.acyclic import topological_order
-
-__all__ = ["PASSED_MAX", "check_causal_memory"]
 
 PASSED_MAX = 15_000_000
 """Default limit on accesses processed by all rounds: 30 to 60 seconds."""

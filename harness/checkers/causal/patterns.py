@@ -18,8 +18,6 @@ For each session and register only the last write in the past of a read matters 
 the time is proportional to accesses times sessions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec
@@ -28,14 +26,6 @@ import numpy as np
 from harness.checkers.causal.accesses import INITIAL, THIN_AIR, WRITE, Accesses
 from harness.checkers.causal.clocks import Clocks, NewerWrites
 from harness.checkers.objects.acyclic import Ordered, topological_order
-
-__all__ = [
-    "Pattern",
-    "causal_consistency_patterns",
-    "causal_edges",
-    "causal_order",
-    "conflict_cycle",
-]
 
 
 class Pattern(msgspec.Struct, frozen=True):

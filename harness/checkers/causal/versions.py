@@ -13,8 +13,6 @@ A version that two writes created is *duplicated*. A write that did not end ok r
 and is ignored.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 
@@ -22,8 +20,6 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import concluded, finding
 from harness.history.paired import Paired, paired, shown
 from harness.history.values import frozen
-
-__all__ = ["SessionVersions"]
 
 _RULES = {
     ("read", "write"): ("read-your-writes", "read version {1} after the session wrote {0}"),

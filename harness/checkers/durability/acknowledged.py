@@ -16,8 +16,6 @@ that applied entries are in the store.
 those for which a ledger shows the sync that made them durable.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -43,8 +41,6 @@ from harness.checkers.raft.memberships import Members, members_at
 from harness.checkers.raft.replica_state import corrupt_replicas, is_file_damage
 from harness.checkers.registry.reference_model import RowKey, reference_registries
 from harness.history.operation import Operation
-
-__all__ = ["Durability", "Logged", "logged_register"]
 
 _LOG_OP = {"write": "put", "cas": "cas"}
 """f of a register operation -> op of its request."""

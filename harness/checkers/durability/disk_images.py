@@ -28,8 +28,6 @@ from harness.checkers.evidence import finding
 from harness.checkers.registry.key_model import KeyVersion
 from harness.checkers.registry.reference_model import RowKey, Version, reference_registries
 
-__all__ = ["AcknowledgedState", "CheckedImage", "ImageChecker", "StartResult"]
-
 SAME_AFTERWARDS = ("term", "applied", "last_index", "snapshot_index", "state_hash", "rows")
 """Fields of the node state that must not depend on the number of recoveries."""
 

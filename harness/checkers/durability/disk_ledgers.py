@@ -8,8 +8,6 @@ the disk is compared byte for byte with what the ledger predicts; a difference i
 disk, hence of the harness, and no finding against a node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 
@@ -18,8 +16,6 @@ import msgspec
 from cluster.ledger import LedgerPart, LedgerRecord
 from harness.checkers.durability.expected_image import LedgerImage, compare
 from harness.checkers.evidence import finding
-
-__all__ = ["PROMISES", "LedgerChecker", "SyncRecord"]
 
 PROMISES: dict[str, tuple[str, str]] = {
     "reg.after_set": ("D1", "store"),

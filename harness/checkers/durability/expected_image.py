@@ -14,14 +14,10 @@ sync. The rules:
 without a sync, a random part of it survived, or a name moved between directories.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Callable, Iterator
 
 from cluster.ledger import LedgerRecord
-
-__all__ = ["LedgerImage", "compare"]
 
 
 class _File:

@@ -15,8 +15,6 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-__all__ = ["ANYONE", "INFINITY", "NIL", "Calls", "Column", "Flags", "Kind", "MonitorResult"]
-
 Column = npt.NDArray[np.int64]
 Flags = npt.NDArray[np.bool_]
 

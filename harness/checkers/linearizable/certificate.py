@@ -4,8 +4,6 @@ An order comes from the monitor or search that checked the key, and `verify` can
 monitors of queues and stacks produce no order, so a search does it for them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec
@@ -19,8 +17,6 @@ from harness.checkers.linearizable.search import Budget
 from harness.checkers.linearizable.search_driver import search_each_key
 from harness.checkers.linearizable.stack import judge_stack
 from harness.checkers.linearizable.zones import judge_zones, order_by_zones
-
-__all__ = ["MONITORS", "Monitor", "monitor_for", "order_of"]
 
 
 class Monitor(msgspec.Struct, frozen=True):

@@ -31,23 +31,6 @@ from typing import Any, TypeVar, cast
 
 from harness.checkers.linearizable.calls import Column
 
-__all__ = [
-    "COMPILED",
-    "PLAIN_ROWS_MAX",
-    "SOURCES",
-    "can_compile",
-    "column",
-    "compile_now",
-    "compiled",
-    "count_steps",
-    "delete_stale_cache",
-    "is_usable",
-    "kernel",
-    "on_compilation",
-    "plain_steps_max",
-    "provide_compiler",
-]
-
 Function = TypeVar("Function", bound=Callable[..., Any])
 
 SOURCES = (

@@ -36,8 +36,6 @@ from harness.checkers.linearizable.search_memory import (
     search_with_more_memory,
 )
 
-__all__ = ["Searched", "search_keys"]
-
 _FITTING_FIRST, _RETURNING_FIRST = INFINITY >> 1, 0
 """Added to the rank of a step that fits any state. A large value prefers steps that need the
 current state, zero prefers the step that returns first. Neither is best for every history, so

@@ -10,51 +10,10 @@ step). For the rules of compiled code see `compiled`.
 
 # ruff: noqa: PLR0917 - compiled functions know no keyword-only arguments
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizable.compiled import compiled
 from harness.checkers.linearizable.encoding import NOTHING, Steps
-
-__all__ = [
-    "BUSY",
-    "COMPARED",
-    "DEAD_AT",
-    "FIELDS",
-    "FORGETS",
-    "GONE",
-    "HIGH",
-    "LOW",
-    "NOW_PLACES",
-    "OPEN_COUNT",
-    "OPEN_MAX",
-    "SCORE",
-    "SERIAL",
-    "SLOTS_LEFT",
-    "STATE",
-    "TRAIL",
-    "TRAIL_LENGTH",
-    "TRIES",
-    "TRIES_MAX",
-    "USED",
-    "USED_MOST",
-    "WIDTH",
-    "WROTE",
-    "OpenSteps",
-    "SearchMemory",
-    "append_to_trail",
-    "close_first",
-    "copy_row",
-    "crashed_steps_used",
-    "forget_crashed_steps",
-    "insert_configuration",
-    "keep_best",
-    "open_step",
-    "take_matching_reads",
-    "use_crashed_step",
-    "work_done",
-]
 
 STATE, LOW, HIGH, WROTE, TRAIL, SCORE, USED = range(7)
 """Columns of a row; the words from `USED` on count crashed steps."""

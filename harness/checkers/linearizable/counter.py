@@ -13,8 +13,6 @@ If increments differ, `counter_increments` fills the gaps. Keys with an incremen
 supported.
 """
 
-from __future__ import annotations
-
 import heapq
 
 import msgspec
@@ -23,8 +21,6 @@ import numpy as np
 from harness.checkers.linearizable.calls import INFINITY, Calls, Column, Kind, MonitorResult
 from harness.checkers.linearizable.counter_increments import Add, GapFilling, fill_gaps
 from harness.checkers.linearizable.forced_order import inversions, no_keys
-
-__all__ = ["judge_counter", "order_counter"]
 
 
 class _KeyResult(msgspec.Struct):

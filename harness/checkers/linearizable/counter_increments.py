@@ -20,8 +20,6 @@ from typing import NamedTuple
 
 from harness.checkers.linearizable.calls import INFINITY
 
-__all__ = ["Add", "GapFilling", "fill_gaps"]
-
 _CONFIGURATIONS_MAX = 128
 _TRIES_MAX = 2048
 """Maximum number of configurations kept, and of combinations tried in one gap for each of them."""

@@ -39,8 +39,6 @@ from harness.checkers.linearizable.segments import (
     segment,
 )
 
-__all__ = ["CounterexampleRows", "find_counterexample"]
-
 _JIT_MODELS = ("register", "cas-register", "mutex")
 """Models whose segments just-in-time linearization can check from all states at once."""
 

@@ -12,8 +12,6 @@ changes nothing has no step. Definite steps are sorted by key and call, crashed 
 (equal need and lead) and call.
 """
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 import msgspec
@@ -21,8 +19,6 @@ import numpy as np
 
 from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
 from harness.checkers.linearizable.forced_order import number_values
-
-__all__ = ["NOTHING", "Encoded", "Steps", "encode"]
 
 NOTHING = -1
 """No state needed, no state led to, no value appended."""

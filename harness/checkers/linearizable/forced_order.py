@@ -7,21 +7,9 @@ contradiction is then a pair: an operation of a later stage that returned before
 stage was called. `inversions` finds such pairs for all keys at once with a running maximum.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Flags
-
-__all__ = [
-    "finite_returns",
-    "horizon",
-    "inversions",
-    "no_keys",
-    "number_values",
-    "on_one_line",
-    "uncovered",
-]
 
 _TABLE_FACTOR = 4
 _TABLE_MIN = 1024

@@ -8,8 +8,6 @@ check that the times agree with these stages (`forced_order`). A crashed add cou
 was read. Keys in which an element is added twice are not supported.
 """
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 
@@ -21,8 +19,6 @@ from harness.checkers.linearizable.forced_order import (
     no_keys,
     number_values,
 )
-
-__all__ = ["judge_growing_set", "order_growing_set"]
 
 
 class _Stages(msgspec.Struct):

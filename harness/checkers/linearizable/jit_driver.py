@@ -5,8 +5,6 @@ A hasty search comes first, then one that does not count crashed steps, then som
 long as memory allows. Lists are not supported.
 """
 
-from __future__ import annotations
-
 from typing import Any, Literal, NamedTuple
 
 import msgspec
@@ -44,15 +42,6 @@ from harness.checkers.linearizable.jit_search import (
 )
 from harness.checkers.linearizable.jit_step import Timeline
 from harness.checkers.linearizable.search import Budget
-
-__all__ = [
-    "BREADTHS",
-    "CONVICTING",
-    "WIDE_BREADTHS",
-    "JitResult",
-    "JitSettings",
-    "linearize_just_in_time",
-]
 
 
 class JitSettings(NamedTuple):

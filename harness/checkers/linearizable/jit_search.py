@@ -33,8 +33,6 @@ At most `OPEN_MAX` operations may be open at a time. For the rules of compiled c
 
 # ruff: noqa: PLR0917 - compiled functions know no keyword-only arguments
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizable.compiled import compiled, kernel
@@ -65,16 +63,6 @@ from harness.checkers.linearizable.configurations import (
 )
 from harness.checkers.linearizable.encoding import NOTHING, Steps
 from harness.checkers.linearizable.jit_step import Timeline, pass_return
-
-__all__ = [
-    "DEAD_END",
-    "EXPLAINED",
-    "NO_OPINION",
-    "STRIDE",
-    "Memory",
-    "run_jit_search",
-    "write_order",
-]
 
 EXPLAINED, DEAD_END, NO_OPINION = 1, 0, 2
 """Results for one key: an order was found, there is none, or neither is proven."""

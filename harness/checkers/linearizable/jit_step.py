@@ -7,8 +7,6 @@ configurations are in `configurations`. For the rules of compiled code see `comp
 
 # ruff: noqa: PLR0917 - compiled functions know no keyword-only arguments
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizable.compiled import compiled
@@ -38,8 +36,6 @@ from harness.checkers.linearizable.configurations import (
     work_done,
 )
 from harness.checkers.linearizable.encoding import Steps
-
-__all__ = ["Timeline", "pass_return"]
 
 _POOL_PER_CONFIGURATION = 32
 """Configurations examined before one return, for each one that may be kept."""

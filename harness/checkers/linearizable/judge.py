@@ -3,8 +3,6 @@
 Keys go to the monitor of their model where it applies, all others to a search with a budget.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 import msgspec
@@ -19,8 +17,6 @@ from harness.checkers.linearizable.search import Budget
 from harness.checkers.linearizable.search_driver import converted_budget, search_each_key
 from harness.checkers.linearizable.sequential import MODELS
 from harness.errors import HarnessError
-
-__all__ = ["Judgement", "judge"]
 
 DEFAULT_BUDGET = Budget()
 

@@ -8,8 +8,6 @@ any value that stayed: the earliest ones are tried with the values that were ins
 both can be valid, but an invalid result is not certain and the monitor does not apply.
 """
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 
@@ -21,8 +19,6 @@ from harness.checkers.linearizable.forced_order import (
     on_one_line,
     uncovered,
 )
-
-__all__ = ["Values", "can_be_empty", "covering", "pair_operations"]
 
 _NO_ROW = -1
 

@@ -14,8 +14,6 @@ each value. An unordered queue needs only the other two, because each value can 
 independently of the others.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from harness.checkers.linearizable.calls import Calls, Column, MonitorResult
@@ -25,8 +23,6 @@ from harness.checkers.linearizable.paired_values import (
     covering,
     pair_operations,
 )
-
-__all__ = ["judge_queue", "judge_unordered_queue"]
 
 
 def judge_queue(calls: Calls) -> MonitorResult:

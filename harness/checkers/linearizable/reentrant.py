@@ -8,14 +8,10 @@ known at every operation. Then only the first acquire and the last release of ea
 the lock matter, and these are the history of a plain lock.
 """
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 
 from harness.checkers.linearizable.calls import ANYONE, INFINITY, Calls, Column, Flags, Kind
-
-__all__ = ["REENTRANT", "Holds", "holds_of"]
 
 REENTRANT = "reentrant-mutex"
 

@@ -13,8 +13,6 @@ Configurations are stored, not hashed, so an invalid verdict is a proof. `search
 compiled version for small states.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Literal
 
@@ -22,8 +20,6 @@ import msgspec
 
 from harness.checkers.linearizable.calls import INFINITY, Calls, Kind
 from harness.checkers.linearizable.sequential import IMPOSSIBLE, Action, Model, State, actions
-
-__all__ = ["SEES_ONLY", "Budget", "Found", "search"]
 
 SEES_ONLY = frozenset({Kind.READ, Kind.READ_LIST, Kind.READ_MANY, Kind.CAS_REFUSED})
 """Kinds of operations that change nothing."""

@@ -8,8 +8,6 @@ hash, so it is confirmed with other random marks. Two consistent errors would ne
 256 bits.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec
@@ -26,8 +24,6 @@ from harness.checkers.linearizable.compiled import (
 from harness.checkers.linearizable.encoding import Encoded, encode
 from harness.checkers.linearizable.search import Budget, search
 from harness.checkers.linearizable.sequential import MODELS
-
-__all__ = ["COMPILED_MODELS", "LISTING", "KeyResults", "converted_budget", "search_each_key"]
 
 COMPILED_MODELS = ("register", "cas-register", "kv", "mutex")
 VECTORS = "multi-register"

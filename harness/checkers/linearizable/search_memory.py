@@ -6,8 +6,6 @@ removed and restored in constant time. A search starts with little memory, becau
 need no more.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -15,8 +13,6 @@ import numpy as np
 
 from harness.checkers.linearizable.calls import Column
 from harness.checkers.linearizable.compiled import column
-
-__all__ = ["filled_column", "open_steps", "search_with_more_memory"]
 
 _ROOM_FIRST: Final = 1 << 12
 _ROOM_FACTOR: Final = 16

@@ -10,21 +10,10 @@ Rows may be removed from a segment if no remaining row can have seen their effec
 linearization of all rows without them is then one of the rest.
 """
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 
 from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Flags, Kind
-
-__all__ = [
-    "SEGMENTED_MODELS",
-    "RowVisibility",
-    "from_every_state",
-    "history_until",
-    "join_histories",
-    "segment",
-]
 
 SEGMENTED_MODELS = ("register", "cas-register", "refusing-register", "mutex")
 """Models in which a single operation can produce any state."""

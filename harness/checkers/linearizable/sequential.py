@@ -14,8 +14,6 @@ import msgspec
 
 from harness.checkers.linearizable.calls import ANYONE, INFINITY, NIL, Calls, Kind
 
-__all__ = ["IMPOSSIBLE", "MODELS", "Action", "Model", "State", "actions"]
-
 IMPOSSIBLE = object()
 """The next state of an action whose result does not fit."""
 

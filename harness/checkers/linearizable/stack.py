@@ -16,8 +16,6 @@ Each round costs as much as the values left, so the total cost is length times d
 `WORK_MAX`.
 """
 
-from __future__ import annotations
-
 import numpy as np
 
 from harness.checkers.linearizable.calls import Calls, Column, Flags, MonitorResult
@@ -28,8 +26,6 @@ from harness.checkers.linearizable.paired_values import (
     covering,
     pair_operations,
 )
-
-__all__ = ["WORK_MAX", "judge_stack"]
 
 WORK_MAX = 200_000_000
 """Maximum number of values visited in all rounds; keys not settled by then are left to the search."""

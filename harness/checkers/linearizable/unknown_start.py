@@ -23,8 +23,6 @@ from harness.checkers.linearizable.search import Budget
 from harness.checkers.linearizable.search_driver import LISTING, VECTORS
 from harness.checkers.linearizable.vectors import register_accesses
 
-__all__ = ["STARTS", "STARTS_MAX", "judge_from_any_start"]
-
 STARTS_MAX: Final = 256
 """Starts that are tried for a key; if there are more and none of these fits, it is unknown."""
 

@@ -20,25 +20,11 @@ For the rules of compiled code see `compiled`.
 
 # ruff: noqa: PLR0917 - compiled functions know no keyword-only arguments
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from harness.checkers.linearizable.calls import INFINITY
 from harness.checkers.linearizable.compiled import compiled, kernel
 from harness.checkers.linearizable.vectors import Steps
-
-__all__ = [
-    "ILLEGAL",
-    "LEGAL",
-    "NOW_PLACES",
-    "OUT_OF_ROOM",
-    "OUT_OF_STEPS",
-    "Answers",
-    "Table",
-    "Work",
-    "run",
-]
 
 LEGAL, ILLEGAL, OUT_OF_STEPS, OUT_OF_ROOM = 1, 0, 2, 3
 """Results of the search of one key."""

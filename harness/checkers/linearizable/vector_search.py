@@ -33,8 +33,6 @@ from harness.checkers.linearizable.vector_kernel import (
 )
 from harness.checkers.linearizable.vectors import Encoded, Steps, encode
 
-__all__ = ["VectorsFound", "search_vectors"]
-
 
 class VectorsFound(NamedTuple):
     """The results for each key: 1 valid, 0 invalid, -1 unknown; steps tried; number of ordered

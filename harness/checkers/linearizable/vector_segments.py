@@ -9,16 +9,11 @@ ignored. All this only removes constraints, so a segment without a linearization
 whole history has none.
 """
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 
 from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
 from harness.checkers.linearizable.vectors import register_accesses
-
-__all__ = ["reads_of_unwritten_values", "segment", "with_initial_writes", "with_needed_writes"]
-
 
 _FRONT = 2
 """Positions that the added write takes up."""

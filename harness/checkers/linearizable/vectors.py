@@ -21,8 +21,6 @@ import numpy as np
 from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Flags, Kind
 from harness.checkers.linearizable.encoding import marks
 
-__all__ = ["Encoded", "Steps", "encode", "independent_keys", "register_accesses"]
-
 
 class Steps(NamedTuple):
     """The columns of the search: one line per key, definite step, step, need, write, or pair."""

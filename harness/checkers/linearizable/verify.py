@@ -6,14 +6,10 @@ if no operation comes after one that was called only after it had returned, and 
 execute the operations in this order with exactly these results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from harness.checkers.linearizable.calls import INFINITY, Calls
 from harness.checkers.linearizable.sequential import IMPOSSIBLE, MODELS, actions
-
-__all__ = ["problem_with"]
 
 
 def problem_with(calls: Calls, model: str, order: Sequence[int]) -> str:

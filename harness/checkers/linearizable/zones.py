@@ -19,8 +19,6 @@ counterexample of an invalid key is small: the first and last operations of two 
 the initial value, are not supported.
 """
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 
@@ -32,8 +30,6 @@ from harness.checkers.linearizable.forced_order import (
     number_values,
     on_one_line,
 )
-
-__all__ = ["judge_zones", "order_by_zones"]
 
 _NO_ROW = -1
 

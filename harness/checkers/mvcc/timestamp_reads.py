@@ -10,8 +10,6 @@ Operations: ``write`` [[[key, value] ...], ttl_ms]; ``read`` and ``read-past``, 
 [timestamp, [[key, value] ...]]. The verdict is unknown if the trace lacks a committed entry.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import Any
@@ -22,8 +20,6 @@ from harness.checkers.evidence import concluded, finding
 from harness.checkers.mvcc.version_model import VersionModel
 from harness.checkers.raft.committed_log import GroupLog, committed_logs
 from harness.history.operation import NEMESIS, Operation
-
-__all__ = ["TimestampReads"]
 
 _FACTS = (
     "deleted_values_read",

@@ -4,8 +4,6 @@ It executes the requests of the log in order, each once, and knows nothing of th
 deletions and transactions of them are understood.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any, Final
 
@@ -13,8 +11,6 @@ import msgspec
 
 from cluster.reference.machine.kv_requests import KvRequest, micro_operations
 from harness.checkers.raft.committed_log import GroupLog, clock_ceilings, kv_requests
-
-__all__ = ["TimestampError", "Version", "VersionModel"]
 
 _COUNTER_BITS: Final = 16
 

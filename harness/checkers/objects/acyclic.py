@@ -5,11 +5,7 @@ them, so walking backwards leads to a cycle. A breadth-first search from the nod
 looks for a shorter one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-
-__all__ = ["Ordered", "topological_order"]
 
 STARTS_MAX = 64
 """Nodes of the first cycle from which a shorter one is searched."""

@@ -16,8 +16,6 @@ A finding names the last correct read before the wrong one, and the transfers in
 then, of which the read probably saw one half.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Collection
@@ -29,8 +27,6 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding, untested
 from harness.history.paired import NEVER, Paired, paired, shown
 from harness.history.values import frozen
-
-__all__ = ["Bank", "balances_of"]
 
 TRANSFERS_SHOWN_MAX = 6
 """Transfers named in one finding."""

@@ -9,8 +9,6 @@ Each read is checked alone; linearizability also detects reads that contradict e
 checker has no negative adds; for positive ones the bounds are the same.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 
@@ -19,8 +17,6 @@ import msgspec
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
 from harness.history.paired import Paired, paired, shown
-
-__all__ = ["CounterBounds"]
 
 
 class _Reading(msgspec.Struct, frozen=True):

@@ -6,8 +6,6 @@ read is within the bounds. Sets of sums are the bits of an integer: no order is 
 time hardly depends on how many outcomes are unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace
@@ -16,8 +14,6 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, untested
 from harness.checkers.objects.counter_bounds import CounterBounds
 from harness.history.paired import Paired, paired, shown
-
-__all__ = ["CounterSums"]
 
 _MANY = 300
 """So many unknown increments are taken to add up to anything but less than the smallest."""

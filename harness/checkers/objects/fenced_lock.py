@@ -19,16 +19,12 @@ Overlapping holders are counted (``lock_overlaps``) and are no violation; the mo
 locks that must have one holder at most.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import concluded, finding
 from harness.history.paired import Paired, paired, shown
-
-__all__ = ["FencedLock"]
 
 
 class FencedLock:

@@ -11,8 +11,6 @@ compared, as inclusion is transitive. A value that was not written before the re
 *unexpected*. If a register is written twice, the verdict is unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import pairwise
 from typing import Any
@@ -23,8 +21,6 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding
 from harness.history.paired import Paired, paired, shown
 from harness.history.values import frozen, thawed
-
-__all__ = ["LongFork"]
 
 
 class _Reading(msgspec.Struct, frozen=True):

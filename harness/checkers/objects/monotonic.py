@@ -9,8 +9,6 @@ An extra node after all operations that saw the same value of a key links them t
 greater one, which keeps the graph linear. Operations that ended ``info`` or ``fail`` are ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import pairwise
 from typing import Any
@@ -20,8 +18,6 @@ from harness.checkers.evidence import finding, untested
 from harness.checkers.objects.acyclic import topological_order
 from harness.history.paired import Paired, paired, shown
 from harness.history.values import frozen
-
-__all__ = ["Monotonic"]
 
 
 class Monotonic:

@@ -2,15 +2,11 @@
 began, at whichever node. A read of the revision returns no less than was known.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding, untested
 from harness.history.operation import Operation
-
-__all__ = ["REVISION", "Revisions"]
 
 REVISION = "revision"
 """The operation that reads the newest revision; all others that have one are writes."""

@@ -18,8 +18,6 @@ last read that lacked it (stable elements) or contained it (lost elements).
 Reads are compared as whole sets, in C; elements already decided by a later read cost nothing.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 
@@ -28,8 +26,6 @@ from harness.checkers.evidence import concluded, finding
 from harness.checkers.run.stats import quantiles
 from harness.history.paired import NEVER, Paired, failed_words, paired, shown
 from harness.history.values import frozen, frozen_all, thawed
-
-__all__ = ["SetFull"]
 
 
 class _Element:

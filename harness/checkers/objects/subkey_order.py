@@ -8,16 +8,12 @@ Operations: ``write`` k (or ``add``; the client derives the subkeys), ``read`` k
 [v ...]], newest subkey first, None for a missing one. None after a value is a violation.
 """
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
 from harness.history.paired import Paired, paired, shown
-
-__all__ = ["SubkeyOrder"]
 
 
 def _has_gap(seen: list[Any]) -> bool:

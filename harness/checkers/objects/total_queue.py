@@ -15,8 +15,6 @@ lost elements than that can explain, the verdict is unknown. That does not hold 
 delivers an element again until its consumer acknowledges it (`redelivers`).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 
@@ -24,8 +22,6 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding, untested
 from harness.history.paired import Paired, failed_words, paired, shown
 from harness.history.values import frozen, frozen_all, thawed
-
-__all__ = ["TotalQueue"]
 
 
 class _Counts:

@@ -3,16 +3,12 @@
 Crashed operations are ignored, as their identifiers are unknown.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
 from harness.history.paired import Paired, paired, shown
 from harness.history.values import frozen, thawed
-
-__all__ = ["UniqueIds"]
 
 
 class UniqueIds:

@@ -9,8 +9,6 @@ Of the writes in a read only the one invoked last matters: what ended before any
 invoked, ended before that one was. So the time is proportional to the size of the reads.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from typing import Any
 
@@ -18,8 +16,6 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import concluded, finding
 from harness.history.paired import Paired, paired, shown
 from harness.history.values import frozen, frozen_all, thawed
-
-__all__ = ["WritePrecedence"]
 
 SHOWN_MAX = 8
 """Missing writes named in one finding."""

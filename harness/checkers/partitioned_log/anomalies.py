@@ -16,8 +16,6 @@
 * *unseen*: a message took effect and was never shown, nor any later one of its key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import pairwise
 from typing import Any, Final
@@ -29,8 +27,6 @@ from harness.checkers.partitioned_log.messages import LogOperation, Message
 from harness.checkers.partitioned_log.orders import Log
 from harness.history.paired import Paired
 from harness.history.values import thawed
-
-__all__ = ["ANOMALIES", "LogAnomaly"]
 
 
 class LogAnomaly(msgspec.Struct, frozen=True):

@@ -9,8 +9,6 @@ A message that took effect but that no poll reached (*unseen*) may be lost or no
 verdict is unknown. Jepsen counts it as lost, as its workload polls to the end.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 
@@ -20,8 +18,6 @@ from harness.checkers.partitioned_log.anomalies import ANOMALIES, LogAnomaly
 from harness.checkers.partitioned_log.messages import log_operations
 from harness.checkers.partitioned_log.orders import reconstruct_log
 from harness.history.paired import paired, shown
-
-__all__ = ["LogOrder"]
 
 ALLOWED: Final = frozenset(["int-send-skip"])
 """Anomalies that are never a violation."""

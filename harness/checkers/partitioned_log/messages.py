@@ -11,8 +11,6 @@ and failed operations count as observations of the log, but only messages polled
 ended ok count as *shown* to a client.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, Final
 
@@ -20,8 +18,6 @@ import msgspec
 
 from harness.history.paired import Paired
 from harness.history.values import ATOMS, frozen
-
-__all__ = ["LogOperation", "Message", "log_operations"]
 
 MOVING: Final = ("send", "poll", "txn")
 """Operations that send or poll messages."""

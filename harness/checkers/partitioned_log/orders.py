@@ -9,16 +9,12 @@ A send counts if it took effect: it ended ok, or it crashed and an operation tha
 one of its messages.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 
 import msgspec
 
 from harness.checkers.partitioned_log.messages import LogOperation, Message
-
-__all__ = ["Log", "Order", "reconstruct_log"]
 
 
 class Order(msgspec.Struct, frozen=True):

@@ -4,13 +4,9 @@ A repeated entry is often harmless, because sessions recognise a repeated reques
 applied index as long as the node does not crash. The mistake is reported where it is made.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from cluster.trace import Applied, Event, Installed, SnapshotTaken, Started
-
-__all__ = ["ApplyOrder"]
 
 
 class ApplyOrder:

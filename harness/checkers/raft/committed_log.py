@@ -11,8 +11,6 @@ predecessor, and a `Committed` event commits the whole path to the root. A node 
 writing an entry and before reporting it; such gaps are `UNKNOWN`, never guessed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
@@ -44,19 +42,6 @@ from cluster.trace import Appended, Committed, Event, Installed, KeysStored, Rol
 from harness.checkers.raft.encrypted_entries import EntryReader
 from harness.checkers.raft.trace_views import once_per_trace
 from harness.run_keys import revealed
-
-__all__ = [
-    "UNKNOWN",
-    "Conflict",
-    "EncryptionEntry",
-    "GroupLog",
-    "LostLogTail",
-    "Peer",
-    "clock_ceilings",
-    "committed_logs",
-    "encryption_entries",
-    "kv_requests",
-]
 
 UNKNOWN = -1
 """The term of an entry that no event reports."""

@@ -8,8 +8,6 @@ The checks of quorums count by what a node reports, so they rest on these rules:
   raft-dev 2015). Otherwise two majorities need not overlap.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec
@@ -18,8 +16,6 @@ from cluster.trace import Appended, Event, SnapshotTaken
 from harness.checkers.raft.committed_log import UNKNOWN, GroupLog
 from harness.checkers.raft.decisions import Report
 from harness.checkers.raft.memberships import Members
-
-__all__ = ["ConfigurationRules"]
 
 _TAG = b"\x02"
 """Begins the entry of a configuration; voters, outgoing voters and learners follow."""

@@ -12,8 +12,6 @@ each decision by itself, so a mistake shows as soon as it is made.
   confirms reads only after an entry of its own term is committed (section 8).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from cluster.trace import (
@@ -26,8 +24,6 @@ from cluster.trace import (
     VoteDecided,
 )
 from harness.checkers.raft.memberships import Members
-
-__all__ = ["DecisionRules", "Report"]
 
 Report = Callable[[str, str, Event], None]
 """Takes the rule, what was wrong, and the event."""

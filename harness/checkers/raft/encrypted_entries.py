@@ -3,8 +3,6 @@
 The data keys are in the log itself, wrapped by the key of all test runs (`harness.run_keys`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cluster.reference.encryption.envelope import unwrap_payload
@@ -15,8 +13,6 @@ from cluster.reference.encryption.node_keys import FRAME_BYTES, is_framed
 from cluster.reference.encryption.payloads import decode_bootstrap, decode_rotation
 from cluster.reference.machine.entries import OPCODE_BOOTSTRAP, OPCODE_ROTATION, body_of, opcode_of
 from harness.run_keys import KEK
-
-__all__ = ["EntryReader"]
 
 
 class EntryReader:

@@ -21,8 +21,6 @@ state on such a disk is no violation, but if the node rejoined instead of refusi
 verdict is unknown.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Callable
 from typing import Any
@@ -53,8 +51,6 @@ from harness.checkers.raft.configurations import ConfigurationRules
 from harness.checkers.raft.decisions import DecisionRules, Report
 from harness.checkers.raft.memberships import Members, members_of
 from harness.checkers.raft.replica_state import is_file_damage
-
-__all__ = ["RaftChecker", "RaftInvariants"]
 
 _CONFLICTS = {"data": "log matching", "history": "log matching", "commit": "state machine safety"}
 

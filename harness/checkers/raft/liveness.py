@@ -38,8 +38,6 @@ from harness.checkers.evidence import finding
 from harness.checkers.run.availability import RECOVERY_LIMIT_NS, healed_at_ns
 from harness.history.operation import Operation
 
-__all__ = ["Liveness"]
-
 UNDONE_BY = {
     "pause": "resume",
     "cut": "heal",

@@ -10,16 +10,12 @@ numbered requests that the process had made; the content must match too.
 * A committed compare-and-set may have found another value, so its outcome stays unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 
 from harness.checkers.checker import Run
 from harness.checkers.raft.committed_log import GroupLog, committed_logs, kv_requests
 from harness.history.operation import NEMESIS, Operation
-
-__all__ = ["outcomes_from_log"]
 
 _OPS: Final = {"write": "put", "append": "append", "cas": "cas"}
 """f of an operation -> op of its request; all of these are numbered requests."""

@@ -4,16 +4,12 @@ Checkers use this instead of counting the nodes of a run, because some nodes may
 and others may have left. If a trace has no configurations, every node of the run is a voter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 import msgspec
 
 from cluster.trace import Event, Reconfigured
 from harness.checkers.raft.trace_views import once_per_trace, rare_events
-
-__all__ = ["Members", "is_quorum", "joined_by_change", "members_at", "members_of"]
 
 
 class Members(msgspec.Struct, frozen=True):

@@ -8,8 +8,6 @@ right one. A hash of 0 means
 could be compared.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import Any
@@ -19,8 +17,6 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, LastCrash, finding
 from harness.checkers.raft.memberships import members_at
 from harness.checkers.raft.replica_state import ROW_CORRUPT
-
-__all__ = ["Agreement"]
 
 _Incarnation = tuple[str, int]
 """(node, incarnation) that reported a hash."""

@@ -4,22 +4,10 @@ Several checkers of applied entries need this: where an incarnation started, how
 be ahead of the log, whether an entry is a replay, and which injected fault excuses a halt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.trace import Applied, Event, Fault, Halted, HitPoint, Installed, Started, Stopped
 from harness.checkers.raft.trace_views import once_per_trace, rare_events
-
-__all__ = [
-    "DISK_HEALED",
-    "EFFECT_POINTS",
-    "ROW_CORRUPT",
-    "ReplicaState",
-    "corrupt_replicas",
-    "is_disk_fault",
-    "is_file_damage",
-]
 
 EFFECT_POINTS = frozenset(
     {

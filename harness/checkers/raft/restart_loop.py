@@ -6,8 +6,6 @@ the same entry as the previous start. A halt that an injected fault caused may r
 the scenario expects (option ``expect_halt``), unless the node has other Raft groups to serve.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from cluster.trace import Event, Fault, Halted, HitPoint, Started, Stopped
@@ -16,8 +14,6 @@ from harness.checkers.evidence import LastCrash, finding
 from harness.checkers.raft.replica_state import is_disk_fault
 from harness.checkers.raft.trace_views import rare_events
 from harness.checkers.registry.reference_model import HALT_KINDS
-
-__all__ = ["FAILING_STARTS_MAX", "RestartLoop"]
 
 FAILING_STARTS_MAX = 2
 """Consecutive failing starts at one entry that are not yet a loop."""

@@ -12,8 +12,6 @@ from typing import TypeVar
 
 from cluster.trace import Appended, Applied, Committed, Event
 
-__all__ = ["once_per_trace", "rare_events"]
-
 View = TypeVar("View")
 
 

@@ -7,8 +7,6 @@ incarnation in which it happened, and every later one that starts while the disk
 Halts are checked in `registry.checker`.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from cluster.trace import Fault, HitPoint, Started, Stopped
@@ -21,9 +19,6 @@ from harness.checkers.raft.replica_state import (
     is_file_damage,
 )
 from harness.checkers.raft.trace_views import rare_events
-
-__all__ = ["UnexpectedExits"]
-
 
 _CORRUPT_ROW = "RegistryValueMalformed"
 _INJECTED = "(injected: "

@@ -13,8 +13,6 @@ no longer sends messages, and its last ones may be lost. Half of an even number 
 neither learn that the entry is committed nor elect a leader that would tell them.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable
 from typing import Any
@@ -34,8 +32,6 @@ from harness.checkers.registry.reference_model import (
     Version,
     reference_registries,
 )
-
-__all__ = ["RegistryModel"]
 
 _INVARIANT_OF_KIND = {
     "rollback": "rollback-halts",

@@ -7,8 +7,6 @@ change of keys, unless a member that must agree does not run.
 The verdict is unknown if no epoch was begun, because then nothing was encrypted.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import pairwise, starmap
 from typing import Any
@@ -26,8 +24,6 @@ from harness.checkers.registry.reference_model import reference_registries
 from harness.checkers.run.availability import RECOVERY_LIMIT_NS, healed_at_ns
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
-
-__all__ = ["KeyLifecycle"]
 
 
 def _kind_of(before: KeyVersion, after: KeyVersion) -> str:

@@ -4,8 +4,6 @@ An independent second implementation of the rules in docs/data-keys.md, in log o
 replay. It shares only the byte formats with the cluster. `reference_model` checks the writers' rows.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 
 import msgspec
@@ -19,8 +17,6 @@ from cluster.reference.encryption.payloads import (
     Rotation,
 )
 from harness.run_keys import is_wrapped_key
-
-__all__ = ["KeyChange", "KeyModel", "KeyVersion", "writers_of"]
 
 KeyChange = Bootstrap | Rotation
 

@@ -26,16 +26,6 @@ from harness.checkers.raft.committed_log import EncryptionEntry, committed_logs,
 from harness.checkers.raft.trace_views import once_per_trace
 from harness.checkers.registry.key_model import KeyChange, KeyModel, writers_of
 
-__all__ = [
-    "HALT_KINDS",
-    "NO_ROW",
-    "Expectation",
-    "ReferenceRegistry",
-    "RowKey",
-    "Version",
-    "reference_registries",
-]
-
 RowKey = tuple[int, int]
 """(dek_id, node16): one row."""
 

@@ -8,8 +8,6 @@ starts at the first such operation, because the run may first have waited until 
 up. A run that ended before the limit without a success is unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import takewhile
 from typing import Any
@@ -17,16 +15,6 @@ from typing import Any
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, untested
 from harness.history.operation import NEMESIS, Operation
-
-__all__ = [
-    "CATCH_UP",
-    "LAST_WRITE",
-    "RECOVERY_LIMIT_NS",
-    "Availability",
-    "healed_at_ns",
-    "recovery_limit_ns",
-    "rejoin_limit_ns",
-]
 
 _SECOND_NS = 1_000_000_000
 RECOVERY_LIMIT_NS = 15 * _SECOND_NS

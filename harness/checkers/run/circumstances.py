@@ -4,8 +4,6 @@ Files that were not fsynced are named only if they can explain a loss: a majorit
 changes with their power after the data was last seen and before it was missed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -15,8 +13,6 @@ from cluster.trace import Event, Fault, Stopped, WorkLost
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.raft.replica_state import is_disk_fault, is_file_damage
 from harness.history.paired import Paired, paired
-
-__all__ = ["CIRCUMSTANCES", "UNSYNCED", "WithCircumstances"]
 
 CIRCUMSTANCES, UNSYNCED = "circumstances", "unsynced"
 """The fields that a finding gets: words, and a list of files."""

@@ -4,8 +4,6 @@ Scenarios name some of these facts as required stimuli, so that a pass rests on 
 happened.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 
@@ -24,8 +22,6 @@ from cluster.trace import (
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.raft.memberships import joined_by_change
 from harness.checkers.raft.trace_views import rare_events
-
-__all__ = ["CrashFacts"]
 
 _EXIT_FACTS = {
     "kill": "kills",

@@ -1,13 +1,9 @@
 """Counts what the episodes of a run achieved (`nemesis.episodes`). Always valid."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from harness.checkers.checker import Run, Verdict
 from harness.history.operation import NEMESIS
-
-__all__ = ["EpisodeFacts"]
 
 
 class EpisodeFacts:

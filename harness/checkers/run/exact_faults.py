@@ -4,8 +4,6 @@ An exact fault waits for a time or an operation. If the run ends before that, no
 a pass would mean nothing: the verdict is unknown. Other checkers judge what the fault did.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from harness.checkers.checker import Run, Verdict
@@ -13,8 +11,6 @@ from harness.checkers.evidence import finding
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import THERE, After, At, FaultEntry, InOrder
 from harness.triggers import Trigger, conditions_of
-
-__all__ = ["ExactFaults"]
 
 
 class ExactFaults:

@@ -1,11 +1,7 @@
 """Reports the livelock that ended a simulated run (`cluster.worlds.sim.livelock`)."""
 
-from __future__ import annotations
-
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
-
-__all__ = ["LivelockFound"]
 
 
 class LivelockFound:

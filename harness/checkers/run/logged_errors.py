@@ -4,14 +4,10 @@ Which lines these are is decided by the patterns of the system under test. Error
 disk was broken on purpose are expected.
 """
 
-from __future__ import annotations
-
 from cluster.trace import Logged
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding
 from harness.checkers.run.rejoin import broken_nodes
-
-__all__ = ["LoggedErrors"]
 
 
 class LoggedErrors:

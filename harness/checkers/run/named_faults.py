@@ -4,16 +4,12 @@ A pass after `--nemesis kill,partition` says that the system survives both. If o
 made one, the verdict is unknown and names it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from cluster.trace import HitPoint
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
 from harness.history.operation import NEMESIS, Operation
-
-__all__ = ["NamedFaults"]
 
 _CRASH_POINT = "crash-point"
 

@@ -3,8 +3,6 @@
 The operation ``compare`` (`workloads.node_states`) waits for that, and records the keys that still differ.
 """
 
-from __future__ import annotations
-
 import reprlib
 from collections import Counter
 from collections.abc import Mapping
@@ -14,8 +12,6 @@ from typing import Any
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, untested
 from harness.history.operation import Operation
-
-__all__ = ["COMPARE", "NodeAgreement", "differences"]
 
 COMPARE = "compare"
 _KEYS_MAX = 100

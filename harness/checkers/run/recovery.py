@@ -5,8 +5,6 @@ the run tries new ones only until the limit, and its timeouts bound the rest. If
 that never succeeded, the client may be wrong, and nothing is known about the system.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec
@@ -17,8 +15,6 @@ from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS, Avail
 from harness.checkers.run.node_agreement import COMPARE
 from harness.checkers.run.rejoin import damaged_nodes
 from harness.history.operation import NEMESIS, Operation
-
-__all__ = ["Recovery"]
 
 DEFECT = "the client raised "
 """How `harness.runner.workers` begins the error of a defective client."""

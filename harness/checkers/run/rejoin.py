@@ -5,8 +5,6 @@ and other checkers miss it. A node whose disk failed, or that got an older versi
 refuse to serve.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
@@ -16,8 +14,6 @@ from harness.checkers.evidence import finding
 from harness.checkers.raft.replica_state import is_disk_fault, is_file_damage
 from harness.checkers.run.availability import CATCH_UP
 from harness.history.operation import NEMESIS, Operation
-
-__all__ = ["CANNOT_START", "Rejoin", "broken_nodes", "damaged_nodes"]
 
 CANNOT_START = "it fails at every start"
 """The reason for a node that the run stopped waiting for before the limit."""

@@ -4,15 +4,11 @@ As in Jepsen, the verdict is valid if every kind of client operation succeeded a
 otherwise unknown: a workload in which all writes failed has tested nothing.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import untested
 from harness.history.operation import NEMESIS
-
-__all__ = ["Stats", "quantile", "quantiles"]
 
 _QUANTILES = (0.5, 0.95, 0.99, 1.0)
 

@@ -4,15 +4,11 @@ A program that keeps its files elsewhere loses nothing when its disk does, so a 
 nothing.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 
 from cluster.trace import Stopped, WorkLost
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import untested
-
-__all__ = ["FILES", "NOT_FSYNCED", "SYNCFS", "UnusedDisks"]
 
 NOT_FSYNCED = "not_fsynced"
 SYNCFS = "syncfs and sync store nothing on a mounted disk: see Limits in docs/power-loss.md"

@@ -11,8 +11,6 @@ The nodes of a system report neither clocks nor timestamps. There the trace must
 set a clock wrong.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 
@@ -20,8 +18,6 @@ from cluster.trace import Fault
 from harness.checkers.checker import Run, Valid, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding
 from harness.history.operation import NEMESIS
-
-__all__ = ["WallClocks"]
 
 _JUMP_NS = 100_000_000
 

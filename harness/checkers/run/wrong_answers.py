@@ -1,12 +1,8 @@
 """Reports answers of nodes that have no meaning, such as a text where a list was read."""
 
-from __future__ import annotations
-
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding
 from harness.history.operation import WRONG_ANSWER
-
-__all__ = ["WrongAnswers"]
 
 
 class WrongAnswers:

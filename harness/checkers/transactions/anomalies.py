@@ -25,23 +25,6 @@ from harness.checkers.transactions.graph import (
 from harness.checkers.transactions.history import INFINITY, WRITE, Flags, Transactions
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION
 
-__all__ = [
-    "NAMED_MAX",
-    "Anomaly",
-    "Inferred",
-    "Step",
-    "describe_micro_operation",
-    "direct_anomaly",
-    "evidence",
-    "explain",
-    "first_indices",
-    "label",
-    "labels",
-    "no_order_anomaly",
-    "rows_of",
-    "shortened_list",
-]
-
 _ELEMENTS_SHOWN_MAX = 8
 """Elements of a list in a sentence: the last ones, as they distinguish versions."""
 

@@ -10,22 +10,11 @@ pass it backward too, so a node that no backward edge spans is on no cycle.
 `components` finds strongly connected components (Tarjan 1972).
 """
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 
 from harness.checkers.transactions.graph import Edges, Graph
 from harness.checkers.transactions.history import INFINITY, Flags, Integers, Transactions
-
-__all__ = [
-    "CycleCandidates",
-    "components",
-    "find_cycle_candidates",
-    "forward_order",
-    "guess_positions",
-    "possible_positions",
-]
 
 _ROUNDS_MAX = 64
 """Rounds of the guess; chains of dependent, overlapping transactions are rarely longer."""

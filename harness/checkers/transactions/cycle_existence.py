@@ -13,8 +13,6 @@ linear in the edges:
   of the other edges.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from graphlib import CycleError, TopologicalSorter
 from typing import Final
@@ -34,8 +32,6 @@ from harness.checkers.transactions.graph import (
     Edges,
 )
 from harness.checkers.transactions.history import Flags
-
-__all__ = ["find_any_cycle"]
 
 _STARTS_MAX = 8
 """Nodes of a component from which a short cycle is searched."""

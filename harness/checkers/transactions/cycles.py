@@ -24,8 +24,6 @@ For the classes not found by then, `cycle_existence` decides whether there is an
 excluded model is missed.
 """
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 
@@ -54,8 +52,6 @@ from harness.checkers.transactions.path_automaton import (
     PREFIX_NAMES,
     Automaton,
 )
-
-__all__ = ["FoundCycles", "find_cycles"]
 
 _VISITS_MAX = 1_000_000
 """Edges visited on one level before the search stops, if it has found a cycle."""

@@ -22,23 +22,6 @@ import numpy as np
 from harness.checkers.transactions.history import INFINITY, Bytes, Flags, Integers, Transactions
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION, spans
 
-__all__ = [
-    "BARRIER",
-    "FAN",
-    "KIND_NAMES",
-    "PROCESS",
-    "REALTIME",
-    "RW",
-    "VISIBLE",
-    "WR",
-    "WW",
-    "EdgeBuilder",
-    "Edges",
-    "Graph",
-    "with_process_order",
-    "with_real_time",
-]
-
 WW, WR, RW, PROCESS, REALTIME, VISIBLE, FAN, BARRIER = range(8)
 KIND_NAMES = ("ww", "wr", "rw", "process", "realtime", "visible")
 

@@ -10,8 +10,6 @@ keys and values become integers. Integer values are kept as they are; for all ot
 integer to the value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import chain
 from operator import itemgetter
@@ -26,24 +24,6 @@ from harness.history.answers import first_unfitting
 from harness.history.columns import Misfit, without_collector
 from harness.history.operation import NEMESIS, Operation
 from harness.history.values import Parenthesised
-
-__all__ = [
-    "FAIL",
-    "INFINITY",
-    "INFO",
-    "NIL",
-    "NO_VERSION",
-    "OK",
-    "READ",
-    "TXN",
-    "UNKNOWN",
-    "WRITE",
-    "Bytes",
-    "Flags",
-    "Integers",
-    "Transactions",
-    "load",
-]
 
 Integers = npt.NDArray[np.int64]
 Bytes = npt.NDArray[np.int8]

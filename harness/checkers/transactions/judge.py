@@ -9,8 +9,6 @@ versions cannot be distinguished), or if the search for a version order reached 
 history does not determine the version order, a model holds exactly if some order satisfies it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
@@ -51,8 +49,6 @@ from harness.checkers.transactions.version_choices import Choices, of_lists, of_
 from harness.checkers.transactions.version_search import EDGES_MAX, WRITERS_MAX, Searched, search
 from harness.checkers.transactions.version_witness import witness
 from harness.checkers.transactions.versions import Writes
-
-__all__ = ["Isolation", "Outcome", "find_anomalies", "judge"]
 
 _NAME = "isolation"
 WITNESS_FROM = 2_000

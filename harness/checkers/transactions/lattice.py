@@ -5,8 +5,6 @@ are between items (there are no predicate reads), so a G-single is also a G-sing
 G2-item.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 import msgspec
@@ -14,20 +12,6 @@ import msgspec
 from harness.checkers.transactions.models import ALIASES, INSTEAD
 from harness.checkers.transactions.models import MODELS as _TABLE
 from harness.errors import UserMistake
-
-__all__ = [
-    "ANOMALIES",
-    "DEFAULT_MODEL",
-    "ENDINGS",
-    "MODELS",
-    "RuledOut",
-    "anomalies_by_name",
-    "canonical_model",
-    "forbidden_by",
-    "implied_by",
-    "implied_models",
-    "ruled_out",
-]
 
 DEFAULT_MODEL = "strict-serializable"
 

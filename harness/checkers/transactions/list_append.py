@@ -11,8 +11,6 @@ the next version. Appends that no read contains come after all others, in an unk
 follow from reads of its writes. Everything is linear in the number of elements.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import numpy as np
@@ -47,8 +45,6 @@ from harness.checkers.transactions.list_versions import (
     last_writers,
 )
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION, Groups, Writes, group, spans
-
-__all__ = ["dependencies", "infer"]
 
 
 def infer(transactions: Transactions, writes: Writes, order: Order, reads: Reads) -> Inferred:

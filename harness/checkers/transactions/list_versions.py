@@ -4,15 +4,11 @@ Each version adds one element to the one before; its writer is the transaction t
 element. All functions work on whole columns and are linear in the number of elements.
 """
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 
 from harness.checkers.transactions.history import OK, READ, Flags, Integers, Transactions
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION, Writes
-
-__all__ = ["Order", "Reads", "last_foreign_writers", "last_writers", "order_of", "reads_of"]
 
 _ELEMENTS_AT_ONCE = 1 << 22
 """Elements compared in one step, which limits the size of temporary columns."""

@@ -20,11 +20,7 @@ Sources, by the short names used in the rows:
 * Elle: Kingsbury & Alvaro, 2020, for generalisations of Elle's own anomalies.
 """
 
-from __future__ import annotations
-
 import msgspec
-
-__all__ = ["ALIASES", "INSTEAD", "MODELS", "Model"]
 
 
 class Model(msgspec.Struct, frozen=True):

@@ -13,8 +13,6 @@ shortest cycle of a class need not be the special one, so if a model could still
 If no transaction is a candidate for a cycle, nothing is searched, so a valid history costs nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 import msgspec
@@ -27,8 +25,6 @@ from harness.checkers.transactions.graph import FAN, RW, WR, WW
 from harness.checkers.transactions.history import WRITE, Flags, Transactions
 from harness.checkers.transactions.lattice import ENDINGS, ruled_out
 from harness.checkers.transactions.path_automaton import PREFIX_NAMES, order_of
-
-__all__ = ["add_special_names", "find_special_cycles", "merge_cycles"]
 
 
 def add_special_names(cycles: Iterable[Anomaly], transactions: Transactions) -> list[Anomaly]:

@@ -9,8 +9,6 @@ cycles that prefix consistency forbids: every rw directly follows a wr, process 
 (Cerone, Gotsman & Yang 2017).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, TypeVar
 
@@ -18,8 +16,6 @@ import msgspec
 
 from harness.checkers.transactions.graph import BARRIER, FAN, PROCESS, REALTIME, RW, VISIBLE, WR, WW
 from harness.checkers.transactions.lattice import ENDINGS
-
-__all__ = ["CLASSES", "CLASS_NAMES", "DATA", "PREFIX", "PREFIX_NAMES", "Automaton", "order_of"]
 
 DATA: Final = (WW, WR, RW, VISIBLE, FAN)
 """Kinds of edges that follow from data dependencies."""

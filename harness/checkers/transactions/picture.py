@@ -5,16 +5,12 @@ Long text in a box is truncated; `anomalies.explain` gives the full text. Text a
 is not needed to distinguish them.
 """
 
-from __future__ import annotations
-
 import math
 from html import escape
 
 from harness.checkers.transactions.anomalies import Anomaly, Step, label
 from harness.checkers.transactions.graph import KIND_NAMES
 from harness.checkers.transactions.history import Transactions
-
-__all__ = ["picture_fields", "render_dot", "render_svg"]
 
 _BOX_WIDTH = 190
 _BOX_HEIGHT = 44

@@ -9,13 +9,9 @@ number of a write that its own transaction overwrote is ignored, as that value n
 version.
 """
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 import numpy.typing as npt
-
-__all__ = ["Reported", "contradiction"]
 
 _Integers = npt.NDArray[np.int64]
 

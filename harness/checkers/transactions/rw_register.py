@@ -21,8 +21,6 @@ itself (`EdgeBuilder.fan`). A key with a cyclic version order is an anomaly, and
 inferred from it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Literal
 
@@ -54,8 +52,6 @@ from harness.checkers.transactions.history import (
     Transactions,
 )
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION, Groups, Writes, group, spans
-
-__all__ = ["KeyOrder", "Versions", "dependencies", "infer", "versions_of"]
 
 KeyOrder = Literal["unknown", "process", "realtime"]
 """The order that the store claims for the operations on each single key; real time: linearizable."""

@@ -10,8 +10,6 @@ An indeterminate transaction whose writes were never read may not have happened,
 position in an order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from heapq import heapify, heappop, heappush
 from itertools import pairwise
@@ -35,8 +33,6 @@ from harness.checkers.transactions.list_versions import Order, Reads, last_write
 from harness.checkers.transactions.rw_register import Versions
 from harness.checkers.transactions.version_guess import guess
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION, spans
-
-__all__ = ["Choices", "Orders", "of_lists", "of_registers"]
 
 Orders = Mapping[int, list[int]]
 """Key -> transactions in the order of their versions."""

@@ -15,8 +15,6 @@ and process order are used for every model. Each step uses the results of the on
   This is the order returned.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import pairwise
 
@@ -28,8 +26,6 @@ from harness.checkers.transactions.graph import Graph
 from harness.checkers.transactions.history import Flags, Integers, Transactions
 from harness.checkers.transactions.rw_register import Versions, dependencies
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION, spans
-
-__all__ = ["guess"]
 
 _ROUNDS = 16
 """Maximum rounds of ordering versions by windows and narrowing the windows again."""

@@ -12,8 +12,6 @@ which every order has at least one. The budget counts edges, so the result does 
 speed of the machine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import combinations
 from typing import Any, Literal
@@ -28,8 +26,6 @@ from harness.checkers.transactions.history import Transactions
 from harness.checkers.transactions.named_anomalies import add_special_names
 from harness.checkers.transactions.path_automaton import CLASS_NAMES, PREFIX_NAMES
 from harness.checkers.transactions.version_choices import Choices, Orders
-
-__all__ = ["EDGES_MAX", "WRITERS_MAX", "Searched", "search"]
 
 EDGES_MAX = 50_000_000
 """Default budget in edges: about a minute at most."""

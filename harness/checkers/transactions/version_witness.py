@@ -11,8 +11,6 @@ one, weak models are checked one by one (`weak_registers`), and `version_guess` 
 version order.
 """
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 
@@ -23,8 +21,6 @@ from harness.checkers.linearizable.vectors import independent_keys
 from harness.checkers.transactions.history import FAIL, INFO, OK, WRITE, Integers, Transactions
 from harness.checkers.transactions.rw_register import Versions
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION
-
-__all__ = ["witness"]
 
 _STEPS_EACH = 10
 """Search steps allowed for each transaction of the largest group; without backtracking it takes one."""

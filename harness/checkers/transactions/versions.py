@@ -3,14 +3,10 @@
 Both are needed for every element of a history, so both work on whole columns.
 """
 
-from __future__ import annotations
-
 import msgspec
 import numpy as np
 
 from harness.checkers.transactions.history import INFO, READ, WRITE, Flags, Integers, Transactions
-
-__all__ = ["NO_MICRO_OPERATION", "Groups", "Writes", "group", "spans"]
 
 NO_MICRO_OPERATION = -1
 """Stands for: no micro-operation."""

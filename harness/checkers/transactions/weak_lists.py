@@ -15,8 +15,6 @@ of dependencies: only transactions that are cycle candidates need a check. Each 
 the weakest model that it violates.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
@@ -29,8 +27,6 @@ from harness.checkers.transactions.graph import PROCESS, RW, WR
 from harness.checkers.transactions.history import INFO, OK, WRITE, Integers, Transactions
 from harness.checkers.transactions.list_versions import Order, Reads
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION
-
-__all__ = ["find_weak"]
 
 _ROWS_MAX = 20_000
 """Transactions whose predecessors are kept, with one bit for each pair (50 megabytes)."""

@@ -23,8 +23,6 @@ The strongest rule is checked first, as it finds all violations; only if it find
 rules are checked.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator
 from graphlib import CycleError, TopologicalSorter
@@ -44,8 +42,6 @@ from harness.checkers.transactions.graph import VISIBLE, WR, EdgeBuilder
 from harness.checkers.transactions.history import FAIL, OK, READ, WRITE, Transactions
 from harness.checkers.transactions.rw_register import Versions
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION
-
-__all__ = ["find_weak"]
 
 _CLOCK_CELLS_MAX = 1 << 27
 """Entries of all vector clocks together (a gigabyte); causality of larger histories is not checked."""

@@ -13,8 +13,6 @@ import resource
 import sys
 from pathlib import Path
 
-__all__ = ["main"]
-
 
 def main() -> int:
     """Mount and serve; return the exit code."""

@@ -24,8 +24,6 @@ from cluster.worlds.host.power_disk.sparse_file import undo_in_place
 from cluster.worlds.host.power_disk.unsynced_bytes import UnsyncedBytes
 from cluster.worlds.host.power_disk.unsynced_names import Link, UnsyncedNames
 
-__all__ = ["Backing"]
-
 
 class Backing:
     """The files below `source`. Paths are relative to the mount point; ``""`` is its root."""

@@ -14,8 +14,6 @@ from pathlib import Path
 
 from cluster.worlds.host.power_disk.spans import Span
 
-__all__ = ["span_to_sync"]
-
 _MSYNC, _WRITES = {
     "x86_64": ("26", ("1", "18", "20", "296", "328")),
     "aarch64": ("227", ("64", "68", "66", "70", "287")),

@@ -38,8 +38,6 @@ from cluster.worlds.host.power_disk.messages import (
 from cluster.worlds.host.power_disk.operations import Operations
 from cluster.worlds.host.power_disk.socket_name import short_name
 
-__all__ = ["Control"]
-
 _RETRY_S = 0.05
 
 

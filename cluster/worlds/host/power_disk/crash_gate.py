@@ -14,8 +14,6 @@ from fnmatch import fnmatchcase
 from cluster.worlds.host.power_disk.messages import Strike
 from cluster.worlds.world import DiskCrash
 
-__all__ = ["CrashGate"]
-
 
 class CrashGate:
     """At most one armed crash. The disk calls `meet` at the begin of each operation."""

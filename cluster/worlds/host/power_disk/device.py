@@ -15,8 +15,6 @@ from typing import Literal
 
 import msgspec
 
-__all__ = ["Device", "DeviceFault"]
-
 
 class DeviceFault(msgspec.Struct, frozen=True):
     """One fault, for all paths that begin with `path` (relative to the mount point; ``""``: all)."""

@@ -7,8 +7,6 @@ to read the data. `tests/real/test_power_disk_beside_ext4.py` compares these rul
 
 from __future__ import annotations
 
-__all__ = ["Journal"]
-
 
 class Journal:
     """The files that have changed since the last commit."""

@@ -11,25 +11,6 @@ from cluster.worlds.host.power_disk.device import DeviceFault
 from cluster.worlds.host.power_disk.recorder import legible
 from cluster.worlds.world import DiskCrash
 
-__all__ = [
-    "Arm",
-    "Fail",
-    "Heal",
-    "Ledger",
-    "Limit",
-    "LostWork",
-    "PowerLoss",
-    "PowerOn",
-    "Release",
-    "Reply",
-    "Request",
-    "Settle",
-    "Status",
-    "StatusReply",
-    "Strike",
-    "lost_work",
-]
-
 
 class Strike(msgspec.Struct, frozen=True):
     """An armed crash holds the program at this operation. The daemon prints it as a line."""

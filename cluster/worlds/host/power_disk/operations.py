@@ -41,8 +41,6 @@ from cluster.worlds.host.power_disk.messages import Strike
 from cluster.worlds.host.power_disk.recorder import legible
 from cluster.worlds.host.power_disk.volume import Owner, Volume
 
-__all__ = ["Operations", "serve"]
-
 _HIDDEN = "/.fuse_hidden"
 """In the names that libfuse gives to open files whose name was removed."""
 

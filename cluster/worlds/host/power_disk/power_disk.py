@@ -46,16 +46,6 @@ from cluster.worlds.host.programs import module_path
 from cluster.worlds.local.cleanup import lists_directory, start_ticks
 from cluster.worlds.world import DiskCrash
 
-__all__ = [
-    "FILE_SYSTEM",
-    "NameRule",
-    "PowerDisk",
-    "remove_stale",
-    "require_fuse",
-    "require_mount",
-    "unmount_stale",
-]
-
 NameRule = Literal["ext4", "posix"]
 """Which sync makes file names durable, see `PowerDisk`."""
 

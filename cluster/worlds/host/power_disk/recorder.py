@@ -22,8 +22,6 @@ from collections import deque
 
 from cluster.ledger import LedgerRecord
 
-__all__ = ["Recorder", "legible"]
-
 _RECORDS_MAX = 200_000
 _DATA_BYTES_MAX = 64 << 20
 """Limits of what is kept. Older records are dropped; the first `sequence` left shows how many."""

@@ -10,8 +10,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-__all__ = ["short_name"]
-
 
 @contextmanager
 def short_name(path: Path) -> Iterator[str]:

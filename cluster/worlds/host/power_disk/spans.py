@@ -12,8 +12,6 @@ from collections.abc import Iterable, Sequence
 
 from cluster.power_loss import SECTOR_BYTES, Below, Undo, drawn_sectors
 
-__all__ = ["PAGE_BYTES", "Span", "any_sectors", "in_order", "outside", "whole_pages"]
-
 PAGE_BYTES = 4096
 _DRAWS_MAX = 1 << 16
 """A file with more un-synced sectors is torn in larger pieces."""

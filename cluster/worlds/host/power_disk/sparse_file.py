@@ -11,8 +11,6 @@ from collections.abc import Sequence
 from cluster.power_loss import Undo
 from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span, whole_pages
 
-__all__ = ["KEEP_SIZE", "PUNCH_HOLE", "punch", "undo_in_place", "undo_of"]
-
 KEEP_SIZE, PUNCH_HOLE = 0x01, 0x02
 """Modes of fallocate(2)."""
 

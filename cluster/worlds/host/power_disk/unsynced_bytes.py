@@ -14,8 +14,6 @@ from collections.abc import Callable, Sequence
 from cluster.power_loss import Undo
 from cluster.worlds.host.power_disk.spans import Span, outside, whole_pages
 
-__all__ = ["UnsyncedBytes"]
-
 _RECORDS_MAX = 1 << 16
 _REPLACED_BYTES_MAX = 256 << 20
 

@@ -18,8 +18,6 @@ import msgspec
 
 from cluster.power_loss import Below, change_entries
 
-__all__ = ["Change", "Link", "Names", "UnsyncedNames"]
-
 
 class Link(msgspec.Struct, frozen=True, gc=False):
     """One name of the file or directory `inode`; `number` stays the same through renames."""

@@ -29,8 +29,6 @@ from cluster.worlds.host.power_disk.sparse_file import KEEP_SIZE, PUNCH_HOLE, pu
 from cluster.worlds.host.power_disk.unsynced_bytes import UnsyncedBytes
 from cluster.worlds.host.power_disk.unsynced_names import Link, UnsyncedNames
 
-__all__ = ["Handle", "Owner", "Volume"]
-
 Owner = tuple[int, int] | None
 """User and group of a new file; None: those of the daemon."""
 
