@@ -2,7 +2,7 @@
 
     python benchmarks/client_time.py [--budget 120] [--reprise OTHER/reprise] [-- WORKLOAD]
 
-A run's wall time reaches from its scenario's file to its results, start and checks included. Clients succeed in
+A run's wall time reaches from the making of its hosts to its results, start and checks included. Clients succeed in
 a quarter of a second if an operation ended ``ok`` in it. Runs that take place side by side count each for itself.
 """
 
@@ -24,7 +24,7 @@ def measure(run: Path) -> tuple[int, float, float]:
     """Return the successful operations of a run, the seconds that had one, and its wall seconds."""
     events = map(json.loads, (run / "history.jsonl").read_text().splitlines())
     times_ns = [event.get("time_ns", 0) for event in events if event.get("type") == "ok"]
-    wall_s = (run / "results.json").stat().st_mtime - (run / "scenario.toml").stat().st_mtime
+    wall_s = (run / "results.json").stat().st_mtime - (run / "hosts").stat().st_mtime
     return len(times_ns), len({one // SLICE_NS for one in times_ns}) * SLICE_NS / 1e9, wall_s
 
 
@@ -44,7 +44,7 @@ def main() -> None:
             while search.poll() is None:
                 for file in Path(store).glob("*/2*/results.json"):
                     with suppress(FileNotFoundError):
-                        key = (file, (file.parent / "scenario.toml").stat().st_mtime_ns)
+                        key = (file, (file.parent / "hosts").stat().st_mtime_ns)
                         runs[key] = runs.get(key) or measure(file.parent)
                 time.sleep(0.1)
         search_s = time.monotonic() - began_s

@@ -138,6 +138,8 @@ class Summary(RunResult):
     happened: dict[str, int] = {}
     """What the runs of a system went through, with its number; `never` has a sentence for what they did not."""
     never: list[str] = []
+    cut_off: int = 0
+    """Real-time runs that were not over when the budget was, and do not count."""
     wall_s: float = 0.0
     cpu_s: float = 0.0
     interrupted: bool = False

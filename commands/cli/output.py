@@ -90,6 +90,9 @@ def print_summary(summary: Mapping[str, Any], *, verbose: bool = False) -> None:
         happened = ", ".join(f"{count:,} {what}" for what, count in summary.happened.items())
         lines += _wrapped("  rests on:  ", happened)
         lines += [line for words in summary.never for line in _wrapped("  never:     ", words)]
+        if summary.cut_off:
+            late = f"{counted(summary.cut_off, 'run')} still going at the end of the budget"
+            lines.append(f"  unjudged:  {late}; a run that fails may take a minute longer")
     lines += _promise(summary, verbose=verbose)
     if verbose:
         lines += _counters(summary)

@@ -22,7 +22,7 @@ class Crashes:
     def __init__(self, faults: Faults) -> None:
         self.learned = LearnedSteps()
         self.replaced = 0
-        """How many files were renamed or deleted under load."""
+        """How many files were created, renamed or deleted under load."""
         self._faults = faults
         self._world = cast("Programs", faults.world)
         self._learns = "disk-ledger" in faults.world.capabilities
@@ -41,7 +41,9 @@ class Crashes:
                 records, (lines, _) = world.disk_records(node, record), world.log_lines(node, byte)
                 self.learned.see(before, records, lines, now_ns - since_ns)
                 if before == LOAD:
-                    self.replaced += sum(one.operation in ("rename", "unlink") for one in records)
+                    self.replaced += sum(
+                        one.operation in ("create", "rename", "unlink") for one in records
+                    )
             self._places[node] = (phase, now_ns, world.disk_position(node), world.log_end(node))
 
     async def arm_disk(self, nodes: Sequence[str], crash: DiskCrash) -> None:

@@ -34,7 +34,6 @@ from commands.campaign.search.many_seeds import (
 )
 from commands.campaign.search.real_time_runs import RealTimeRuns, newest_passed
 from commands.campaign.subjects.catalogue import subject_of
-from harness.checkers.linearizable.compiled import provide_compiler
 from harness.records.coverage_files import Coverage, coverage_file, page_file
 from harness.run_result import RunResult, Summary
 from harness.scenario import Scenario
@@ -58,8 +57,15 @@ _OF_ALL_SEEDS = (
 def prepare(scenario: Scenario, say: Say = ignore, reach: SshAccess | None = None) -> None:
     """Make the world of `scenario` ready, see `prepare_place`. A simulation needs nothing."""
     if not scenario.simulated:
-        provide_compiler(fetch_compiler)
+        _provide_compiler()
         prepare_place(scenario.world, subject_of(scenario.system).needs(scenario, say), say, reach)
+
+
+def _provide_compiler() -> None:
+    """Let this process fetch numba if the long history of a real run needs it."""
+    from harness.checkers.linearizable.compiled import provide_compiler  # noqa: PLC0415 - loads numpy
+
+    provide_compiler(fetch_compiler)
 
 
 def run_seed(
@@ -70,6 +76,8 @@ def run_seed(
     on_begin: Callable[[], None] = ignore,
 ) -> Summary:
     """Run the scenario with its own seed, after `prepare`, and store the run. Raises RunFailed."""
+    if not scenario.simulated:
+        _provide_compiler()  # the seeds of a search have processes of their own
     subject = subject_of(scenario.system)
     with store.new_run(subject.run_name(scenario), start_time, on_begin) as folder:
         return store_finished(subject.execute(scenario, folder, reach), folder, reach)
@@ -132,7 +140,7 @@ def run_seeds(
         passed = [one for one in found.briefs if one.valid is True]
         shown = open_run(Path((found.first or passed[-1]).run))
         store.point_latest_at(shown.path)
-        summary = _summary(found, shown)
+        summary = _summary(found, shown).replace(cut_off=runner.cut_off)
         kept = [run for run in newest_passed(found.briefs) if run.exists()]
         others = [open_run(run).read_results() for run in kept]
     return _passed_summary(scenario, summary, found, others) if found.valid is True else summary

@@ -52,7 +52,8 @@ class RealTimeRuns:
     def __init__(self, run: Callable[[Scenario, Store], Summary], store: Store) -> None:
         self._run = run
         self._store = store
-        self._lost = 0
+        self._lost = self.cut_off = 0
+        """How many runs did not start, and how many were not over when the budget was."""
 
     def results(
         self,
@@ -90,6 +91,7 @@ class RealTimeRuns:
                     has_result = has_result or not result.failure
                     yield result
                 if has_result and time.time() > cut_s:
+                    self.cut_off = hosts.running
                     return
 
     def settle(self, result: AttemptResult, recorded: Sequence[RunBrief]) -> None:

@@ -30,9 +30,9 @@ def went_through(
             "no node crashed at a chosen write, sync, rename or log line",
         ),
         (
-            "files renamed or deleted under load",
+            "files made, renamed or deleted under load",
             episodes.get("files replaced", 0),
-            "no file was seen renamed or deleted under load: perhaps no snapshot was taken (attribute draws)",
+            "no file was made, renamed or deleted under load: perhaps no snapshot was taken (attribute draws)",
         ),
         *[
             (f"calls of {name}", episodes.get(f"maintenance {name}", 0), f"{name} never succeeded")

@@ -49,6 +49,11 @@ OURS = [
 ]
 
 
+def scan_jsonl(source: Source, shape_of) -> Events:
+    """Scan a file of ours, however small it is."""
+    return scan_events(source, b"null", shape_of, jsonl._read_line, jsonl._originals)
+
+
 def reported(events: Events) -> list[tuple]:
     """Every event in full."""
     columns = (events.process, events.type, events.time_ns, events.index)
@@ -97,7 +102,7 @@ def test_edn_is_scanned_as_it_is_read(lines: list[str]) -> None:
 @given(st.lists(st.sampled_from(OURS), min_size=1, max_size=8))
 def test_jsonl_is_scanned_as_it_is_read(lines: list[str]) -> None:
     """Keys that are missing, strings with brackets, damage: the same events, or the rule decides."""
-    compared(lines, lambda source: jsonl._scan(source, jsonl._shape), jsonl.read)
+    compared(lines, lambda source: scan_jsonl(source, jsonl._shape), jsonl.read)
 
 
 @pytest.mark.slow
@@ -109,13 +114,13 @@ def test_answers_are_scanned_as_they_are_read(lines: list[str]) -> None:
         history = list(jsonl.read(source_of(lines)))
     except HistoryDamaged:
         with pytest.raises((HistoryDamaged, NotScannable)):
-            jsonl._scan(source_of(lines), jsonl._answered_shape)
+            scan_jsonl(source_of(lines), jsonl._answered_shape)
         with pytest.raises(HistoryDamaged):
             jsonl.read_events(source_of(lines), answers=True)
         return
     expected = [(repr(one.value), one.error, one.node) for one in history]
     ways = [
-        lambda: jsonl._scan(source_of(lines), jsonl._answered_shape),
+        lambda: scan_jsonl(source_of(lines), jsonl._answered_shape),
         lambda: jsonl.read_events(source_of(lines), answers=True),
         lambda: events_of(history),
     ]

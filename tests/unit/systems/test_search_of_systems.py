@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import itertools
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from commands.campaign.run import jobs
+from commands.campaign.search import real_time_runs
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.many_seeds import SearchState
 from commands.campaign.search.parallel_runs import RunBrief
@@ -207,3 +210,22 @@ def test_a_search_that_is_interrupted_while_it_deletes_a_run_shows_the_next(
         )
 
     assert (summary["interrupted"], summary["seed"], seeds[-1].run) == (True, 6, summary["run"])
+
+
+def test_runs_that_outlast_the_budget_are_cut_off_and_counted(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A run that hangs must not pass in silence. The first run of the search has ended before."""
+    closed: list[bool] = []
+    clock = itertools.count(100.0)
+    hosts = SimpleNamespace(running=0, ended=list, close=lambda: closed.append(True))
+    hosts.has_room = lambda: not hosts.running
+    hosts.start = lambda *_: setattr(hosts, "running", 1)
+    monkeypatch.setattr(real_time_runs, "seed_hosts", lambda *_: hosts)
+    monkeypatch.setattr(real_time_runs, "time", SimpleNamespace(time=lambda: next(clock)))
+    runner = real_time_runs.RealTimeRuns(jobs.run_seed, Store(tmp_path))
+
+    results = [*runner.results(lambda: Attempt(1, SCENARIO), 0, 200.0, None)]
+
+    assert (results, runner.cut_off, closed) == ([], 1, [True])
+    assert 200 < next(clock) < 210
