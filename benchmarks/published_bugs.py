@@ -14,7 +14,6 @@ import argparse
 import json
 import os
 import re
-import signal
 import subprocess
 import sys
 import time
@@ -127,7 +126,7 @@ def search(
                     for bug in [bug for bug in bugs if SYMPTOMS[bug](failure)]:
                         found.setdefault(bug, f"{time.monotonic() - began_s:.0f} s  {run}")
             time.sleep(1)
-        process.send_signal(signal.SIGINT)
+        process.terminate()
     return found
 
 

@@ -171,6 +171,10 @@ def _passed_summary(
         summary = summary.replace(
             facts=found.facts, seeds_with=found.seeds_with, happened=happened, never=never
         )
+        given = summary.system_options.keys() & scenario.options  # the others are one seed's draws
+        summary = summary.replace(
+            system_options={name: summary.system_options[name] for name in sorted(given)}
+        )
         _store_totals(summary, "happened", "never")
     return summary
 
