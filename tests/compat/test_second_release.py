@@ -69,7 +69,7 @@ def test_the_json_of_commands_has_all_its_fields(store, capsys):
     failed = only(store / "append")
     (store / "plan.toml").write_text(
         'name = "one"\n[[entries]]\nname = "a"\nrun = "set"\nbudget = "5m"\n'
-        "[entries.scenario]\ntime_limit_s = 1.0\n"
+        "[entries.scenario]\ntime_limit_s = 1.0\nseed = 0\n"
     )
     commands = {
         "run": ["run", *SHORT, "--seed", "1"],

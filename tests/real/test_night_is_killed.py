@@ -33,13 +33,14 @@ shrink = "2s"
 name = "seeds"
 search = "set"
 budget = "2s"
+scenario = { seed = 0 }
 
 [[entries]]
 name = "processes"
 run = "set"
 worlds = ["sim", "local"]
 budget = "10m"
-scenario = { time_limit_s = 5.0, nodes = 3, nemesis = ["none"] }
+scenario = { time_limit_s = 5.0, nodes = 3, nemesis = ["none"], seed = 0 }
 
 [[entries]]
 name = "made to fail"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
@@ -19,7 +19,7 @@ from commands.campaign.extras import fetch_compiler
 from commands.campaign.run.guarantees import GUARANTEES
 from commands.campaign.run.places import Say, ignore, prepare_place
 from commands.campaign.run.storing import command_of, store_finished
-from commands.campaign.search.attempt import Attempt, finish
+from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.dask_pool import dask_pool
 from commands.campaign.search.determinism_check import NotDeterministic
 from commands.campaign.search.many_seeds import (
@@ -32,10 +32,11 @@ from commands.campaign.search.many_seeds import (
     fresh_attempt,
     search,
 )
-from commands.campaign.search.real_time_runs import RealTimeRuns, newest_passed
+from commands.campaign.search.parallel_runs import RunBrief
+from commands.campaign.search.real_time_runs import RealTimeRuns
 from commands.campaign.subjects.catalogue import subject_of
 from harness.records.coverage_files import Coverage, coverage_file, page_file
-from harness.run_result import RunResult, Summary
+from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import RunFolder, Store, open_run
 
@@ -134,16 +135,12 @@ def run_seeds(
         _require_same_again(scenario, found, mode)
         run = found.first.run if found.first else keep(_most_replayed(scenario, found, mode))
         summary = _summed_summary(scenario, found, open_run(Path(run)))
-        tested = [fresh_attempt(scenario, number, mode) for number in range(len(mode.workloads))]
-        others = [finish(one).results for one in tested[: len(found.briefs)] if found.valid is True]
     else:
         passed = [one for one in found.briefs if one.valid is True]
         shown = open_run(Path((found.first or passed[-1]).run))
         store.point_latest_at(shown.path)
         summary = _summary(found, shown).replace(cut_off=runner.cut_off)
-        kept = [run for run in newest_passed(found.briefs) if run.exists()]
-        others = [open_run(run).read_results() for run in kept]
-    return _passed_summary(scenario, summary, found, others) if found.valid is True else summary
+    return _passed_summary(scenario, summary, found) if found.valid is True else summary
 
 
 def _require_same_again(scenario: Scenario, found: Search, mode: SearchMode) -> None:
@@ -152,19 +149,17 @@ def _require_same_again(scenario: Scenario, found: Search, mode: SearchMode) -> 
     if first is not None and first.run and first.fingerprint:
         again = open_run(Path(first.run)).read_results().fingerprint
         if again != first.fingerprint:
-            failed = fresh_attempt(scenario, first.seed - scenario.seed, mode).scenario
+            failed = _attempt_of(first, scenario, mode).scenario
             call = subject_of(scenario.system).first_different_call(failed)
             problem = f"seed {first.seed} was not valid ({first.cause}), but its second run differs: {first.run}"
             raise NotDeterministic(f"{problem}; {call}" if call else problem)
 
 
-def _passed_summary(
-    scenario: Scenario, summary: Summary, found: Search, runs: Sequence[RunResult]
-) -> Summary:
-    """Return `summary` with what all seeds proved and went through; `runs` has one of each workload."""
-    if len(runs) > 1:
-        checkers = {name: one for run in runs for name, one in run.checkers.items()}
-        workloads = ", ".join(sorted(run.workload for run in runs))
+def _passed_summary(scenario: Scenario, summary: Summary, found: Search) -> Summary:
+    """Return `summary` with what all seeds proved and went through."""
+    if len(found.passed) > 1:
+        checkers = {name: one for run in found.passed.values() for name, one in run.items()}
+        workloads = ", ".join(sorted(found.passed))
         summary = summary.replace(workload=workloads, checkers=checkers, promise="")
     happened, never = subject_of(scenario.system).went_through(scenario, found.facts)
     if happened or never:
@@ -197,7 +192,12 @@ def _most_replayed(scenario: Scenario, found: Search, mode: SearchMode) -> Attem
             one.facts.get("replayed_registrations", 0),
         ),
     )
-    return fresh_attempt(scenario, found.briefs.index(best), mode)
+    return _attempt_of(best, scenario, mode)
+
+
+def _attempt_of(brief: RunBrief, scenario: Scenario, mode: SearchMode) -> Attempt:
+    attempt = fresh_attempt(scenario, brief.seed - scenario.seed, mode)
+    return attempt.longer() if brief.longer else attempt
 
 
 def _summary(found: Search, folder: RunFolder) -> Summary:

@@ -13,6 +13,8 @@ from harness.scenario import Scenario
 
 How = Literal["fresh", "again", "altered"]
 """How a search chose an attempt."""
+LONGER = 5
+"""A drawn run that proved nothing is replaced by one that is so many times as long."""
 
 
 class Attempt(msgspec.Struct, frozen=True):
@@ -20,7 +22,7 @@ class Attempt(msgspec.Struct, frozen=True):
 
     `recorded` holds draws by stream that the tape returns before it draws anything. `like` is the
     attempt that they come from, -1 for none. `how` is explained in
-    `commands.campaign.search.steering`.
+    `commands.campaign.search.steering`. A run whose length was drawn `may_be_longer`.
     """
 
     number: int
@@ -28,6 +30,13 @@ class Attempt(msgspec.Struct, frozen=True):
     how: How = "fresh"
     like: int = -1
     recorded: dict[str, list[int]] = {}
+    may_be_longer: bool = False
+
+    def longer(self) -> Attempt:
+        """Return the attempt that replaces this one if it proved nothing."""
+        time_limit_s = LONGER * self.scenario.time_limit_s
+        scenario = msgspec.structs.replace(self.scenario, time_limit_s=time_limit_s)
+        return msgspec.structs.replace(self, scenario=scenario)
 
 
 def finish(attempt: Attempt, interrupt: Callable[[], None] | None = None) -> Finished:

@@ -108,6 +108,8 @@ class Search(msgspec.Struct, frozen=True, kw_only=True):
     causes: list[Group]
     cells: dict[Cell, int]
     """Cell -> number of runs that reached it."""
+    passed: dict[str, dict[str, Any]] = {}
+    """Workload -> the checkers' verdicts on its newest run that passed."""
     wall_s: float
     cpu_s: float
     interrupted: bool
@@ -123,6 +125,7 @@ class _Progress:
         # Seeds that did not start have no brief.
         done = max([len(memory.briefs), *(one.seed - scenario.seed + 1 for one in memory.briefs)])
         self.briefs = list(memory.briefs)
+        self.passed: dict[str, dict[str, Any]] = {}
         self.failed = sum(brief.valid is not True for brief in self.briefs)
         self.stops = any(brief.valid is False for brief in self.briefs)
         self._causes = {brief.cause for brief in self.briefs if brief.cause}
@@ -155,6 +158,8 @@ class _Progress:
                 brief = msgspec.structs.replace(brief, run=keep(attempt))
                 self._kept[brief.valid] += 1
             self._causes.add(brief.cause)
+        if brief.valid is True:
+            self.passed[attempt.scenario.workload] = reached.checkers
         self.stops = self.stops or brief.valid is False
         self.briefs.append(brief)
         return brief
@@ -168,7 +173,9 @@ def fresh_attempt(scenario: Scenario, number: int, mode: SearchMode) -> Attempt:
     if mode.wide or mode.profiles:
         subject = subject_of(scenario.system)
         scenario = subject.draw_settings(scenario, mode.chosen, Tape(seed), wide=mode.wide)
-    return Attempt(number, scenario)
+    return Attempt(
+        number, scenario, may_be_longer=mode.profiles and "time_limit_s" not in mode.chosen
+    )
 
 
 def search(
@@ -267,6 +274,7 @@ def _summed(runs: _Progress, wall_s: float, *, interrupted: bool) -> Search:
         first=next((brief for brief in briefs if valid is not True and brief.valid == valid), None),
         causes=grouped(briefs),
         cells=runs.steering.runs_by_cell(),
+        passed=runs.passed,
         wall_s=wall_s,
         cpu_s=sum(brief.cpu_s for brief in briefs),
         interrupted=interrupted,

@@ -49,6 +49,8 @@ class RunBrief(msgspec.Struct, frozen=True, omit_defaults=True):
     run: str = ""
     checked: bool = False
     """Whether the run was carried out twice."""
+    longer: bool = False
+    """Whether it replaced a shorter one, see `Attempt.longer`."""
 
 
 class AttemptResult(msgspec.Struct, frozen=True):
@@ -60,6 +62,7 @@ class AttemptResult(msgspec.Struct, frozen=True):
     plan: dict[str, list[int]]
     failure: str = ""
     """Why the run has no verdict, if its nodes did not start; then it does not count."""
+    checkers: dict[str, Any] = {}
 
 
 class OutOfTime(Exception):
@@ -93,6 +96,9 @@ def _simulate(attempt: Attempt, *, checked: bool, until: float) -> AttemptResult
 
     began_s = time.process_time()
     finished = finish(attempt, interrupt)
+    if longer := finished.results.valid == "unknown" and attempt.may_be_longer:
+        attempt = attempt.longer()
+        finished = finish(attempt, interrupt)
     results = finished.results
     if checked:
         check_determinism(attempt, finished)
@@ -107,8 +113,9 @@ def _simulate(attempt: Attempt, *, checked: bool, until: float) -> AttemptResult
         how=attempt.how,
         cause=cause_of(results),
         checked=checked,
+        longer=longer,
     )
-    return AttemptResult(attempt, brief, cells, plan)
+    return AttemptResult(attempt, brief, cells, plan, checkers=results.checkers)
 
 
 def run_attempts(

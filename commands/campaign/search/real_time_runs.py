@@ -127,4 +127,4 @@ def carry_out(run: Callable[[Scenario], Summary], attempt: Attempt, until: float
     brief = RunBrief(
         scenario.seed, found.valid, "", found.facts, 0.0, cause=cause_of(found), run=found.run
     )
-    return AttemptResult(attempt, brief, [], {})
+    return AttemptResult(attempt, brief, [], {}, checkers=found.checkers)

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from commands.cli import check
+from harness.checkers.linearizable import compiled
 
 
 @pytest.fixture(autouse=True)
@@ -14,3 +15,10 @@ def store_of_the_test(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Let the store be in the test's own folder where none is named."""
     option = next(one for one in check.command.params if one.name == "store")
     monkeypatch.setattr(option, "default", tmp_path / "store")
+
+
+@pytest.fixture(autouse=True)
+def silent_compilation(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep the line about compiling out of the output: which test compiles depends on those before it."""
+    monkeypatch.setattr(compiled, "_listeners", [])
+    monkeypatch.setattr(check, "_print_compiling", lambda: None)

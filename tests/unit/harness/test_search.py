@@ -169,3 +169,16 @@ def test_a_search_without_one_run_in_time_says_so(monkeypatch: pytest.MonkeyPatc
 
     with pytest.raises(UserMistake, match="give more"):
         searched(LONG, PLAIN, seeds=None, budget_s=0.1)
+
+
+@pytest.mark.parametrize(("chosen", "valid"), [((), True), (("time_limit_s",), "unknown")])
+def test_a_drawn_run_that_proved_nothing_is_replaced_by_a_longer_one(tmp_path, chosen, valid):
+    """Two nodes that lose a fifth of their messages acknowledge nothing in three seconds."""
+    scenario = Scenario(workload="set", seed=1798000056, time_limit_s=3.0)
+    mode = SearchMode(profiles=True, chosen=frozenset(chosen), self_check=0.0)
+
+    summary = run_seeds(
+        scenario, Store(tmp_path), "now", seeds=1, jobs=1, progress=lambda *_: None, mode=mode
+    )
+
+    assert (summary.valid, open_run(Path(summary.run)).read_results().valid) == (valid, valid)
