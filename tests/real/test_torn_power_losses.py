@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from pathlib import Path
 
 import pytest
 
 from cluster.worlds.isolated.hosts import IsolatedHosts
+from cluster.worlds.world import DiskFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -61,3 +63,35 @@ def test_the_seed_decides_how_a_power_loss_tears(tmp_path: Path) -> None:
 
     assert first == again != other
     assert set(none) == {b""}
+
+
+def test_a_power_loss_in_a_slow_sync_takes_what_was_being_synced(tmp_path: Path) -> None:
+    """The kill waits for the sync, which must not store anything meanwhile."""
+
+    async def left() -> bytes:
+        hosts = IsolatedHosts(["n1"], tmp_path)
+        await hosts.open()
+        try:
+            host = hosts.hosts["n1"]
+            (host.data / "log").write_bytes(SYNCED)
+            await host.settle()
+            await host.disk_fault(DiskFault(kind="slow", extra_ns=3600 * 10**9))
+            write = (
+                "import os; log = os.open('log', os.O_WRONLY | os.O_APPEND); os.write(log, b'x')"
+            )
+            host.start(
+                [sys.executable, "-Suc", f"{write}; print('written'); os.fsync(log)"],
+                ended=lambda *_: None,
+            )
+            while b"written" not in host.log.read_bytes():  # noqa: ASYNC110 - another process writes it
+                await asyncio.sleep(0.01)
+            await asyncio.sleep(0.1)  # a sync that has not begun stores nothing either
+            losing = asyncio.create_task(host.lose_power())
+            await asyncio.sleep(0)
+            await host.disk_heal()
+            await losing
+            return (host.data / "log").read_bytes()
+        finally:
+            hosts.close()
+
+    assert asyncio.run(left()) == SYNCED

@@ -7,6 +7,7 @@ O_DSYNC. If the call cannot be read, the whole file counts as synced.
 from __future__ import annotations
 
 import platform
+import signal
 import threading
 import time
 from contextlib import suppress
@@ -81,3 +82,13 @@ def _mapped(maps: str, inode: int, addresses: Span) -> Span | None:
             shift = int(offset, 16) - start
             spans.append((first + shift, end + shift))
     return (min(spans)[0], max(end for _, end in spans)) if spans else None
+
+
+def is_killed(thread: int) -> bool:
+    """Return whether SIGKILL is pending for `thread`; False if it cannot be seen."""
+    try:
+        status = Path(f"/proc/{thread}/status").read_text(encoding="ascii", errors="replace")
+    except OSError:
+        return False
+    pending = status.partition("\nSigPnd:")[2].split()[0]
+    return bool(int(pending, 16) >> (signal.SIGKILL - 1) & 1)

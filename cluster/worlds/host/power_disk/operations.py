@@ -35,7 +35,7 @@ from cluster.mount_protocol import (
     UNSYNCED_FILE,
     UnsyncedWork,
 )
-from cluster.worlds.host.power_disk.caller import span_to_sync
+from cluster.worlds.host.power_disk.caller import is_killed, span_to_sync
 from cluster.worlds.host.power_disk.crash_gate import CrashGate
 from cluster.worlds.host.power_disk.messages import Strike
 from cluster.worlds.host.power_disk.recorder import legible
@@ -306,11 +306,17 @@ class Operations:
         self.volume.fsync_directory(path[1:])
 
     def _flush_slowly(self, path: str) -> None:
-        """Wait for the delay of a slow device, or until it is healed."""
+        """Wait for the delay of a slow device, or until it is healed.
+
+        A sync whose caller is killed meanwhile stores nothing. The kill waits for it, so a power loss
+        would otherwise never fall into a sync.
+        """
         with self.alone:
             delay_ns = self.volume.device.fsync_delay_ns(path) if self.volume.device.faults else 0
         if delay_ns:
             self.healed.wait(delay_ns / 1e9)
+            if is_killed(mfusepy.fuse_get_context()[2]):
+                raise OSError(errno.EINTR, "its caller was killed")
 
     def _open_report(self) -> int:
         files, entries = self.volume.unsynced()

@@ -65,8 +65,8 @@ def in_order(undo: Sequence[Undo], size: int, below: Below) -> list[Undo]:
     as all appended sectors have survived, so an append is cut short but has no gap.
     """
     unit, sectors = _sectors(undo, size)
-    if below(2):
-        kept = dict.fromkeys(sectors[: below(len(sectors) + 1)])
+    if len(sectors) > 1 and below(4):  # all or nothing is what a kill or an untorn loss leaves
+        kept = dict.fromkeys(sectors[: 1 + below(len(sectors) - 1)])
     else:
         pages = dict.fromkeys(one * unit // PAGE_BYTES for one in sectors)
         written = {page for page in pages if below(2)}
