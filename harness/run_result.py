@@ -57,6 +57,8 @@ class CheckerResult(_Judged):
     """The verdict of one checker of a run."""
 
     user_defined: bool = False
+    same_as: str = ""
+    """The checker whose verdict this repeats, under a name that results have always had."""
 
 
 class RunResult(_Judged):

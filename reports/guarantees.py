@@ -76,7 +76,7 @@ def guarantees(results: Iterable[Mapping[str, Any]]) -> list[Guarantee]:
     if any(run.valid is False for run in runs):
         return []
     runs = [run for run in runs if run.valid is True]
-    checkers = {name: one for run in runs for name, one in run.checkers.items()}
+    checkers = {name: one for run in runs for name, one in run.checkers.items() if not one.same_as}
     totals = _totals(runs)
     amounts = defaultdict(_Amount, {fact: _Amount(total) for fact, total in totals.items()})
     crashes = " and ".join(_counted(totals, _CRASHES))

@@ -144,3 +144,14 @@ def test_another_processor_is_told_to_use_real_processes(reprise, monkeypatch) -
     assert "needs an x86-64 processor, and this is aarch64; try: --world local" in refused["error"]
     with pytest.raises(Exception, match="aarch64; use --world local"):
         _simulator()
+
+
+def test_the_results_of_a_counter_keep_the_checker_linearizable(require, reprise) -> None:
+    """It repeats the verdict about the sums."""
+    require("redis", "is simulated")
+
+    code, results = reprise("run", "counter", "--system", "redis", *SMALL, "--seed", 0)
+
+    checker = results["checkers"]["linearizable"]
+    assert (code, checker["valid"], checker["same_as"]) == (0, True, "counter")
+    assert checker["facts"]["operations_judged"] > 0

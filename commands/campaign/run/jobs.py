@@ -158,7 +158,12 @@ def _require_same_again(scenario: Scenario, found: Search, mode: SearchMode) -> 
 def _passed_summary(scenario: Scenario, summary: Summary, found: Search) -> Summary:
     """Return `summary` with what all seeds proved and went through."""
     if len(found.passed) > 1:
-        checkers = {name: one for run in found.passed.values() for name, one in run.items()}
+        checkers = {
+            name: one
+            for run in found.passed.values()
+            for name, one in run.items()
+            if "same_as" not in one
+        }
         workloads = ", ".join(sorted(found.passed))
         summary = summary.replace(workload=workloads, checkers=checkers, promise="")
     happened, never = subject_of(scenario.system).went_through(scenario, found.facts)
