@@ -11,11 +11,10 @@ from typing import Protocol, cast, runtime_checkable
 from cluster.systems.system import System
 from cluster.worlds.world import Programs, World
 from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.rejoin import CANNOT_START
+from harness.checkers.run.recovery import AWAIT_SERVICE
+from harness.checkers.run.rejoin import CANNOT_START, broken_nodes
 from harness.history.operation import Operation
 from harness.runner.timeouts import RecoveryLimits, recovery_limits
-
-AWAIT_SERVICE = "await-service"
 
 _POLL_NS = 50_000_000
 
@@ -73,8 +72,10 @@ class ReadyNemesis:
 
     fs = frozenset({AWAIT_SERVICE, CATCH_UP})
 
-    def __init__(self, caught_up: Callable[[], None] = lambda: None) -> None:
-        """`caught_up` is called at the end of ``catch-up``, when only the final operations are left."""
+    def __init__(self, caught_up: Callable[[bool], None] = lambda _: None) -> None:
+        """`caught_up` is called at the end of ``catch-up``, when only the final operations are left. It
+        is told whether a majority has not come back, although their disks were never broken.
+        """
         self._caught_up = caught_up
 
     async def setup(self, world: World) -> None:
@@ -86,7 +87,8 @@ class ReadyNemesis:
             served = await until(world, cast("ReadyChecks", world).serves)
             return operation.completed("info", {"serves": served})
         behind = dict(await until_ready(world))
-        self._caught_up()
+        lost = behind.keys() - broken_nodes(world.trace())
+        self._caught_up(2 * len(lost) > len(world.nodes))
         return operation.completed("info", {"behind": behind})
 
     async def undo(self, world: World) -> None:

@@ -82,8 +82,9 @@ class TimedNemesis(ListedNemesis):
         await world.sleep(fault.duration_ns if struck else 0)
         if fault.election or fault.then == "cut":
             await world.heal()
-        await until_ready(world, [struck] if struck else [])
-        return operation.completed("info", {**value, "nodes": targets, "struck": struck})
+        late = dict(await until_ready(world, [struck] if struck else []))
+        done = {"nodes": targets, "struck": struck, "not_ready": late}
+        return operation.completed("info", {**value, **done})
 
     async def undo(self, world: World) -> None:
         """Heal, and start the nodes that are down."""

@@ -29,10 +29,10 @@ from harness.errors import UserMistake, allowed_names
 from harness.generator import (
     SECOND_NS,
     Generatorish,
-    cycle,
     delay,
     each_thread,
     generator,
+    numbered,
     on_threads,
     time_limit,
     until_ok,
@@ -353,7 +353,7 @@ def on_system(
         workload,
         client=SystemClient(variant.carry, timeouts),
         checkers=tuple(kept.values()),
-        final_generator=generator(_last_reads(final, nodes, limits.serve_ns)),
+        final_generator=generator(_last_reads(final, nodes, limits.serve_ns, timeouts)),
         stimuli=stimuli,
     )
     if clients is None or variant.checker is None:
@@ -393,10 +393,13 @@ def _with_hooks(
     )
 
 
-def _last_reads(final: Generatorish, nodes: int, recovery_ns: int) -> Generatorish:
+def _last_reads(
+    final: Generatorish, nodes: int, recovery_ns: int, timeouts: ClientTimeouts
+) -> Generatorish:
     """Return the final operations for one client of each node.
 
     They are repeated until one succeeds, because the system may still recover, and then once more.
     """
-    again = each_thread(until_ok(delay(RETRY_NS, cycle(final))))
+    attempts = numbered(lambda _: None if timeouts.is_hopeless else final)
+    again = each_thread(until_ok(delay(RETRY_NS, attempts)))
     return on_threads(range(nodes), [time_limit(recovery_ns + LAST_READS_NS, again), final])

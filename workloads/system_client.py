@@ -41,6 +41,8 @@ READER_IMPATIENCE = 4
 """The reader of a node waits this many times less than other clients, so that it asks again soon."""
 FAILURES_AT_ONCE, BACKOFF_NS = 10, SECOND_NS // 20
 """After so many failures in a row at a node its clients wait, or they would use up the rate."""
+IN_A_ROW = 10
+"""If so many calls in a row succeed at the same node on average, the system serves at one node only."""
 _WRITES = ("write", "cas", "delete", "add", "increment", "enqueue")
 
 
@@ -68,14 +70,25 @@ class Unsuccessful(Exception):
 
 
 class _Tried:
-    """Elements that processes have tried to add, for systems that cannot list them; and how many calls in a
-    row have failed at each node.
+    """Elements that processes have tried to add, for systems that cannot list them; how many calls in a
+    row have failed at each node; and where they succeed.
     """
 
     def __init__(self) -> None:
         self.sent: dict[Any, None] = {}
         self.refused: deque[Any] = deque(maxlen=REFUSED_READ)
         self.failures: Counter[str] = Counter()
+        self._newest = ""
+        self._successes = self._changes = 0
+
+    def succeeded(self, node: str) -> None:
+        self._successes += 1
+        self._changes += node != self._newest
+        self._newest, self.failures[node] = node, 0
+
+    def only_server(self) -> str:
+        """Return the node that serves, if the others refuse clients as followers may; else ``""``."""
+        return self._newest if self._successes >= IN_A_ROW * self._changes else ""
 
 
 class NodeCaller:
@@ -91,11 +104,13 @@ class NodeCaller:
         clients: Clients = _PLAIN,
         process: int = 0,
     ) -> None:
-        self.node = node
+        self.node = self._home = node
         self.revision = 0
         """That of the last call; 0: it returned none."""
         self._clients = clients
-        self._is_reader = process % (clients.threads + clients.readers) >= clients.threads
+        self._thread = process % (clients.threads + clients.readers)
+        self._is_reader = self._thread >= clients.threads
+        self._was_refused = False
         self.tried = tried
         self._world = world
         self._connection = self._connect()
@@ -113,17 +128,32 @@ class NodeCaller:
 
     async def compare(self) -> dict[str, Any]:
         """See `compare_nodes`."""
+        if self._timeouts.is_hopeless:
+            raise Unsuccessful("fail", "most nodes did not come back")
         writes = "write" in self._clients.methods
         return await compare_nodes(self._world, self._clients.agree_ns, writes=writes)
 
-    def leave_if_damaged(self) -> None:
-        """After the load, go on at another node if this one may never serve: it is damaged or given up."""
-        if self._timeouts.is_final:
-            lost = [*damaged_nodes(self._world.trace()), *given_up(self._world)]
-            if self.node in lost:
-                self.close()
-                self.node = next((one for one in self._world.nodes if one not in lost), self.node)
-                self._connection = self._connect()
+    def move_on(self) -> None:
+        """After a failure, go on at another node if asking this one is in vain.
+
+        Where only one node serves, a refused client tries that one and its own in turn; but under load a
+        writer and a reader stay at each node. After the load all leave nodes that are damaged or given up.
+        """
+        node, is_final = self.node, self._timeouts.is_final
+        server = self.tried.only_server()
+        if server and (is_final or (self._was_refused and not self._stays())):
+            node = self._home if node == server else server
+        lost = [*damaged_nodes(self._world.trace()), *given_up(self._world)] if is_final else []
+        if node in lost:
+            others = [one for one in self._world.nodes if one not in lost] or [node]
+            node = others[self.tried.failures.total() % len(others)]
+        if node != self.node:
+            self.close()
+            self.node = node
+            self._connection = self._connect()
+
+    def _stays(self) -> bool:
+        return self._is_reader or self._thread < len(self._world.nodes)
 
     async def read_all(self, keys: Sequence[str]) -> list[Any]:
         """Read many keys over several connections. Raises what the first failed read raises."""
@@ -169,8 +199,9 @@ class NodeCaller:
         took_ns = self._now_ns() - began_ns
         self._timeouts.record(self.node, took_ns, succeeded=reply.status == "ok")
         if reply.status == "ok":
-            self.tried.failures[self.node] = 0
+            self.tried.succeeded(self.node)
             return reply.value
+        self._was_refused = reply.definite
         self.tried.failures[self.node] += 1
         if self.tried.failures[self.node] > FAILURES_AT_ONCE:
             await self._world.sleep(BACKOFF_NS)
@@ -224,7 +255,7 @@ class SystemClient:
         try:
             value = await self._carry(caller, operation)
         except Unsuccessful as outcome:
-            caller.leave_if_damaged()
+            caller.move_on()
             return operation.completed(outcome.kind, error=str(outcome), node=node)
         completed = operation.completed("ok", node=node)
         return msgspec.structs.replace(completed, value=value, revision=caller.revision)

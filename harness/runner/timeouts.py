@@ -52,14 +52,16 @@ class ClientTimeouts:
         self.usual_ns = usual_ns
         self.final_ns = max(final_ns, usual_ns)
         self.is_final = False
+        self.is_hopeless = False
+        """Whether the run has failed so that no final operation is worth a second attempt."""
         self._first_ns: dict[str, int] = {}
         """Node -> when its first final call began."""
         self._known_ns: dict[str, int] = {}
         """Node -> its timeout, once it has answered or has let the longest one pass."""
 
-    def end_load(self) -> None:
+    def end_load(self, *, hopeless: bool = False) -> None:
         """Take all later calls for final ones."""
-        self.is_final = True
+        self.is_final, self.is_hopeless = True, hopeless
 
     def of_call(self, node: str, now_ns: int) -> int:
         """Return the timeout of a call that begins now."""

@@ -3,8 +3,11 @@
 from collections.abc import Sequence
 from typing import Final, cast
 
+from cluster.worlds.errors import WorldFailed
 from cluster.worlds.world import (
     ClockFaults,
+    DiskFault,
+    DiskFaults,
     LinkFault,
     LinkFaults,
     Programs,
@@ -37,9 +40,12 @@ class Faults:
         self.deposed = ""
         """A leader that was replaced while it was out, and may not know it yet."""
         self.group = 0
-        self._leader = self._former_leader = ""
+        self.newest_leader = self._former_leader = ""
         self._cuts: dict[str, Links] = {}
         self._slow_links = self._slow_clocks = False
+        self._latest: list[str] = []
+        self._slow_disks: list[str] = []
+        self._in_slow_motion, self._can_delay = False, "link-faults" in world.capabilities
         self._jumped: list[str] = []
 
     async def begin(self, order: Sequence[str], group: int) -> None:
@@ -67,15 +73,18 @@ class Faults:
             self.deposed = ""
         among = [node for node in serving if node != self.deposed]
         leader = await leader_of(self.world, self.group, among)
-        if leader and leader != self._leader:
-            self.deposed = self._leader if self.out.get(self._leader, "down") != "down" else ""
-            self._former_leader, self._leader = self._leader, leader
+        if leader and leader != self.newest_leader:
+            self.deposed = (
+                self.newest_leader if self.out.get(self.newest_leader, "down") != "down" else ""
+            )
+            self._former_leader, self.newest_leader = self.newest_leader, leader
         return leader
 
     async def nodes_in(self, role: str) -> list[str]:
         """Return the nodes that have `role` now; a name stands for its node.
 
-        ``touched`` are the nodes of the episode's first fault, and before that those of the last episode.
+        ``touched`` are the nodes of the episode's first fault, and before that those of the last episode;
+        ``latest`` are those of its latest fault.
         ``behind`` is the node that is out for the longest time, ``others`` are all that are not out. A
         ``minority`` includes the leader; a ``majority`` begins with the nodes that are out. Where nobody
         has a role, it stands for the first member that serves.
@@ -85,7 +94,7 @@ class Faults:
         if role in ("leader", "follower", "former-leader", "minority"):
             leader = await self.leader()
             rest = [one for one in serving if one != leader]
-            former = self._former_leader if leader else self._leader
+            former = self._former_leader if leader else self.newest_leader
             found = {
                 "leader": [leader],
                 "follower": rest[:1],
@@ -95,6 +104,7 @@ class Faults:
         else:
             found = {
                 "touched": self.touched,
+                "latest": self._latest,
                 "behind": [*self.out][:1] or self.touched[:1],
                 "others": serving,
                 "majority": [*self.out, *serving][: count // 2 + 1],
@@ -107,6 +117,7 @@ class Faults:
         if not self.hit:
             self.touched = [*nodes]
         self.hit |= dict.fromkeys(nodes)
+        self._latest = [*nodes]
         for node in nodes if how else ():
             self.out[node] = "down" if self.out.get(node) == "down" else how
 
@@ -135,7 +146,7 @@ class Faults:
     async def set_links(self, more: Sequence[tuple[str, str]] = ()) -> None:
         """Cut the links of all nodes that are cut off, and `more`; heal the others."""
         links = [*dict.fromkeys([*(link for cut in self._cuts.values() for link in cut), *more])]
-        await (self.world.cut(links) if links else self.world.heal())
+        await (self.world.cut(links) if links or self._in_slow_motion else self.world.heal())
 
     async def slow_links(self, nodes: Sequence[str], delay_ns: int) -> None:
         """Delay everything from and to `nodes`."""
@@ -143,6 +154,31 @@ class Faults:
         self._slow_links = True
         links = between(nodes, [one for one in self.members if one not in nodes])
         await cast("LinkFaults", self.world).degrade(links, LinkFault(delay_ns=delay_ns))
+
+    async def slow_motion(self, delay_ns: int) -> None:
+        """Delay all messages between nodes, if this machine can."""
+        if self._can_delay:
+            self._in_slow_motion = True
+            links = [(one, other) for one in self.members for other in self.members if one != other]
+            try:
+                await cast("LinkFaults", self.world).degrade(links, LinkFault(delay_ns=delay_ns))
+            except WorldFailed:
+                self._in_slow_motion = self._can_delay = False
+                await self.world.heal()
+                await self.set_links()
+
+    async def slow_disks(self, nodes: Sequence[str], extra_ns: int) -> None:
+        """Let every sync of `nodes` take longer, until they restart."""
+        self.note(nodes)
+        self._slow_disks += nodes
+        slow = DiskFault(kind="slow", extra_ns=extra_ns)
+        for node in nodes:
+            await cast("DiskFaults", self.world).disk_fault(node, slow)
+
+    async def _heal_disks(self, nodes: Sequence[str]) -> None:
+        for node in [node for node in dict.fromkeys(self._slow_disks) if node in nodes]:
+            await cast("DiskFaults", self.world).disk_heal(node)
+        self._slow_disks = [node for node in self._slow_disks if node not in nodes]
 
     async def slow_clocks(self, nodes: Sequence[str]) -> None:
         """Let the timers of `nodes` run slowly, and those of the others fast."""
@@ -167,6 +203,7 @@ class Faults:
         for node in ways:
             await self.world.resume(node)
         down = [node for node in nodes if not self.world.running(node)]
+        await self._heal_disks(down)
         if isinstance(self.world, Programs):
             await self.world.launch(down)
         else:
@@ -176,11 +213,13 @@ class Faults:
     async def undo(self) -> list[str]:
         """Undo every fault but damage; return the nodes that were started."""
         started = await self.restore([*self.out])
-        if self._slow_links:
+        await self._heal_disks(self.members)
+        if self._slow_links or self._in_slow_motion:
             await self.world.heal()
         for node in self.members if self._slow_clocks else ():
             await cast("ClockFaults", self.world).clock_rate(node, 0)
         for node in dict.fromkeys(self._jumped):
             await cast("RealtimeFaults", self.world).set_realtime(node, 0, 0)
-        self._slow_links, self._slow_clocks, self._jumped = False, False, []
+        self._slow_links = self._slow_clocks = self._in_slow_motion = False
+        self._jumped = []
         return started

@@ -11,6 +11,7 @@ from typing import Any, Final
 from cluster.reference.machine.entries import OPCODE_REGISTRATION, OPCODE_ROTATION
 from harness.generator import RandomSource
 from nemesis.episodes.crash_points import LOAD, START
+from nemesis.episodes.program_schedule import program_episodes
 from nemesis.episodes.schedule import Author, Scope, Steps, draw_episode, episodes, openings
 from nemesis.episodes.steps import CHANGES, points_matching
 from nemesis.package import Package
@@ -146,7 +147,7 @@ def any_episodes(options: Mapping[str, Any]) -> Package:
     are ``made_of`` the faults of some nemeses.
     """
     if "scope" in options:
-        return episodes(options["scope"])
+        return program_episodes(options["scope"])
     made_of: Collection[str] = options.get("made_of", ("kill",))
     nodes = tuple(options["nodes"])
     members = len(nodes) - options.get("spares", 0)

@@ -40,6 +40,7 @@ LEAD_TRIES: Final = 2
 class _Steps(Arguments, kw_only=True):
     steps: list[str]
     order: list[str] = msgspec.field(default_factory=list)
+    end_ns: int = 0
 
 
 class EpisodeNemesis(ListedNemesis):
@@ -100,7 +101,9 @@ class _Runner:
         if self._serve_everywhere is None:
             self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
             self._crashes.enter(faults.members)
-        for text in value["steps"]:
+        for number, text in enumerate(value["steps"], 1):
+            if 0 < value.get("end_ns", 0) < self._world.now_ns() and number < len(value["steps"]):
+                continue
             done["steps"].append(text)
             await self._step(*shlex.split(text))
             if done.get("not_ready"):
@@ -143,6 +146,12 @@ class _Runner:
 
     async def slow_links(self, nodes: list[str], delay_ms: str) -> None:
         await self._faults.slow_links(nodes, int(delay_ms) * _MS)
+
+    async def slow_motion(self, delay_ms: str) -> None:
+        await self._faults.slow_motion(int(delay_ms) * _MS)
+
+    async def slow_disk(self, nodes: list[str], extra_ms: str) -> None:
+        await self._faults.slow_disks(nodes, int(extra_ms) * _MS)
 
     async def slow_clock(self, nodes: list[str]) -> None:
         await self._faults.slow_clocks(nodes)
@@ -227,7 +236,7 @@ class _Runner:
             words = ["arm-disk", role, how, when, point.operation, point.pattern, str(point.number)]
         self._done["steps"].append(shlex.join(words))
         await getattr(self, words[0].replace("-", "_"))(nodes, *words[2:])
-        self._crash_wait_ns = min(2 * self._work_ns, point.wait_ns)
+        self._crash_wait_ns = min(2 * self._work_ns, max(SECOND_NS, point.wait_ns))
 
     async def arm_disk(self, nodes: list[str], how: str, when: str, *step: Any) -> None:
         operation, pattern, number = step
@@ -240,7 +249,7 @@ class _Runner:
     # -- waits ---------------------------------------------------------------------------------------
 
     async def await_crash(self) -> None:
-        limit_ns, self._crash_wait_ns = max(self._work_ns, self._crash_wait_ns), 0
+        limit_ns, self._crash_wait_ns = self._crash_wait_ns or self._work_ns, 0
         struck = await self._crashes.await_crash(limit_ns)
         self._done["struck"] |= struck
         for node, step in struck.items():
@@ -262,9 +271,13 @@ class _Runner:
     async def await_leader(self) -> None:
         if not self._faults.has_majority():
             return
-        self._lost_ns = self._world.now_ns()
+        self._lost_ns, before = self._world.now_ns(), self._faults.newest_leader
         if await wait_until(self._world, self._faults.leader, self._patience.limit_ns):
             self._saw(f"{await self._faults.leader() or 'another node'} leads")
+            if isinstance(self._world, Programs) and self._faults.newest_leader == before:
+                self._lost_ns = (
+                    -1
+                )  # perhaps no failover, which says nothing about how long one takes
         else:
             self._patience.in_vain()
 

@@ -17,10 +17,8 @@ from harness.generator import (
     Answer,
     Context,
     Generator,
-    Generatorish,
     RandomSource,
     nemesis,
-    once,
 )
 from harness.history.operation import NEMESIS, Operation
 from nemesis.episodes.crash_points import LOAD, START
@@ -34,6 +32,8 @@ Steps = list[str]
 
 EPISODES: Final = "episodes"
 """The name of the nemesis. It has all kinds of fault, so ``all`` does not include it."""
+END: Final = "episodes_end_s"
+"""The option for the time after which an episode goes straight to its last step."""
 
 _SEEDS: Final = 1_000_000
 _PARTIAL: Final = ("one-way", "deaf", "bridge", "majorities-ring", "one-link", "star")
@@ -44,6 +44,7 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
 
     `verbs` are the faults of `nemesis.episodes.steps.VERBS` that it can have. `tells_leader` says whether
     its leader is known, `starts_in_parts` whether some nodes can start while all others are down.
+    `end_ns`: see `END`; 0: there is none.
     """
 
     nodes: tuple[str, ...]
@@ -52,6 +53,7 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
     tells_leader: bool = True
     starts_in_parts: bool = True
     spares: tuple[str, ...] = ()
+    end_ns: int = 0
 
     @property
     def fails_over(self) -> bool:
@@ -161,22 +163,6 @@ class Author:
             "await-crash",
         ]
 
-    def all_crash(self) -> Steps:
-        """All nodes crash, some perhaps just before a sync, when most is at stake: all at that step, or one
-        follower of a bare majority. Those that were out first are a majority, and must go on alone.
-        """
-        stop = "power" if "power" in self.scope.verbs else "kill"
-        in_parts = self.scope.fails_over and self.scope.starts_in_parts
-        steps = []
-        role = self.pick("", "all", "follower", "follower") if "arm" in self.scope.verbs else ""
-        if role == "follower" and in_parts:
-            steps = [f"{self.fault()} follower"] * ((len(self.scope.nodes) - 1) // 2)
-            steps += ["await-writes 20"]
-        if role:
-            steps += [f"arm-disk {role} {stop} before fsync '*' {self.pick(1, 2)}", "await-crash"]
-        alone = ["restore majority", "await-writes 20"] if in_parts else []
-        return [*steps, f"{stop} all", *alone]
-
     def crash_at_start(self) -> Steps:
         """A node that has work to catch up with crashes while it does; its first start shows the steps."""
         down = [f"{self.stop()} touched", self.writes()]
@@ -198,8 +184,10 @@ class Author:
         return steps[:-2]
 
     def damaged_files(self) -> Steps:
-        """Always the same node is damaged, so that a majority keeps good copies."""
-        steps = ["await-writes 1000"]
+        """Always the same node is damaged, so that a majority keeps good copies. That comes late, because
+        a log repairs what it still has.
+        """
+        steps = ["await-writes 1000"] * 3
         if self.scope.maintenance:
             steps += [f"maintain all {self.pick(*self.scope.maintenance)}", "await-maintenance"]
         node = self.scope.nodes[-1]
@@ -245,7 +233,6 @@ def openings(scope: Scope) -> list[str]:
         "leaders_lost": fails_over,
         "node_behind": 2 * fails_over or (len(scope.nodes) > 1 and bool(has & {"pause", "cut"})),
         "partial_partition": fails_over and "cut" in has,
-        "all_crash": stops and "arm" in has,
         "crashes": 2 * stops,
         "crash_at_step": 2 * (stops and "arm" in has),
         "crash_at_start": stops,
@@ -299,6 +286,7 @@ class _Episodes(msgspec.Struct, frozen=True):
         value = {
             "steps": steps,
             "order": [*shuffled(context, self.scope.nodes), *self.scope.spares],
+            **({"end_ns": self.scope.end_ns} if self.scope.end_ns else {}),
         }
         item = Operation(
             time_ns=context.time_ns, process=NEMESIS, type="info", f=EPISODE, value=value
@@ -321,18 +309,6 @@ def episodes(scope: Scope, deck: Sequence[str] = (), draw: Draw = draw_episode) 
         needs=frozenset(VERBS[verb].needs for verb in scope.verbs) - {""},
         outlasts=True,
     )
-
-
-def last_episode(scope: Scope) -> Generatorish:
-    """Return the episode that ends a run: all nodes crash under load, so that whatever the run has left
-    on their disks must carry them. Nothing if they cannot crash.
-    """
-
-    def draw_last(context: Context) -> Generatorish:
-        steps = [*Author(scope, context.random).all_crash(), "await-calm"]
-        return {"f": EPISODE, "value": {"steps": steps, "order": shuffled(context, scope.nodes)}}
-
-    return once(draw_last) if {"kill", "power"} & {*scope.verbs} else None
 
 
 def damage(options: Mapping[str, Any]) -> Package:

@@ -22,7 +22,8 @@ EPISODE: Final = "episode"
 """The operation of the nemesis."""
 
 ROLES: Final = (
-    "leader", "follower", "former-leader", "touched", "behind", "others", "minority", "majority", "all"
+    "leader", "follower", "former-leader", "touched", "latest", "behind", "others", "minority",
+    "majority", "all",
 )  # fmt: skip
 """See `nemesis.episodes.faults.Faults.nodes_in`."""
 
@@ -48,6 +49,8 @@ VERBS: Final = {
     "pause": Verb(("ROLE",), "pause"),
     "cut": Verb(("ROLE", "SHAPE"), "cut", optional=1),
     "slow-links": Verb(("ROLE", "NUMBER"), "link-faults"),
+    "slow-motion": Verb(("NUMBER",)),
+    "slow-disk": Verb(("ROLE", "NUMBER"), "disk-faults"),
     "slow-clock": Verb(("ROLE",), "clock-rate"),
     "jump-clock": Verb(("ROLE", "OFFSET"), "realtime"),
     "damage": Verb(("ROLE", "NUMBER", "NUMBER"), "file-faults"),

@@ -414,7 +414,7 @@ class SystemWorld(WallTimeline):
         """See `World`. The trace says who led before, because a cut works by whom it isolates."""
         await self._leadership.update()
         self._is_cut = bool(links)
-        self._fault("cut", _links(links))
+        self._fault("cut" if links else "heal", _links(links))
         await self._network("cut", links)
 
     async def cut_clients(self, nodes: Sequence[str]) -> None:

@@ -12,7 +12,6 @@ import time
 from collections.abc import Callable, Generator, Sequence
 from contextlib import closing, suppress
 from pathlib import Path
-from statistics import median
 from typing import Final
 
 import msgspec
@@ -25,25 +24,36 @@ from commands.campaign.systems.repeats import LOST_MAX
 from harness.errors import RunFailed
 from harness.records.cause_groups import cause_of
 from harness.run_result import Summary
-from harness.scenario import PROFILE, Scenario
+from harness.scenario import NO_NEMESIS, PROFILE, Scenario
 from harness.store import RunFolder, Store
+from nemesis.episodes.schedule import END, EPISODES
 
 BESIDES_LOAD_S: Final = 6.0
 """How much longer than its load a run takes, until that was measured."""
-LOAD_MIN_S: Final = 3.0
+LOAD_MIN_S: Final = 2.0
+EPISODE_MAX_S: Final = 60.0
 GRACE: Final = 0.06
 """The share of the budget after its end at which runs are cut off."""
 
 
 def fitted(scenario: Scenario, left_s: float) -> Scenario | None:
     """Return `scenario` with a load of at most `left_s`; None if it cannot be that short. Only a kind of
-    run that a search drew is shortened.
+    run that a search drew is shortened. Its episodes, which may outlast the time limit, end then too.
     """
+    has_episodes = PROFILE in scenario.options and EPISODES in scenario.nemesis
+    if has_episodes and LOAD_MIN_S <= left_s < EPISODE_MAX_S + scenario.time_limit_s:
+        options = {END: round(left_s, 1), **scenario.options}
+        scenario = msgspec.structs.replace(scenario, options=options)
     if scenario.time_limit_s <= left_s:
         return scenario
     if PROFILE not in scenario.options or left_s < LOAD_MIN_S:
         return None
     return msgspec.structs.replace(scenario, time_limit_s=round(left_s, 1))
+
+
+def _besides_load_s(measured_s: Sequence[float]) -> float:
+    """Return the lower quartile: in longer runs an episode has outlasted the load."""
+    return sorted(measured_s)[len(measured_s) // 4] if measured_s else BESIDES_LOAD_S
 
 
 class RealTimeRuns:
@@ -76,7 +86,7 @@ class RealTimeRuns:
         with closing(seed_hosts(self._run, self._store, jobs, workers)) as hosts:
             while attempt is not None or hosts.running:
                 if attempt is not None and hosts.has_room():
-                    left_s = end_s - time.time() - median(besides_s or [BESIDES_LOAD_S])
+                    left_s = end_s - time.time() - _besides_load_s(besides_s)
                     if not attempt.number:
                         left_s = max(left_s, LOAD_MIN_S)
                     first = None if attempt.number else attempt.scenario
@@ -86,8 +96,12 @@ class RealTimeRuns:
                         hosts.start(carry_out, timed, end_s)
                     attempt = None if scenario is None else decide()
                 for result in hosts.ended():
-                    took_s = time.time() - began[result.attempt.number]
-                    besides_s.append(took_s - result.attempt.scenario.time_limit_s)
+                    ran, took_s = (
+                        result.attempt.scenario,
+                        time.time() - began[result.attempt.number],
+                    )
+                    if not result.failure and ran.nemesis != [NO_NEMESIS]:
+                        besides_s.append(took_s - ran.time_limit_s)
                     has_result = has_result or not result.failure
                     yield result
                 if has_result and time.time() > cut_s:

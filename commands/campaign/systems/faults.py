@@ -19,10 +19,12 @@ from commands.campaign.run.shared_plan import (
 )
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
 from harness.errors import UserMistake
+from harness.generator import SECOND_NS
 from harness.runner.client import Nemesis
 from harness.scenario import NO_NEMESIS, PROFILE, Scenario
 from nemesis.catalogue import NEMESES, REFERENCE_ONLY, strikes_of
-from nemesis.episodes.schedule import EPISODES, Scope, last_episode
+from nemesis.episodes.program_schedule import last_episode
+from nemesis.episodes.schedule import END, EPISODES, Scope
 from nemesis.episodes.steps import VERBS
 from nemesis.fault_arguments import check_word
 from nemesis.package import Package
@@ -79,10 +81,14 @@ def _scope(scenario: Scenario, system: System, names: Collection[str]) -> Scope:
     kind = type(system)
     return Scope(
         nodes=node_names(scenario.nodes),
-        verbs=("resume", *(verb for verb in [*verbs, "arm"] if VERBS[verb].needs in able)),
+        verbs=(
+            "resume",
+            *(verb for verb in [*verbs, "arm", "slow-disk"] if VERBS[verb].needs in able),
+        ),
         maintenance=tuple(system.maintenance),
         tells_leader=kind.leader is not System.leader,
         starts_in_parts=kind.recover is System.recover and not system.in_order,
+        end_ns=round(scenario.options.get(END, 0) * SECOND_NS),
     )
 
 

@@ -39,7 +39,7 @@ SIMULATED_SINGLE_ROUND: Final = (
     EPISODES,
     "quiet",
 )
-SIMULATED_SHARE: Final = 0.2
+SIMULATED_SHARE, SIMULATED_HZ_MAX = 0.3, 1000.0
 """Of the drawn rates: a simulation costs processor time for each operation, and none for waiting."""
 DAMAGE: Final = "damage"
 """With ``--nemesis all`` every third seed of a cluster has nothing but damaged files. Its values are large,
@@ -84,7 +84,7 @@ def draw_kind(
         "nodes": nodes,
         "concurrency": max(3, nodes) * pick((2, 3, 4)),
         "rate": pick(RATES_HZ),
-        "time_limit_s": 12.0 if nodes > 1 else 8.0,
+        "time_limit_s": 10.0 if nodes > 1 else 8.0,
         **{
             "as named": {"rate": scenario.rate, "time_limit_s": scenario.time_limit_s},
             "dense": {"rate": scenario.rate, "time_limit_s": scenario.time_limit_s},
@@ -104,7 +104,7 @@ def draw_kind(
     elif load == "slow operations":
         options["slow"] = True
     if scenario.simulated and kind not in ("as named", "dense", "quiet"):
-        fields["rate"] *= SIMULATED_SHARE
+        fields["rate"] = min(SIMULATED_SHARE * fields["rate"], SIMULATED_HZ_MAX)
     fields = {name: value for name, value in fields.items() if name not in chosen}
     if kind != "as named":
         options[PROFILE] = kind

@@ -18,6 +18,7 @@ from commands.campaign.systems.faults import system_faults
 from commands.campaign.systems.images import IMAGE_OPTIONS
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS, set_versions
 from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.run.recovery import AWAIT_SERVICE
 from harness.checkers.run.unused_disks import UnusedDisks
 from harness.checkers.run.wall_clocks import WallClocks
 from harness.errors import UserMistake
@@ -25,7 +26,8 @@ from harness.generator import NOTHING, SECOND_NS, sleep
 from harness.runner.test import OVERTIME_NS
 from harness.runner.timeouts import ClientTimeouts, final_timeout_ns, recovery_limits
 from harness.scenario import PROFILE, SECONDS_MAX, Scenario
-from nemesis.ready import AWAIT_SERVICE, ReadyNemesis
+from nemesis.episodes.schedule import END
+from nemesis.ready import ReadyNemesis
 from workloads.catalogue import WORKLOADS
 from workloads.on_systems import Clients, OnSystem, on_system, variant_for
 
@@ -79,6 +81,7 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
         **entry.options,
         PROMISE: str,
         NAME_RULE: NameRule,
+        END: _Timeout,
         **dict.fromkeys(IMAGE_OPTIONS if scenario.world == "docker" else (), str),
         **TIMES,
         VERSIONS: Any,
@@ -126,7 +129,9 @@ def plan_system(
             agree_ns=limits.rejoin_ns + round(system.settle_s * SECOND_NS),
         ),
     )
-    faults = system_faults(scenario, system, ReadyNemesis(timeouts.end_load))
+    is_drawn = PROFILE in scenario.options  # a search has other seeds to spend its time on
+    ready = ReadyNemesis(lambda lost: timeouts.end_load(hopeless=lost and is_drawn))
+    faults = system_faults(scenario, system, ready)
     # A stronger promise leaves no time to agree.
     settle = sleep(round(system.settle_s * SECOND_NS) if promise == "durable" else 0)
     test = make_test(
@@ -174,6 +179,6 @@ def _options(scenario: Scenario, tape: Tape, variant: OnSystem, system: System) 
     least = {
         name: max(drawn[name], value) for name, value in variant.least.items() if name not in given
     }
-    others = {NAME_RULE, VERSIONS, FIRST_VERSIONS, *IMAGE_OPTIONS, *TIMES}
+    others = {NAME_RULE, END, VERSIONS, FIRST_VERSIONS, *IMAGE_OPTIONS, *TIMES}
     options = {**drawn, **least, **variant.fixed}
     return {name: value for name, value in options.items() if name not in others}

@@ -15,12 +15,12 @@ import msgspec
 from cluster.command_name import CALLED
 from cluster.trace import Event, RoleChanged
 from commands.campaign.shrink.recorded_schedule import healing_position, nemesis_invocations
+from harness.checkers.run.recovery import AWAIT_SERVICE
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
 from nemesis.catalogue import ARGUMENTS, OPERATIONS
-from nemesis.ready import AWAIT_SERVICE
 
 _ROLES = ("leader", "follower")
 """Targets that are found again in each run if its leader is known; all others are the nodes that were hit."""
@@ -72,6 +72,7 @@ def _fault(
         targets = [target] if role else _nodes_hit(history, position) or order[:1]
     if "steps" in value:  # with the crash points that the episode chose
         value["steps"] = _list(_completion(history, position), "steps") or value["steps"]
+        value.pop("end_ns", None)
     if "around_leader" in value:
         value["around_leader"] |= _first_led(history, position, leaders)
     # The load may have ended while the fault waited for its turn.

@@ -3,9 +3,13 @@
 It judges like `availability`, whose facts it reports, except that the operation which succeeds may be slow:
 the run tries new ones only until the limit, and its timeouts bound the rest. If all nodes are ready and operations fail
 that never succeeded, the client may be wrong, and nothing is known about the system.
+
+Where every node served before the first fault, every node must serve again.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from itertools import takewhile
+from typing import Any
 
 import msgspec
 
@@ -13,9 +17,11 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
 from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS, Availability
 from harness.checkers.run.node_agreement import COMPARE
-from harness.checkers.run.rejoin import damaged_nodes
+from harness.checkers.run.rejoin import broken_nodes, damaged_nodes
 from harness.history.operation import NEMESIS, Operation
 
+AWAIT_SERVICE = "await-service"
+"""The wait of the nemesis before its first fault."""
 DEFECT = "the client raised "
 """How `harness.runner.workers` begins the error of a defective client."""
 _TIMEOUT = "TimeoutError"
@@ -34,10 +40,11 @@ class Recovery:
         # Nodes tell what they hold also if the system does not serve.
         run = msgspec.structs.replace(run, history=[one for one in run.history if one.f != COMPARE])
         verdict = Availability(self._limit_ns).check(run)
+        if verdict.facts["recovered_after_ns"] >= 0:
+            evidence = [*self._left_out(run, verdict.facts["healed_at_ns"])]
+            return Verdict(valid=not evidence, facts=verdict.facts, evidence=evidence)
         if verdict.valid is not False:
             return verdict
-        if verdict.facts["recovered_after_ns"] >= 0:
-            return Verdict(valid=True, facts=verdict.facts)
         errors = [one.error for one in run.history if one.process != NEMESIS and one.error]
         what = ""
         if errors and errors[-1].startswith(DEFECT):
@@ -59,6 +66,22 @@ class Recovery:
             for found in verdict.evidence
         ]
         return msgspec.structs.replace(verdict, evidence=evidence)
+
+    def _left_out(self, run: Run, healed_ns: int) -> Iterator[dict[str, Any]]:
+        """Yield a finding for each node with good disks at which such operations failed for the whole limit."""
+        calm = takewhile(lambda one: one.process != NEMESIS or one.f == AWAIT_SERVICE, run.history)
+        served = {(one.node, one.f) for one in calm if one.type == "ok"}
+        everywhere = {f for _, f in served if all((node, f) in served for node in run.nodes)}
+        last = [one for one in run.history if one.time_ns >= healed_ns and one.type != "invoke"]
+        for node in sorted({*run.nodes} - broken_nodes(run.trace)):
+            tried = [one for one in last if one.node == node and one.f in everywhere]
+            failed = bool(tried) and all(one.type != "ok" for one in tried)
+            if failed and tried[-1].time_ns - tried[0].time_ns >= self._limit_ns:
+                what = (
+                    f"{node} does not serve again within {self._limit_ns / 1e9:.0f} s after the last "
+                    f"fault, although other nodes do and all did at first; the last error: {tried[-1].error}"
+                )
+                yield finding(self.name, "cluster-recovers", what, node=node, time_ns=healed_ns)
 
 
 def _never_worked(history: Sequence[Operation], healed_ns: int) -> bool:

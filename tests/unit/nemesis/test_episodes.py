@@ -8,13 +8,15 @@ from typing import Any
 import pytest
 
 from cluster.ledger import LedgerRecord
+from cluster.trace import Fault
 from cluster.worlds.tape import Stream
 from commands.campaign.run.simulation import simulate
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import At, FaultEntry, Scenario
 from nemesis.episodes.crash_points import LOAD, LOG, START, LearnedSteps, line_kind
-from nemesis.episodes.schedule import Scope, draw_episode, openings
+from nemesis.episodes.program_schedule import draw_program_episode, program_openings
+from nemesis.episodes.schedule import Scope
 from nemesis.episodes.steps import VERBS, check_steps, with_fewer_steps
 from nemesis.episodes.waits import Clients, Patience
 
@@ -26,6 +28,7 @@ FAULTS = (
     "pause",
     "cut",
     "slow-links",
+    "slow-disk",
     "slow-clock",
     "jump-clock",
     "damage",
@@ -36,7 +39,11 @@ FAULTS = (
 
 def drawn(scope: Scope, each: int = 30) -> list[list[str]]:
     draw = Stream("episodes", 0)
-    return [draw_episode(one, scope, draw) for one in openings(scope) for _ in range(each)]
+    return [
+        draw_program_episode(one, scope, draw)
+        for one in program_openings(scope)
+        for _ in range(each)
+    ]
 
 
 def run(*steps: str, nodes: int = 3, **more: Any) -> tuple[Any, dict[str, Any]]:
@@ -102,6 +109,16 @@ def test_a_cluster_that_needs_all_nodes_to_start_is_never_started_in_parts() -> 
     assert not any(
         "restore majority" in one for one in drawn(Scope(nodes=NODES, starts_in_parts=False))
     )
+
+
+def test_only_a_system_that_survives_partitions_gets_slow_motion() -> None:
+    """Delays are faults of the network."""
+    steps = [
+        {step for one in drawn(Scope(nodes=NODES, verbs=verbs)) for step in one}
+        for verbs in (FAULTS, ("kill", "pause"))
+    ]
+
+    assert ["slow-motion 40" in some for some in steps] == [True, False]
 
 
 def test_shrinking_tries_to_leave_out_every_step() -> None:
@@ -200,6 +217,34 @@ def test_nothing_is_awaited_of_a_cluster_without_a_majority() -> None:
     results, done = run("kill majority", "await-leader", "await-writes 5")
 
     assert (results.valid, len(done["seen"]), results.facts["restarts"]) == (True, 1, 2)
+
+
+@pytest.mark.slow
+def test_slow_motion_outlasts_a_partition_and_ends_with_the_episode() -> None:
+    """``latest`` is the node that was hit last."""
+    steps = ["slow-motion 30", "pause follower", "cut leader", "restore latest", "await-calm"]
+    fault = FaultEntry(f="episode", when=At(time_s=1.0), value={"steps": steps})
+
+    finished = simulate(Scenario(workload="register", nodes=3, time_limit_s=2.0, faults=[fault]))
+    actions = [one.action for one in finished.trace if isinstance(one, Fault)]
+    _, cut, restored, *_ = seen([one for one in finished.history if one.f == "episode"][-1].value)
+
+    assert actions[:6] == ["degrade", "pause", "cut", "cut", "resume", "heal"]
+    assert restored.split()[1] == cut.split()[1]
+
+
+@pytest.mark.slow
+def test_an_episode_whose_time_is_up_skips_to_its_last_step() -> None:
+    """Its completion has the steps that a replay must repeat."""
+    steps = ["kill n1", "sleep 600", "kill n2", "await-calm"]
+    fault = FaultEntry(
+        f="episode", when=At(time_s=1.0), value={"steps": steps, "end_ns": 1_500_000_000}
+    )
+
+    history = simulate(Scenario(workload="set", nodes=3, time_limit_s=2.0, faults=[fault])).history
+
+    done = [one for one in history if one.f == "episode"][-1]
+    assert done.value["steps"] == ["kill n1", "sleep 600", "await-calm"]
 
 
 @pytest.mark.slow

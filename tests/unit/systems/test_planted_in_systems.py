@@ -62,6 +62,8 @@ class Line:
         world.calls[self.node, method] += 1
         if bug == "down":
             return refused("no client", "connection refused")
+        if world.bug == "only n1 serves" and self.node != "n1" and method != "local_state":
+            return refused("failed", "not the leader")
         if bug == "blocks" and method == "write":
             await asyncio.sleep(timeout_ns / 1e9)
             return unknown("TimeoutError", "late")
@@ -81,7 +83,7 @@ class Line:
         pass
 
 
-def judged(world: Nodes, key_bytes: int = 0) -> dict[str, Verdict]:
+def judged(world: Nodes, key_bytes: int = 0, *, hopeless: bool = False) -> dict[str, Verdict]:
     """The verdicts about a short run of `register` with one client at each node."""
     timeouts, journal = ClientTimeouts(400 * MS), Journal()
     workload, _ = on_system(
@@ -100,7 +102,7 @@ def judged(world: Nodes, key_bytes: int = 0) -> dict[str, Verdict]:
 
     class EndOfLoad(IdleNemesis):
         async def invoke(self, world: Any, operation: Any) -> Any:
-            timeouts.end_load()
+            timeouts.end_load(hopeless=hopeless)
             world.under_load, world.calls = world.calls, Counter()
             return operation.completed("info")
 
@@ -138,6 +140,25 @@ def test_correct_nodes_pass_with_long_keys() -> None:
     assert verdicts["revisions"].facts["revisions_seen"] > 0
     assert verdicts["nodes"].facts["nodes_compared"] == 3
     assert "r0".ljust(200, "x") in world.copies["n1"]
+
+
+def test_final_reads_do_not_wait_for_followers_that_refuse_clients() -> None:
+    """Each asks its own node once, and then the one that serves."""
+    world = Nodes("only n1 serves")
+
+    assert not failing(judged(world))
+    assert world.under_load["n2", "read"] > 0
+    assert (world.calls["n2", "read"], world.calls["n3", "read"]) == (1, 1)
+
+
+def test_nothing_is_tried_again_when_most_nodes_have_not_come_back() -> None:
+    """The run has failed by then, and a search needs the time."""
+    world = Nodes("down")
+
+    verdicts = judged(world, hopeless=True)
+
+    assert (world.calls["n3", "read"], world.calls["n1", "local_state"]) == (1, 0)
+    assert verdicts["nodes"].valid == "unknown"
 
 
 def test_a_node_that_misses_deletes_is_named() -> None:

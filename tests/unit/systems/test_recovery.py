@@ -5,7 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
+from cluster.trace import Fault
 from harness.checkers.checker import Run
 from harness.checkers.run.recovery import Recovery
 from harness.history.operation import NEMESIS, Operation
@@ -53,3 +55,39 @@ def test_a_system_that_never_serves_again_is_invalid(
     assert verdict.valid == valid
     with pytest.raises(AssertionError, match=what):
         raise AssertionError(verdict.evidence[0]["what"])
+
+
+@pytest.mark.parametrize(
+    ("at_first", "trace", "until_s", "valid"),
+    [
+        ("n1 n2", [], 22, False),
+        ("n1", [], 22, True),
+        ("n1 n2", [], 10, True),
+        ("n1 n2", [Fault(node="n2", incarnation=0, action="disk-flip", target="n2")], 22, True),
+    ],
+)
+def test_a_node_must_serve_again_if_all_did_at_first(at_first, trace, until_s, valid) -> None:
+    """Not a follower that always refuses, one that was asked only briefly, or one with damaged files."""
+    events = []
+    for node in at_first.split():
+        events += [Operation(f="read"), Operation(f="read", type="ok", node=node)]
+    events += [Operation(f="start", process=NEMESIS, type="info", time_ns=SECOND_NS)]
+    for second in range(2, until_s):
+        for node, kind in (("n1", "ok"), ("n2", "fail")):
+            read = Operation(f="read", time_ns=second * SECOND_NS)
+            events += [
+                read,
+                read.completed(kind, node=node, error=REFUSED if kind == "fail" else ""),
+            ]
+    events = [
+        replace(one, time_ns=events[max(0, at - 1)].time_ns) if one.node else one
+        for at, one in enumerate(events)
+    ]
+    run = Run(nodes=("n1", "n2"), history=events, trace=trace, options={}, final_state={})
+
+    verdict = Recovery().check(run)
+
+    assert verdict.valid is valid
+    assert [found["what"][:23] for found in verdict.evidence] == ["n2 does not serve again"] * (
+        not valid
+    )

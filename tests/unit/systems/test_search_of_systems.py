@@ -147,6 +147,19 @@ def test_only_a_drawn_kind_of_run_is_shortened_to_fit_the_budget() -> None:
     assert fitted(SCENARIO, 7) is None
 
 
+def test_episodes_near_the_end_of_the_budget_are_told_when_to_end() -> None:
+    """They outlast the time limit."""
+    drawn = Scenario(
+        workload="set", nemesis=["episodes"], time_limit_s=10, options={"profile": "x"}
+    )
+
+    assert [fitted(drawn, left_s).options.get("episodes_end_s") for left_s in (600, 20, 7)] == [
+        None,
+        20,
+        7,
+    ]
+
+
 def test_the_idle_share_leaves_out_what_others_use_and_the_wait_for_disks() -> None:
     """The columns are user, nice, system, idle, iowait, irq, softirq and steal."""
     assert idle_share("cpu 5 0 0 5 0 0 0 0 0 0", "cpu 25 20 10 35 10 0 0 10 7 0") == 0.3
