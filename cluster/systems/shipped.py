@@ -33,6 +33,10 @@ class Shipped(System):
 
 async def named_by_most(ask: Callable[[Node], Awaitable[str]], nodes: Sequence[Node]) -> str:
     """Ask all nodes who leads, and return the most frequent name among those that know one soon."""
-    asked = (asyncio.wait_for(ask(node), _ANSWER_S) for node in nodes)
-    answers = await asyncio.gather(*asked, return_exceptions=True)
+
+    async def soon(node: Node) -> str:
+        async with asyncio.timeout(_ANSWER_S):
+            return await ask(node)
+
+    answers = await asyncio.gather(*map(soon, nodes), return_exceptions=True)
     return mode([name for name in answers if name and isinstance(name, str)] or [""])
