@@ -76,7 +76,10 @@ def _after(operation: Operation, where: str) -> str:
     """Return the fault that `operation` completes, at the operation `where` on a disk if there was one."""
     if not where:
         return "after the last fault"
-    return f"after a {'power loss' if operation.value.get('power') else 'kill'} before the {where}"
+    if "steps" in operation.value:  # an episode crashes in many ways, before a step or after it
+        return f"after a crash at the {where}"
+    crash = "power loss" if operation.value.get("power") else "kill"
+    return f"after a {crash} {'that followed' if operation.value.get('after') else 'before'} the {where}"
 
 
 def _table(operation: Operation, name: str) -> Mapping[str, Any]:

@@ -129,3 +129,14 @@ def test_the_others_must_serve_while_a_node_is_down() -> None:
     assert rejoined(*crash(2, others_served=False)) == [
         "no other node served while n1 was down after a kill before the fsync of wal"
     ]
+
+
+def test_a_finding_does_not_call_a_crash_after_a_step_one_before_it() -> None:
+    """The completion of an episode does not say which it was."""
+    [late], [unsaid] = (
+        rejoined(*crash(2, not_ready={"n1": "refused"}, **how))
+        for how in ({"after": True}, {"steps": []})
+    )
+
+    assert "after a kill that followed the fsync of wal" in late
+    assert "after a crash at the fsync of wal" in unsaid
