@@ -275,9 +275,7 @@ class _Runner:
         if await wait_until(self._world, self._faults.leader, self._patience.limit_ns):
             self._saw(f"{await self._faults.leader() or 'another node'} leads")
             if isinstance(self._world, Programs) and self._faults.newest_leader == before:
-                self._lost_ns = (
-                    -1
-                )  # perhaps no failover, which says nothing about how long one takes
+                self._lost_ns = -1  # perhaps there was no failover
         else:
             self._patience.in_vain()
 

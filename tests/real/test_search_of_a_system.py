@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import signal
 import subprocess
 import sys
@@ -212,3 +213,25 @@ def test_nothing_is_left_of_a_search_that_is_ended(tmp_path: Path, number: signa
 
     assert eventually(lambda: not processes_in(tmp_path) and not [*tmp_path.glob("store/*/2*")])
     assert str(tmp_path) not in Path("/proc/mounts").read_text()
+
+
+@pytest.mark.parametrize("broken", ["", "iptables-restore", "iptables-save"])
+def test_slow_motion_is_left_out_where_packets_cannot_be_delayed(
+    require, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, broken: str
+) -> None:
+    """The default search draws it, and must run on every machine."""
+    require("etcd", "is a cluster")
+    if broken:
+        (tmp_path / broken).symlink_to("/bin/false")
+        monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    file = tmp_path / "scenario.toml"
+    steps = json.dumps(["slow-motion 5", "await-writes 1", "await-calm"])
+    text = SCENARIO.format(compaction="", steps=steps).replace("./db.py", "etcd")
+    file.write_text(text.replace('options = { compaction = "" }', ""))
+
+    summary = summary_of(command(tmp_path, "run", "--scenario", str(file)))
+
+    lines = Path(summary["run"], "history.jsonl").read_text().splitlines()
+    done = [json.loads(line) for line in lines if '"f":"episode"' in line][-1]
+    assert (summary["valid"], done.get("error")) == (True, None)
+    assert "writes acknowledged" in done["value"]["seen"][0]

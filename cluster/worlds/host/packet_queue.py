@@ -13,6 +13,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Literal
 from zlib import crc32
 
@@ -57,7 +58,12 @@ class PacketQueue:
         if self._daemon is None:
             if not faults:
                 return
-            self._start()
+            try:
+                self._start()
+            except WorldFailed:
+                with suppress(WorldFailed):
+                    self.close()  # so that the run can go on without such faults
+                raise
         order = Order([(source, target, fault) for (source, target), fault in faults.items()])
         self._counts = self._send_order(order)
         self._order = order
@@ -77,14 +83,13 @@ class PacketQueue:
         Raises WorldFailed if the daemon had exited earlier, because then the faults did not last. A
         second call does nothing.
         """
-        self._changes.undo(self._change)
-        if self._daemon is None:
-            return
         try:
+            self._changes.undo(self._change)
             self.counts()
         finally:
             daemon, self._daemon = self._daemon, None
-            _end(daemon)
+            if daemon is not None:
+                _end(daemon)
 
     def _start(self) -> None:
         if self._hook == "FORWARD" and self._here(["cat", _BRIDGE_SWITCH]).strip() != "1":
@@ -92,6 +97,7 @@ class PacketQueue:
                 f"{_BRIDGE_SWITCH} is 0, so iptables does not see packets on bridges; "
                 "write 1 to it, or start dockerd"
             )
+        self._here(["iptables-save", "-t", "mangle"])  # without it nothing could be undone
         words = [
             *elevation(),
             "env",

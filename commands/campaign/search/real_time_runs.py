@@ -32,6 +32,7 @@ BESIDES_LOAD_S: Final = 6.0
 """How much longer than its load a run takes, until that was measured."""
 LOAD_MIN_S: Final = 2.0
 EPISODE_MAX_S: Final = 60.0
+"""With more time than this after its load, the episodes of a run get no end."""
 GRACE: Final = 0.06
 """The share of the budget after its end at which runs are cut off."""
 
@@ -96,10 +97,8 @@ class RealTimeRuns:
                         hosts.start(carry_out, timed, end_s)
                     attempt = None if scenario is None else decide()
                 for result in hosts.ended():
-                    ran, took_s = (
-                        result.attempt.scenario,
-                        time.time() - began[result.attempt.number],
-                    )
+                    ran = result.attempt.scenario
+                    took_s = time.time() - began[result.attempt.number]
                     if not result.failure and ran.nemesis != [NO_NEMESIS]:
                         besides_s.append(took_s - ran.time_limit_s)
                     has_result = has_result or not result.failure
