@@ -33,7 +33,7 @@ from commands.campaign.search.parallel_runs import (
     run_attempts,
 )
 from commands.campaign.search.steering import Steering
-from commands.campaign.search.worker_process import Workers
+from commands.campaign.search.worker_process import Workers, noted_interrupts
 from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.checker import Valid
 from harness.errors import UserMistake
@@ -225,14 +225,16 @@ def search(
     else:
         results = runner.results(runs.decide, jobs, end_s, workers)
     try:
-        with closing(results):
+        # Runs in real time need Python's own handler, which their event loops replace.
+        with noted_interrupts(wanted=runner is None) as noted, closing(results):
             for reached in () if over() else results:
                 if not reached.failure:
                     memory.remember(runs.record(reached, keep), time.monotonic() - began_s)
                     progress(len(runs.briefs), runs.failed)
                 if runner is not None:
                     runner.settle(reached, runs.briefs)
-                if over():
+                interrupted = bool(noted)
+                if interrupted or over():
                     break
     except OutOfTime:
         if not runs.briefs:

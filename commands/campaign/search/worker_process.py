@@ -6,8 +6,9 @@ import multiprocessing
 import os
 import signal
 import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ProcessPoolExecutor
+from contextlib import contextmanager
 from types import MappingProxyType
 from typing import Protocol, TypeVar
 
@@ -57,6 +58,33 @@ def initialise_worker(
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     end_with_parent()
     reload(workloads, nemeses, files)
+
+
+@contextmanager
+def noted_interrupts(*, wanted: bool) -> Iterator[list[int]]:
+    """Yield a list of the signals that raise KeyboardInterrupt meanwhile. Python drops that exception if
+    it falls into a finalizer, so a long loop must also look here.
+    """
+    noted: list[int] = []
+
+    def note(number: int, _frame: object) -> None:
+        noted.append(number)
+        raise KeyboardInterrupt
+
+    numbers = [
+        number
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+        if wanted
+        and threading.current_thread() is threading.main_thread()
+        and signal.getsignal(number) is signal.default_int_handler
+    ]
+    try:
+        for number in numbers:
+            signal.signal(number, note)
+        yield noted
+    finally:
+        for number in numbers:
+            signal.signal(number, signal.default_int_handler)
 
 
 def end_with_parent() -> None:

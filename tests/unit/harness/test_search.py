@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import signal
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -182,3 +184,20 @@ def test_a_drawn_run_that_proved_nothing_is_replaced_by_a_longer_one(tmp_path, c
     )
 
     assert (summary.valid, open_run(Path(summary.run)).read_results().valid) == (valid, valid)
+
+
+def test_an_interrupt_that_python_drops_still_ends_the_search():
+    """As it does with an exception in a finalizer."""
+
+    def progress(*_):
+        with suppress(KeyboardInterrupt):
+            signal.raise_signal(signal.SIGINT)
+
+    given = {"budget_s": None, "jobs": 1, "stop_at_first": False, "keep": lambda _: "kept"}
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        found = search(SHORT, seeds=5, progress=progress, **given)
+    finally:
+        signal.signal(signal.SIGINT, before)
+
+    assert (found.interrupted, len(found.briefs)) == (True, 1)
