@@ -75,7 +75,7 @@ def test_a_power_loss_in_a_slow_sync_takes_what_was_being_synced(tmp_path: Path)
             host = hosts.hosts["n1"]
             (host.data / "log").write_bytes(SYNCED)
             await host.settle()
-            await host.disk_fault(DiskFault(kind="slow", extra_ns=3600 * 10**9))
+            await host.disk_fault(DiskFault(kind="slow", extra_ns=8 * 10**9))
             write = (
                 "import os; log = os.open('log', os.O_WRONLY | os.O_APPEND); os.write(log, b'x')"
             )
@@ -86,10 +86,7 @@ def test_a_power_loss_in_a_slow_sync_takes_what_was_being_synced(tmp_path: Path)
             while b"written" not in host.log.read_bytes():  # noqa: ASYNC110 - another process writes it
                 await asyncio.sleep(0.01)
             await asyncio.sleep(0.1)  # a sync that has not begun stores nothing either
-            losing = asyncio.create_task(host.lose_power())
-            await asyncio.sleep(0)
-            await host.disk_heal()
-            await losing
+            await host.lose_power()
             return (host.data / "log").read_bytes()
         finally:
             hosts.close()
