@@ -5,7 +5,8 @@
 DIR has a folder for each release in `RELEASES`, with its programs in ``bin``, or with its Python package. A release
 without a folder is left out. A finding counts only if it shows the published symptom, so each search goes on after
 other findings (--keep-going) until it has shown all symptoms of its release. With --controls the fixed releases are
-searched for the same symptoms, and must not show them.
+searched for the same symptoms, and must not show them. A bug counts if most searches show it; those that could not
+change that are left out.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ import subprocess
 import sys
 import time
 import tomllib
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -145,11 +147,16 @@ def main() -> None:
         release = given.programs.absolute() / name
         if not release.is_dir() or name not in (given.only or name).split(","):
             continue
+        outcomes: Counter[tuple[str, bool]] = Counter()
         for _ in range(given.searches):
             store = given.store / f"{name}-{time.time():.0f}"
             found = search(release, system, bugs, store, ["--budget", given.budget, *given.options])
             for bug in bugs:
                 print(f"{bug:20} {name:18} {found.get(bug, 'not shown')}", flush=True)
+            outcomes.update((bug, bug in found) for bug in bugs)
+            decided = {bug for (bug, _), count in outcomes.items() if 2 * count > given.searches}
+            if len(decided) == len(bugs) and not given.controls:
+                break
 
 
 if __name__ == "__main__":

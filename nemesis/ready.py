@@ -35,6 +35,9 @@ class ReadyChecks(Protocol):
     async def not_ready(self, names: Sequence[str] = ()) -> Mapping[str, str]:
         """Return the nodes (of `names`, else of all) that do not serve, with the reason."""
 
+    def grace_ns(self, limit_ns: int) -> int:
+        """Return how much longer a node may take because of an overloaded machine or a long partition."""
+
     def is_given_up(self, node: str) -> bool:
         """Return whether waiting for a node is in vain: it ends at every start, is damaged, or was too late."""
 
@@ -57,8 +60,11 @@ async def until_ready(world: World, names: Sequence[str] = ()) -> Mapping[str, s
     they may take, with the reason.
     """
     checks = cast("ReadyChecks", world)
-    end_ns = world.now_ns() + _limits(world).rejoin_ns
-    while (waiting := await checks.not_ready(names)) and world.now_ns() < end_ns:
+    began_ns, limit_ns = world.now_ns(), _limits(world).rejoin_ns
+    while waiting := await checks.not_ready(names):
+        late_ns = world.now_ns() - began_ns - limit_ns
+        if late_ns >= 0 and late_ns >= checks.grace_ns(limit_ns):
+            break
         if all(map(checks.is_given_up, waiting)):
             return dict.fromkeys(waiting, CANNOT_START)
         await world.sleep(_POLL_NS)

@@ -338,6 +338,9 @@ class Programs(Protocol):
     def give_up(self, nodes: Iterable[str]) -> None:
         """Note that `nodes` did not come back in time, so that nothing waits for them again."""
 
+    def hold_writes(self, *, held: bool) -> None:
+        """Let the writes that clients begin wait before they are sent, or let them go."""
+
     def log_end(self, node: str) -> int:
         """Return the size of a node's log."""
 
@@ -352,7 +355,12 @@ class Programs(Protocol):
 
 
 class Moments(Protocol):
-    """Additional method of a world with the capability ``moments``."""
+    """Additional methods of a world with the capability ``moments``."""
+
+    def hold_message(self, nodes: Sequence[str]) -> None:
+        """Hold each node's next message to a peer that is longer than the one before, as a heartbeat is not,
+        and break that connection for the sender. Without `nodes`, let all held messages arrive.
+        """
 
     async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
         """Strike the first of `nodes` that reaches `moment`, and return it; ``""``: none did in time."""

@@ -8,7 +8,7 @@ from typing import Any, Final, cast
 
 from cluster.worlds.world import DiskCrash, DiskCrashes, Programs
 from harness.generator import SECOND_NS
-from nemesis.episodes.crash_points import LOAD, LearnedSteps
+from nemesis.episodes.crash_points import LOAD, REJOIN, START, LearnedSteps
 from nemesis.episodes.faults import Faults
 from nemesis.episodes.waits import wait_until
 
@@ -40,7 +40,7 @@ class Crashes:
                 before, since_ns, record, byte = self._places[node]
                 records, (lines, _) = world.disk_records(node, record), world.log_lines(node, byte)
                 self.learned.see(before, records, lines, now_ns - since_ns)
-                if before == LOAD:
+                if before not in (START, REJOIN):
                     self.replaced += sum(
                         one.operation in ("create", "rename", "unlink") for one in records
                     )

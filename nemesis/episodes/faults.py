@@ -10,6 +10,7 @@ from cluster.worlds.world import (
     DiskFaults,
     LinkFault,
     LinkFaults,
+    Moments,
     Programs,
     RealtimeFaults,
     World,
@@ -195,6 +196,13 @@ class Faults:
         for node in nodes:
             await cast("RealtimeFaults", self.world).set_realtime(node, offset_ns, 0)
 
+    def release(self) -> None:
+        """Let held writes and messages go."""
+        if "hold-writes" in self.world.capabilities:
+            cast("Programs", self.world).hold_writes(held=False)
+        if "moments" in self.world.capabilities:
+            cast("Moments", self.world).hold_message(())
+
     async def restore(self, nodes: Sequence[str]) -> list[str]:
         """Let `nodes` take part again; return those that were started."""
         ways = {node: self.out.pop(node) for node in nodes if node in self.out}
@@ -212,6 +220,7 @@ class Faults:
 
     async def undo(self) -> list[str]:
         """Undo every fault but damage; return the nodes that were started."""
+        self.release()
         started = await self.restore([*self.out])
         await self._heal_disks(self.members)
         if self._slow_links or self._in_slow_motion:

@@ -66,6 +66,22 @@ class _ProgramAuthor(Author):
             steps += ["await-writes 1"]
         return steps
 
+    def idle_leader(self) -> Steps:
+        """Two leaders in turn are cut off with writes that nobody else has. The first leads again while no
+        client writes, so that it has only old entries to pass on, and is lost once they were read.
+        """
+        steps = [f"slow-motion {LINK_DELAY_MS}", "await-writes 3", "cut minority", *self.failover()]
+        steps += ["cut leader", "sleep 300", "hold-writes", "restore behind", *self.failover()]
+        steps += ["await-reads 1", f"{self.fault()} leader", "restore behind", *self.failover()]
+        return [*steps, "release", "await-writes 5"]
+
+    def late_messages(self) -> Steps:
+        """Messages of the leader arrive after newer ones, when it is gone; a bare majority has those."""
+        steps = [f"{self.fault()} follower"] * ((len(self.scope.nodes) - 1) // 2)
+        steps += ["hold-message leader", "await-writes 3"] * TURNS
+        lost = f"{self.verb('kill', 'power', 'pause')} leader"
+        return [*steps, lost, "release", "sleep 20", "restore behind", *self.failover()]
+
     def bare_majorities(self) -> Steps:
         """One node of a bare majority crashes, perhaps twice, and must go on with those that were out."""
         steps = [f"{self.fault()} follower"] * ((len(self.scope.nodes) - 1) // 2)
@@ -94,7 +110,10 @@ def program_openings(scope: Scope) -> list[str]:
     """Return the deck of openings that `scope` allows."""
     shared = openings(scope)
     stops = not {"kill", "power"}.isdisjoint(scope.verbs)
+    has, fails_over = {*scope.verbs}, scope.fails_over and scope.tells_leader
     own = {
+        "idle_leader": 2 * (fails_over and has >= {"cut", "hold-writes"}),
+        "late_messages": 3 * (fails_over and has >= {"cut", "pause", "hold-message"}),
         "elections": 4 * ("leaders_lost" in shared),
         "bare_majorities": 3 * (stops and scope.fails_over and scope.starts_in_parts),
         "all_crash": stops,
@@ -106,7 +125,7 @@ def program_openings(scope: Scope) -> list[str]:
 
 def draw_program_episode(opening: str, scope: Scope, random: RandomSource) -> Steps:
     """Return the steps of an episode. Openings with many faults get no more."""
-    if opening in ("elections", "bare_majorities", "all_crash"):
+    if opening in vars(_ProgramAuthor):
         return [*getattr(_ProgramAuthor(scope, random), opening)(), "await-calm"]
     return draw_episode(opening, scope, random)
 

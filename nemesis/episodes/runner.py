@@ -12,7 +12,7 @@ import msgspec
 from cluster.requests import Request
 from cluster.worlds.damage import DamageImpossible
 from cluster.worlds.tape import Stream
-from cluster.worlds.world import DiskCrash, FileDamage, FileFaults, Programs, World
+from cluster.worlds.world import DiskCrash, FileDamage, FileFaults, Moments, Programs, World
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from nemesis.episodes.crash_points import LOG, REJOIN, START
@@ -172,6 +172,16 @@ class _Runner:
                 files = ", ".join(dict.fromkeys(path for path, _, _ in done["bits"]))
                 self._saw(f"bits inverted in {files}", "damaged")
 
+    async def hold_message(self, nodes: list[str]) -> None:
+        self._faults.note(nodes)
+        cast("Moments", self._world).hold_message(nodes)
+
+    async def hold_writes(self) -> None:
+        cast("Programs", self._world).hold_writes(held=True)
+
+    async def release(self) -> None:
+        self._faults.release()
+
     async def resume(self, nodes: list[str]) -> None:
         for node in nodes:
             await self._world.resume(node)
@@ -304,6 +314,14 @@ class _Runner:
             f"{clients.writes} writes acknowledged{behind}", behind and "writes without a node"
         )
         return True
+
+    async def await_reads(self, count: str) -> None:
+        async def read() -> bool:
+            return self._clients.reads >= int(count)
+
+        self._clients.count_from(self._world.now_ns())
+        await wait_until(self._world, read, min(self._work_ns, self._patience.limit_ns))
+        self._saw(f"{self._clients.reads} reads answered")
 
     async def await_calm(self) -> None:
         """Undo all faults, and wait until clients succeed again at every node."""

@@ -54,6 +54,9 @@ VERBS: Final = {
     "slow-clock": Verb(("ROLE",), "clock-rate"),
     "jump-clock": Verb(("ROLE", "OFFSET"), "realtime"),
     "damage": Verb(("ROLE", "NUMBER", "NUMBER"), "file-faults"),
+    "hold-message": Verb(("ROLE",), "moments"),
+    "hold-writes": Verb((), "hold-writes"),
+    "release": Verb(),
     "resume": Verb(("ROLE",)),
     "restore": Verb(("ROLE",)),
     "lead": Verb(("ROLE",)),
@@ -70,6 +73,7 @@ VERBS: Final = {
     "await-maintenance": Verb(),
     "await-leader": Verb(),
     "await-writes": Verb(("NUMBER",)),
+    "await-reads": Verb(("NUMBER",)),
     "await-calm": Verb(),
     "sleep": Verb(("NUMBER",)),
 }

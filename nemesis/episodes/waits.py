@@ -53,7 +53,7 @@ class Clients:
     """What clients have achieved with operations that began since `count_from`."""
 
     def __init__(self) -> None:
-        self.writes = 0
+        self.writes = self.reads = 0
         self.served_at: dict[str, None] = {}
         """The nodes at which an operation succeeded."""
         self._since_ns = 0
@@ -61,7 +61,7 @@ class Clients:
 
     def count_from(self, time_ns: int) -> None:
         """Forget what was achieved so far."""
-        self._since_ns, self.writes, self.served_at = time_ns, 0, {}
+        self._since_ns, self.writes, self.reads, self.served_at = time_ns, 0, 0, {}
 
     def see(self, event: Operation) -> None:
         """Note an event of the history."""
@@ -71,6 +71,7 @@ class Clients:
             began_ns = self._invoked_ns.pop(event.process, -1)
             if event.type == "ok" and began_ns >= self._since_ns:
                 self.writes += not _only_reads(event)
+                self.reads += _only_reads(event)
                 self.served_at[event.node] = None
 
 

@@ -110,6 +110,20 @@ def test_nodes_are_reached_cut_off_stopped_and_killed(tmp_path: Path) -> None:
     assert (tmp_path / "nodes/n1/data/beat").exists()
 
 
+def test_tcp_of_a_host_sends_again_soon_where_the_kernel_can(tmp_path: Path) -> None:
+    """An older kernel keeps its own count of tries. The machine's settings stay."""
+    setting = Path("/proc/sys/net/ipv4/tcp_retries2")
+    before, can = setting.read_text(), setting.with_name("tcp_rto_max_ms").exists()
+
+    async def main() -> None:
+        async with opened(tmp_path, "n1") as hosts:
+            tries = "255" if can else "15"
+            await asyncio.to_thread(hosts.hosts["n1"].run, ["grep", "-x", tries, str(setting)])
+
+    asyncio.run(main())
+    assert setting.read_text() == before
+
+
 def test_a_step_of_preparation_that_fails_shows_its_output(tmp_path: Path) -> None:
     """The error names host, command and exit code, and ends with the program's output; missing programs and slow ones too."""
 

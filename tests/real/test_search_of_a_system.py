@@ -225,13 +225,15 @@ def test_slow_motion_is_left_out_where_packets_cannot_be_delayed(
         (tmp_path / broken).symlink_to("/bin/false")
         monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     file = tmp_path / "scenario.toml"
-    steps = json.dumps(["slow-motion 5", "await-writes 1", "await-calm"])
+    steps = json.dumps(["slow-motion 80", "await-writes 1", "await-calm"])
     text = SCENARIO.format(compaction="", steps=steps).replace("./db.py", "etcd")
     file.write_text(text.replace('options = { compaction = "" }', ""))
 
     summary = summary_of(command(tmp_path, "run", "--scenario", str(file)))
 
     lines = Path(summary["run"], "history.jsonl").read_text().splitlines()
-    done = [json.loads(line) for line in lines if '"f":"episode"' in line][-1]
+    began, done = [json.loads(line) for line in lines if '"f":"episode"' in line]
     assert (summary["valid"], done.get("error")) == (True, None)
-    assert "writes acknowledged" in done["value"]["seen"][0]
+    written_s, _, what = done["value"]["seen"][0].partition(" s: ")
+    assert "writes acknowledged" in what
+    assert broken or float(written_s) - began["time_ns"] / 1e9 > 0.15  # there and back

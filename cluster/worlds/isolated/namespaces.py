@@ -10,8 +10,9 @@ from __future__ import annotations
 import ctypes
 import os
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import cache
+from pathlib import Path
 
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.programs import LocalRunner
@@ -25,6 +26,8 @@ NETWORK = "10.77.0.0/24"
 _HOSTS_MAX = 250
 _OWN = "/proc/thread-self/ns/net"
 _CLONE_NEWNET = 0x40000000
+_TCP = {"tcp_rto_max_ms": "1600", "tcp_retries2": "255", "tcp_syn_retries": "80"}
+"""After a partition TCP sends again soon, and it still tries for minutes. Linux has the first since 6.15."""
 
 
 class NetworkNamespace:
@@ -95,6 +98,9 @@ def join(hub: NetworkNamespace, hosts: Mapping[str, tuple[NetworkNamespace, str]
             f"link set {DEVICE} up",
         ]
         _run_ip(namespace, lines)
+        with namespace.entered(), suppress(OSError):
+            for name, value in _TCP.items():
+                Path("/proc/sys/net/ipv4", name).write_text(value)
 
 
 def _run_ip(namespace: NetworkNamespace, lines: list[str]) -> None:

@@ -12,13 +12,14 @@ import os
 import select
 import socket
 from collections import deque
+from collections.abc import Sequence
 from contextlib import suppress
 from struct import Struct, pack
 from typing import Any
 
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.guests import Node
-from cluster.worlds.lockstep.links import CLIENTS, Links, retry_ns
+from cluster.worlds.lockstep.links import CLIENTS, Link, Links, retry_ns
 from cluster.worlds.lockstep.linux import NEW_NETWORK, call
 from cluster.worlds.lockstep.scheduler import NOW, Scheduler
 
@@ -34,6 +35,8 @@ _UNDER_WAY_MAX = 4 << 20
 """With so many bytes under way, the sender's socket fills up."""
 _FULL_NS = 5 * MILLISECOND_NS
 _REFUSALS_MAX = 4096
+_DIGITS = 4
+"""Messages of one kind differ by so many bytes."""
 _FILLER = bytes(1 << 15)
 
 
@@ -60,7 +63,7 @@ class _End:
         self.other = self
         self.packets: deque[tuple[int, bytes | int]] = deque()
         self.under_way = self.losses = self.held_until_ns = 0
-        self.reading = self.closing = self.closed = False
+        self.reading = self.closing = self.closed = self.held = False
         self.inode = self.filler = 0
         """Of a client's socket while it connects: its inode, and the bytes that keep it from being writable."""
 
@@ -78,6 +81,8 @@ class Network:
         self._nodes = {socket.inet_aton(node.address): node for node in nodes}
         self._ends: dict[int, _End] = {}
         self._serial = 0
+        self._holding: dict[str, dict[Link, int]] = {}
+        """Node whose message is to be held -> the size of the last one on each link."""
         self._inside: Node | None = None
 
     def node_at(self, host: bytes, asking: Node) -> Node | None:
@@ -125,6 +130,13 @@ class Network:
                 data = b""
             end.closing = not data
             end.under_way += len(data)
+            if end.node.name in self._holding and self.is_peer(end.other.address[0], end.node):
+                sizes = self._holding[end.node.name]
+                if len(data) > sizes.get(end.link, _UNDER_WAY_MAX) + _DIGITS:
+                    del self._holding[end.node.name]
+                    end.held = True
+                    end.socket.shutdown(socket.SHUT_RDWR)
+                sizes[end.link] = len(data) or sizes.get(end.link, _UNDER_WAY_MAX)
             self._send(end, data or _CLOSE)
             self._scheduler.changed[end.node] = None
             if not data or end.under_way > _UNDER_WAY_MAX:
@@ -155,6 +167,12 @@ class Network:
             if end.node is node and self.is_peer(end.other.address[0], node):
                 end.held_until_ns = self._scheduler.clock[NOW] + duration_ns
 
+    def hold_message(self, names: Sequence[str]) -> None:
+        """See `cluster.worlds.world.Moments`."""
+        self._holding = {name: {} for name in names}
+        for end in () if names else self._ends.values():
+            end.held = False
+
     def _socket(self, node: Node, *kind: int) -> socket.socket:
         """Return a new socket in the network namespace of `node`; by default a Unix socket."""
         if node is not self._inside:
@@ -182,7 +200,9 @@ class Network:
         now_ns = self._scheduler.clock[NOW]
         while end.packets:
             due_ns, packet = end.packets[0]
-            if due_ns <= now_ns and self._links.loses(end.link):
+            if end.held:
+                due_ns = now_ns + _FULL_NS
+            elif due_ns <= now_ns and self._links.loses(end.link):
                 due_ns = now_ns + retry_ns(end.losses)
                 end.losses += 1
             elif due_ns <= now_ns:

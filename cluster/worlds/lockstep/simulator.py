@@ -34,7 +34,7 @@ _own = threading.local()
 
 
 class _Server:
-    """A running server. `module` calls `serve` when it is run."""
+    """A running server. `module`, which arguments may follow, calls `serve` when it is run."""
 
     def __init__(self, module: str) -> None:
         self.module, self.owner = module, os.getpid()
@@ -46,7 +46,7 @@ class _Server:
         try:
             with theirs:
                 self._process = subprocess.Popen(
-                    [sys.executable, "-P", "-m", module],
+                    [sys.executable, "-P", "-m", *module.split()],
                     stdin=theirs.fileno(),
                     stdout=subprocess.DEVNULL,
                     env=_ENVIRONMENT,

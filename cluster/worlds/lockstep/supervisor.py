@@ -69,7 +69,7 @@ class Stopped(Exception):
 
 
 class Supervisor:
-    """The runner calls its public methods and those of its `disks`, `links` and `moment`."""
+    """The runner calls its public methods and those of its `disks`, `links`, `network` and `moment`."""
 
     def __init__(self, simulation: Simulation, world: FixedWorld, calls: TextIO | None) -> None:
         self._simulation, self._world = simulation, world
@@ -87,12 +87,12 @@ class Supervisor:
             world.add_device(self.disks[name].number)
         self.links = Links(self._draws("network"))
         self._clients = Node(CLIENTS, BRIDGE_ADDRESS, simulation.seed)
-        self._network = Network(scheduler, self.links, [self._clients, *self._nodes.values()])
+        self.network = Network(scheduler, self.links, [self._clients, *self._nodes.values()])
         waits, files = Waits(scheduler), Files(scheduler, [*self.disks.values()])
-        sockets = Sockets(self._network, waits)
+        sockets = Sockets(self.network, waits)
         parts = [Streams(scheduler, sockets, files), Names(files, world, page), Facts(page.clock)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
-        self.moment = ArmedMoment(scheduler, self._network, self.links, self._nodes, self._report)
+        self.moment = ArmedMoment(scheduler, self.network, self.links, self._nodes, self._report)
         self._deadline: list[Any] = []
         self.set_deadline(_FIRST_DEADLINE_S * SECOND_NS)
         self.fingerprint = self.began_ns = 0
@@ -111,7 +111,7 @@ class Supervisor:
         self._clients.network = network
         self._world.show_named(self._simulation.named)
         self._page.install(self.tracer.adopt(runner, Program(self._clients, _runner_ended)))
-        sent = self._network.sent.poll
+        sent = self.network.sent.poll
         while True:
             self._running = self._scheduler.next_thread()
             try:
@@ -122,7 +122,7 @@ class Supervisor:
                     self.tracer.kill(process)
                 self._struck = None
             if events := sent(0, 1024):
-                self._network.collect(events)
+                self.network.collect(events)
 
     def check_progress(self) -> None:
         """Raise NotModelled if a thread spins, or waits in the kernel. Call it about once a second.

@@ -43,6 +43,12 @@ class SimulatedWorld(SystemWorld):
         SUPERVISOR.set_clock(node, "set_rate", drift_ppm)
         self._fault("clock-rate", node)
 
+    def hold_message(self, nodes: Sequence[str]) -> None:
+        """See `Moments`."""
+        SUPERVISOR.network.hold_message(nodes)
+        for node in nodes:
+            self._fault("hold", node)
+
     async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
         """See `Moments`."""
         loop, reached = asyncio.get_running_loop(), asyncio.Event()

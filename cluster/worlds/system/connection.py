@@ -26,10 +26,17 @@ _DEFECTS = (AttributeError, ImportError, NameError, NotImplementedError, TypeErr
 class SystemConnection:
     """A client's connection to one node."""
 
-    def __init__(self, system: System, node: Node, succeeded: Callable[[int], None]) -> None:
+    def __init__(
+        self,
+        system: System,
+        node: Node,
+        succeeded: Callable[[int], None],
+        writes_go: asyncio.Event | None = None,
+    ) -> None:
         """`succeeded` is called after each request that succeeded, with the CLOCK_MONOTONIC at which it
-        began. A `Fail` may mean that the node could not be reached.
+        began. A `Fail` may mean that the node could not be reached. Writes wait for `writes_go`.
         """
+        self.writes_go = writes_go
         self.node = node.name
         self._succeeded = succeeded
         self._system = system

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 
 from cluster.systems.system import System
+from cluster.trace import Event, Fault
 from cluster.worlds.errors import SystemMistake, WorldFailed
 from cluster.worlds.isolated.first import LEFT_RUNNING
 from cluster.worlds.process.node import log_tail
@@ -20,6 +21,25 @@ SERVE_TIMEOUT_NS = 10_000_000_000
 READY_INTERVAL_S = 0.05
 READY_TIMEOUT_S = 3.0
 """How long one ready check may take, unless an operation may take longer."""
+_LOAD_OF_A_CORE, _SLOWER_MAX = 3.0, 8.0
+_TCP_WAIT_MAX_NS = 120_000_000_000
+
+
+def grace_ns(limit_ns: int, load_per_core: float, trace: Iterable[Event]) -> int:
+    """Return how much longer than `limit_ns` a node may take for reasons that are not its own.
+
+    The machine may be overloaded; and after a partition TCP may wait for as long again before it
+    sends, which leaves the node at least half of the limit.
+    """
+    longest_ns, cut_ns = 0, None
+    for event in trace:
+        if isinstance(event, Fault) and event.action == "cut" and cut_ns is None:
+            cut_ns = event.at_ns
+        elif isinstance(event, Fault) and event.action == "heal" and cut_ns is not None:
+            longest_ns, cut_ns = max(longest_ns, event.at_ns - cut_ns), None
+    slower = min(_SLOWER_MAX, max(1.0, load_per_core / _LOAD_OF_A_CORE))
+    silent_ns = max(0, min(longest_ns, _TCP_WAIT_MAX_NS) - limit_ns // 2)
+    return round((slower - 1) * limit_ns) + silent_ns
 
 
 async def not_ready(system: System, slots: Sequence[NodeSlot]) -> dict[str, str]:

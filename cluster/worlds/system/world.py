@@ -8,7 +8,7 @@ not serve yet. A node that ends by itself is started again, as an init system wo
 from __future__ import annotations
 
 import asyncio
-import platform
+import os
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
@@ -27,6 +27,7 @@ from cluster.worlds.process.data_directories import DataDirectories
 from cluster.worlds.process.node import log_tail
 from cluster.worlds.process.timeline import WallTimeline
 from cluster.worlds.system import readiness
+from cluster.worlds.system.abilities import abilities
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import end_clients, keep_errors, open_client
 from cluster.worlds.system.connection import SystemConnection
@@ -41,36 +42,6 @@ RESTART_DELAY_S = 0.5
 IN_ORDER_WAIT_S = 3.0
 """The least time for which the restart of a system with `in_order` waits for a node."""
 PREPARE_TIMEOUT_S = 120.0
-
-_ABILITIES = {
-    "cut-clients",
-    "disk-crashes",
-    "disk-faults",
-    "disk-ledger",
-    "file-faults",
-    "kill",
-    "limit-disk",
-    "limit-files",
-    "limits",
-    "logs",
-    "pause",
-    "power",
-}
-_LACKING = {"ssh": frozenset({"disk-ledger", "file-faults"})}
-"""World -> what it cannot do."""
-
-
-def abilities(nodes: int, versions: int = 0, world: str = "local") -> frozenset[str]:
-    """Return what the world `world` can do to a program with so many `versions`.
-
-    Links need two nodes, and a minority needs three; wall clocks can be set wrong on x86-64 only.
-    """
-    upgrades = {"versions"} if versions > 1 else set()
-    links = {"cut", "link-faults"} if nodes > 1 else set()
-    clocks = {"realtime"} if platform.machine() == "x86_64" else set()
-    able = _ABILITIES | links | clocks | upgrades | ({"minority"} if nodes > 2 else set())
-    able |= {"clock-rate", "moments"} if world == "sim" else set()
-    return frozenset(able - _LACKING.get(world, frozenset()))
 
 
 class SystemWorld(WallTimeline):
@@ -112,6 +83,8 @@ class SystemWorld(WallTimeline):
         """Held while nodes are started, so that `System.recover` is called once."""
         self._limits: dict[str, Limits] = {}
         self._thread = CallThread()
+        self._writes_go = asyncio.Event()
+        self._writes_go.set()
         self.program = ""
         """What the program says about its version."""
         self.first_start_ns = 0
@@ -228,6 +201,12 @@ class SystemWorld(WallTimeline):
         """Return the nodes (of `names`, else of all) that do not serve, with the reason."""
         asked = [self._slots[name] for name in names or self.nodes]
         return await readiness.not_ready(self.system, asked)
+
+    def grace_ns(self, limit_ns: int) -> int:
+        """See `nemesis.ready.ReadyChecks`. A time that the system states holds as it is."""
+        if self.system.recovery_timeout_s is not None:
+            return 0
+        return readiness.grace_ns(limit_ns, os.getloadavg()[0] / (os.cpu_count() or 1), self._trace)
 
     def give_up(self, nodes: Iterable[str]) -> None:
         for node in nodes:
@@ -511,11 +490,15 @@ class SystemWorld(WallTimeline):
     def connect(self, node: str) -> SystemConnection:
         """See `World`. Calls the methods of the system's client."""
         slot = self._slots[node]
-        return SystemConnection(self.system, slot.node, slot.serve)
+        return SystemConnection(self.system, slot.node, slot.serve, self._writes_go)
 
     async def leader(self, among: Sequence[str]) -> str:
         """See `Programs`."""
         return await self._leadership.update(among)
+
+    def hold_writes(self, *, held: bool) -> None:
+        """See `Programs`."""
+        (self._writes_go.clear if held else self._writes_go.set)()
 
     def log_end(self, node: str) -> int:
         """See `Programs`."""

@@ -7,7 +7,7 @@ from collections.abc import Collection
 import msgspec
 
 from cluster.systems.system import System
-from cluster.worlds.system.world import abilities
+from cluster.worlds.system.abilities import abilities
 from commands.campaign.run.requirements import UnsupportedByWorld
 from commands.campaign.run.shared_plan import (
     exact_package,
@@ -43,6 +43,8 @@ _VERBS = {
     "clock": "slow-clock",
 }
 """Nemesis -> the verb of episodes that makes its kind of fault."""
+_HELPING = ("arm", "slow-disk", "hold-writes", "hold-message")
+"""These verbs only time or delay something, so every system may have them."""
 
 
 class SystemFaults(msgspec.Struct, frozen=True):
@@ -83,7 +85,7 @@ def _scope(scenario: Scenario, system: System, names: Collection[str]) -> Scope:
         nodes=node_names(scenario.nodes),
         verbs=(
             "resume",
-            *(verb for verb in [*verbs, "arm", "slow-disk"] if VERBS[verb].needs in able),
+            *(verb for verb in [*verbs, *_HELPING] if VERBS[verb].needs in able),
         ),
         maintenance=tuple(system.maintenance),
         tells_leader=kind.leader is not System.leader,

@@ -26,19 +26,17 @@ CLUSTER_ROUND: Final = (
 )  # fmt: skip
 SINGLE_ROUND: Final = (EPISODES, "full speed", EPISODES, "dense", "full speed", EPISODES, "quiet")
 """For programs that are no cluster. The lengths are primes, so that each workload meets each kind."""
+TRANSACTION_ROUND: Final = (
+    EPISODES, "full speed", "full speed", "dense", "full speed", EPISODES, "full speed",
+)  # fmt: skip
+"""For their transactions: isolation fails under contention, and other workloads show what crashes lose."""
 SIMULATED_ROUND: Final = (
     EPISODES, TIMED, EPISODES, "one node", TIMED, EPISODES, "dense",
-    EPISODES, TIMED, "more nodes", EPISODES, "full speed", "quiet",
+    EPISODES, EPISODES, "more nodes", EPISODES, "full speed", "quiet",
 )  # fmt: skip
 SIMULATED_SINGLE_ROUND: Final = (
-    EPISODES,
-    "full speed",
-    EPISODES,
-    "dense",
-    TIMED,
-    EPISODES,
-    "quiet",
-)
+    EPISODES, "full speed", EPISODES, "dense", TIMED, EPISODES, "quiet",
+)  # fmt: skip
 SIMULATED_SHARE, SIMULATED_HZ_MAX = 0.3, 1000.0
 """Of the drawn rates: a simulation costs processor time for each operation, and none for waiting."""
 DAMAGE: Final = "damage"
@@ -51,6 +49,14 @@ FULL_SPEED_HZ: Final = 5000.0
 LARGE_VALUES_HZ: Final = 100.0
 """The highest rate with large values."""
 VALUE_BYTES: Final = (4096, 32768, 32768)
+
+
+def _round_of(scenario: Scenario) -> Sequence[str]:
+    if scenario.simulated and not scenario.nemesis:
+        return SIMULATED_ROUND if scenario.nodes > 1 else SIMULATED_SINGLE_ROUND
+    if scenario.nodes > 1:
+        return CLUSTER_ROUND
+    return TRANSACTION_ROUND if scenario.workload == "append" else SINGLE_ROUND
 
 
 def draw_kind(
@@ -66,9 +72,7 @@ def draw_kind(
     def pick(choices: Sequence[Item]) -> Item:
         return choices[draw.below(len(choices))]
 
-    kinds: Sequence[str] = CLUSTER_ROUND if scenario.nodes > 1 else SINGLE_ROUND
-    if scenario.simulated and not scenario.nemesis:
-        kinds = SIMULATED_ROUND if scenario.nodes > 1 else SIMULATED_SINGLE_ROUND
+    kinds = _round_of(scenario)
     kind = kinds[scenario.seed % len(kinds)]
     upgrades = len(system.versions) > 1 or "versions" in scenario.options
     if upgrades or {*scenario.nemesis} - {ALL_NEMESES, SURVIVABLE}:
@@ -90,7 +94,7 @@ def draw_kind(
             "dense": {"rate": scenario.rate, "time_limit_s": scenario.time_limit_s},
             "full speed": {
                 "rate": FULL_SPEED_HZ,
-                "time_limit_s": 6.0,
+                "time_limit_s": 3.0 if scenario.simulated else 6.0,
                 "concurrency": pick((10, 20)),
             },
             "quiet": {"rate": pick((5.0, 20.0)), "time_limit_s": 40.0},

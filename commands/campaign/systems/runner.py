@@ -1,7 +1,7 @@
 """The runner of a simulated system: its first guest, with the world, the clients and the faults.
 
 `commands.campaign.systems.simulation` starts this module as a `cluster.worlds.lockstep.server`. It sends
-a `Task`, and gets what was `Observed` or an error back.
+a `Task`, and gets what was `Observed` or an error back. Arguments name modules that are loaded once for all runs.
 """
 
 from __future__ import annotations
@@ -9,8 +9,10 @@ from __future__ import annotations
 import os
 import pickle
 import random
+import sys
 import traceback
 from collections.abc import Mapping, Sequence
+from importlib import import_module
 from pathlib import Path
 
 import msgspec
@@ -98,4 +100,6 @@ def _observe(task: Task) -> Observed:
 
 
 if __name__ == "__main__":
+    for module in sys.argv[1:]:
+        import_module(module)
     serve(_run)

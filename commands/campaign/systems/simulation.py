@@ -93,8 +93,9 @@ def run_simulator(
         named=" ".join(named),
         **wanted,
     )
+    loaded = " reprise" if is_file(scenario.system) else ""  # or each run would import it
     with world_errors():
-        return simulate(runner.__name__, simulation, interrupt)
+        return simulate(runner.__name__ + loaded, simulation, interrupt)
 
 
 def simulate_system(

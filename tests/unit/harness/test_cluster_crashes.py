@@ -10,14 +10,17 @@ from cluster.ledger import LedgerRecord
 from cluster.trace import Fault
 from cluster.worlds.host.power_disk.crash_gate import CrashGate
 from commands.campaign.explore.cluster_crashes import (
+    _Exploration,
     cluster_crashes,
     crashes_in,
+    explore_cluster,
     suspect,
     verdict_of,
 )
 from harness.checkers.checker import Run
 from harness.checkers.run.rejoin import Rejoin
 from harness.history.operation import NEMESIS, Operation
+from harness.scenario import Scenario
 
 SECOND_NS = 1_000_000_000
 
@@ -67,6 +70,38 @@ def test_files_with_other_numbers_are_of_the_same_kind(path: str, alike: str, ot
     assert struck_at(path)
     assert struck_at(alike)
     assert not struck_at(other)
+
+
+@pytest.mark.parametrize(
+    ("renames_after_s", "recorded_s", "waits_s", "no_rename_in_s"),
+    [(1, [2], [2], 0), (20, [2, 30], [30], 0), (60, [2, 30], [], 30)],
+)
+def test_a_record_without_a_rename_is_followed_by_a_longer_one(
+    monkeypatch, renames_after_s, recorded_s, waits_s, no_rename_in_s
+) -> None:
+    """A crash waits as long for its rename; and if there is none, the result says so."""
+    records, faults = [], []
+
+    def record(_exploration, seconds):
+        records.append(seconds)
+        return {"n1": ledger("fsync log", *["rename db"] * (seconds > renames_after_s))}, 0.0
+
+    def crash_all(exploration, waiting, load_s):
+        faults.extend(exploration._with_crashes(waiting, load_s).faults)
+        return len(waiting)
+
+    monkeypatch.setattr(_Exploration, "_record", record)
+    monkeypatch.setattr(_Exploration, "_crash", crash_all)
+    limits = {"crashes_max": None, "budget_s": 3600, "progress": lambda *_: None}
+
+    found = explore_cluster(
+        Scenario(workload="set"), None, "", restart=False, power=False, **limits
+    )
+
+    at_renames = [one.value for one in faults if one.value["operation"] == "rename"]
+    assert records == recorded_s
+    assert [one["wait_ns"] / SECOND_NS for one in at_renames] == waits_s
+    assert found.no_rename_in_s == no_rename_in_s
 
 
 def crash(end_s: int, **value: Any) -> list[Operation]:

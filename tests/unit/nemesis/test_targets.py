@@ -16,7 +16,7 @@ class Cluster:
     nodes = ("n1", "n2", "n3")
     capabilities = frozenset[str]()
     first_start_ns = 0
-    serves = succeeded_since = not_ready = is_given_up = staticmethod(bool)
+    serves = succeeded_since = not_ready = is_given_up = grace_ns = staticmethod(bool)
 
     def __init__(self, known_ns: int) -> None:
         self.known_ns, self.time_ns = known_ns, 0

@@ -45,6 +45,9 @@ class World:
     def is_given_up(self, _node: str) -> bool:
         return False
 
+    def grace_ns(self, _limit_ns: int) -> int:
+        return 0
+
     def version_of(self, node: str) -> str:
         return self.runs[node]
 

@@ -37,6 +37,15 @@ def test_every_workload_meets_every_kind_of_run(system: str, kinds: Any) -> None
     }
 
 
+def test_transactions_on_a_single_node_mostly_run_at_full_speed() -> None:
+    """Isolation fails under contention; they still meet faults."""
+    scenario = Scenario(workload="append", system="postgresql", world="local", nodes=1)
+    drawn = [fresh_attempt(scenario, n, SearchMode(profiles=True)).scenario for n in range(7)]
+
+    kinds = sorted(one.options["profile"] for one in drawn)
+    assert kinds == ["dense", *["episodes"] * 2, *["full speed"] * 4]
+
+
 def test_seeds_draw_the_sizes_and_safe_settings_of_the_system() -> None:
     """And large values and slow operations."""
     drawn = seeds("etcd", 60)

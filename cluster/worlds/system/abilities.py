@@ -1,0 +1,34 @@
+"""Which faults a world can make for any program."""
+
+import platform
+
+_ABILITIES = {
+    "cut-clients",
+    "disk-crashes",
+    "disk-faults",
+    "disk-ledger",
+    "file-faults",
+    "hold-writes",
+    "kill",
+    "limit-disk",
+    "limit-files",
+    "limits",
+    "logs",
+    "pause",
+    "power",
+}
+_LACKING = {"ssh": frozenset({"disk-ledger", "file-faults"})}
+"""World -> what it cannot do."""
+
+
+def abilities(nodes: int, versions: int = 0, world: str = "local") -> frozenset[str]:
+    """Return what the world `world` can do to a program with so many `versions`.
+
+    Links need two nodes, and a minority needs three; wall clocks can be set wrong on x86-64 only.
+    """
+    upgrades = {"versions"} if versions > 1 else set()
+    links = {"cut", "link-faults"} if nodes > 1 else set()
+    clocks = {"realtime"} if platform.machine() == "x86_64" else set()
+    able = _ABILITIES | links | clocks | upgrades | ({"minority"} if nodes > 2 else set())
+    able |= {"clock-rate", "moments"} if world == "sim" else set()
+    return frozenset(able - _LACKING.get(world, frozenset()))
