@@ -42,19 +42,26 @@ class Failure:
         return bool(self.checkers & {"set", "linearizable", "isolation", "counter"})
 
     @property
-    def lead(self) -> int:
-        """How far the revisions of the one node that differs are ahead of the others'; 0 if a node panicked."""
+    def is_ahead(self) -> bool:
+        """Whether one node differs, with higher revisions than the others, and none has panicked."""
         found = re.search(r"differs from .*? is \D*(\d+).*? on n\d+ and \D*(\d+)", self.words)
-        missing = re.search(r"differs from .*? is missing on", self.words)
-        if "log" in self.checkers or not (found or missing):
-            return 0
-        return int(found[1]) - int(found[2]) if found and not missing else -1
+        if (
+            not found
+            or "log" in self.checkers
+            or re.search(r"differs from .*? is missing on", self.words)
+        ):
+            return False
+        return int(found[1]) > int(found[2])
 
 
 SYMPTOMS: dict[str, Callable[[Failure], bool]] = {
     "etcd #14370": lambda run: run.nodes == 1 and run.lost_a_write,
-    "etcd #13766": lambda run: run.lead < 0 and not re.search("defragment|compact", run.faults),
-    "etcd #14685": lambda run: run.lead > 0 and "defragment" in run.faults,
+    "etcd #13766": lambda run: (  # after a crash of all members, several may have skipped an entry
+        "nodes" in run.checkers
+        and "log" not in run.checkers
+        and not re.search("defragment|compact", run.faults)
+    ),
+    "etcd #14685": lambda run: run.is_ahead and "defragment" in run.faults,
     "etcd #17780": lambda run: (
         "compact" in run.faults and not run.lost_a_write and "revision" in run.words
     ),

@@ -83,14 +83,24 @@ class _ProgramAuthor(Author):
         return [*steps, lost, "release", "sleep 20", "restore behind", *self.failover()]
 
     def bare_majorities(self) -> Steps:
-        """One node of a bare majority crashes, perhaps twice, and must go on with those that were out."""
+        """One node of a bare majority crashes, perhaps twice, or all of it restarts and goes on alone. Then
+        one must go on with those that were out.
+        """
         steps = [f"{self.fault()} follower"] * ((len(self.scope.nodes) - 1) // 2)
         for _ in range(TURNS):
-            role = self.pick("follower", "follower", "leader")
+            role = self.pick("follower", "follower", "leader", "others")
             steps += [*self.failover(), f"await-writes {self.pick(3, 3, 20, 200)}"]
-            steps += self.crash(role)
-            if self._random.below(2):
-                steps += ["restore latest", "await-writes 3", f"{self.stop()} latest"]
+            if role == "others":
+                steps += [f"{self.stop()} others", "restore latest", "await-writes 3"]
+            elif self._random.below(2):
+                steps += [
+                    *self.crash(role),
+                    "restore latest",
+                    "await-writes 3",
+                    f"{self.stop()} latest",
+                ]
+            else:
+                steps += self.crash(role)
             steps += [f"{self.cut_off()} others", "restore majority"]
         return [*steps, *self.failover(), "await-writes 5"]
 

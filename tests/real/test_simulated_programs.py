@@ -332,6 +332,40 @@ def test_a_fault_strikes_right_after_a_system_call(then: str, soon: str, later: 
     assert simulated(struck_at_second_send, then) == ("n1", soon, later)
 
 
+RECONNECTING = """
+import socket, sys, time
+connection = socket.create_connection(("n2", 7000))
+for message in sys.argv[1:]:
+    try:
+        connection.send(message.encode())
+    except OSError:
+        connection = socket.create_connection(("n2", 7000))
+        connection.send(message.encode())
+    time.sleep(0.1)
+time.sleep(100)
+"""
+
+
+async def with_a_held_message(hosts):
+    n1, n2 = hosts.hosts.values()
+    world = SimulatedWorld(_Idle(), NODES, hosts=hosts, folder=Path(RUN), name="sim")
+    await start(n2, python(RECEIVER))
+    await asyncio.sleep(1)
+    world.hold_message(["n1"])
+    await start(n1, python(RECONNECTING, ".", ".", "[first]", ".", "[second]"))
+    logs = []
+    for _ in range(2):
+        await asyncio.sleep(2)
+        logs.append(n2.log.read_text())
+        world.hold_message(())
+    return logs
+
+
+def test_a_held_message_arrives_after_those_of_the_next_connection() -> None:
+    """Heartbeats are not held, and neither is a second message."""
+    assert simulated(with_a_held_message) == ["...[second]", "...[second][first]"]
+
+
 async def addresses(_hosts):
     return [id(one) for one in [bytearray(size) for size in range(300)] + [*map(Path, "abc")]]
 

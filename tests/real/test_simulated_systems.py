@@ -155,3 +155,33 @@ def test_the_results_of_a_counter_keep_the_checker_linearizable(require, reprise
     checker = results["checkers"]["linearizable"]
     assert (code, checker["valid"], checker["same_as"]) == (0, True, "counter")
     assert checker["facts"]["operations_judged"] > 0
+
+
+IDLE = """
+workload = "register"
+system = "redis"
+world = "sim"
+rate = 50.0
+time_limit_s = 1.0
+
+[[faults]]
+f = "episode"
+when = { kind = "at", time_s = 0.5 }
+value = { steps = ["hold-writes", "await-reads 8", "release", "await-writes 3", "hold-writes"] }
+"""
+
+
+def test_held_writes_wait_while_reads_go_on(require, reprise, tmp_path: Path) -> None:
+    """The end of the episode lets them go, too."""
+    require("redis", "is simulated")
+    (file := tmp_path / "idle.toml").write_text(IDLE)
+
+    code, summary = reprise("run", "--scenario", file)
+
+    history = open_run(summary["run"]).read_history().operations
+    began, done = (one for one in history if one.f == "episode")
+    released_ns = float(done.value["seen"][0].split()[0]) * 1e9
+    held = [one for one in history if began.time_ns + 2e7 < one.time_ns < released_ns - 1e7]
+    assert code == 0
+    assert {one.f for one in held if one.type == "ok"} == {"read"}
+    assert done.value["seen"][1].endswith(" writes acknowledged")

@@ -33,6 +33,8 @@ FAULTS = (
     "jump-clock",
     "damage",
     "arm",
+    "hold-writes",
+    "hold-message",
     "resume",
 )
 
@@ -153,7 +155,7 @@ def test_only_writes_that_began_after_a_fault_show_its_effect() -> None:
         clients.see(invoked.completed("ok", node=f"n{process}"))
     clients.see(Operation(time_ns=14, process=NEMESIS, type="info", f="kill"))
 
-    assert (clients.writes, [*clients.served_at]) == (1, ["n1", "n2", "n3"])
+    assert (clients.writes, clients.reads, [*clients.served_at]) == (1, 2, ["n1", "n2", "n3"])
 
 
 def learned() -> LearnedSteps:
