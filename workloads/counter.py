@@ -51,19 +51,12 @@ def _logged(operation: Operation) -> tuple[str, str, Any, Any] | None:
     return logged_transaction(_addition(operation.value)) if operation.f == "add" else None
 
 
-OPTIONS: dict[str, Any] = {
-    "read_percent": Percent,
-    "insists": bool,
-}
+OPTIONS: dict[str, Any] = {"read_percent": Percent, "insists": bool}
 
 
 def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
     """Draw the options that the scenario leaves open."""
-    return {
-        "read_percent": (10, 30, 50)[draw.below(3)],
-        "insists": draw.below(3) > 0,
-        **options,
-    }
+    return {"read_percent": (10, 30, 50)[draw.below(3)], "insists": draw.below(3) > 0, **options}
 
 
 def workload(options: Mapping[str, Any]) -> Workload:

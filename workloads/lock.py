@@ -128,19 +128,12 @@ class _Load(msgspec.Struct, frozen=True):
         return msgspec.structs.replace(self, held=tuple(held))
 
 
-OPTIONS: dict[str, Any] = {
-    "break_percent": Percent,
-    "insists": bool,
-}
+OPTIONS: dict[str, Any] = {"break_percent": Percent, "insists": bool}
 
 
 def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
     """Draw the options that the scenario leaves open."""
-    return {
-        "break_percent": (10, 20, 30)[draw.below(3)],
-        "insists": draw.below(2) == 1,
-        **options,
-    }
+    return {"break_percent": (10, 20, 30)[draw.below(3)], "insists": draw.below(2) == 1, **options}
 
 
 def workload(options: Mapping[str, Any]) -> Workload:

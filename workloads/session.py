@@ -55,20 +55,14 @@ OPTIONS: dict[str, Any] = {
 
 def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
     """Draw the options that the scenario leaves open."""
-    return {
-        "keys": 1 + draw.below(3),
-        "read_percent": (50, 70, 80)[draw.below(3)],
-        **options,
-    }
+    return {"keys": 1 + draw.below(3), "read_percent": (50, 70, 80)[draw.below(3)], **options}
 
 
 def workload(options: Mapping[str, Any]) -> Workload:
     """Return the workload. Options: `keys` (how many), `read_percent`; the other operations are
     writes.
     """
-    from harness.checkers.causal.consistency import (  # noqa: PLC0415 - loads numpy
-        CausalConsistency,
-    )
+    from harness.checkers.causal.consistency import CausalConsistency  # noqa: PLC0415 - loads numpy
 
     keys = [f"s{number}" for number in range(options["keys"])]
 

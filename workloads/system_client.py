@@ -13,9 +13,7 @@ import msgspec
 
 from cluster.worlds.world import Mailbox, World
 from harness.checkers.run.rejoin import damaged_nodes
-from harness.generator import (
-    SECOND_NS,
-)
+from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from harness.runner.timeouts import ClientTimeouts
 from workloads.node_states import compare_nodes, given_up

@@ -18,12 +18,7 @@ from harness.runner.test import Workload
 from harness.scenario import Percent
 from workloads.kv_checkers import shared_checkers
 from workloads.operation_mix import Mix, NumbersUsed
-from workloads.transactions import (
-    TransactionClient,
-    last_reads,
-    logged,
-    unique_writes,
-)
+from workloads.transactions import TransactionClient, last_reads, logged, unique_writes
 
 OPTIONS: dict[str, Any] = {
     "keys": Annotated[int, msgspec.Meta(ge=1, le=100)],

@@ -6,14 +6,28 @@ from __future__ import annotations
 
 import signal
 import sys
+from contextlib import suppress
 from pathlib import Path
+
+
+def _interrupt(number: int, _frame: object) -> None:
+    """Raise KeyboardInterrupt; the first time from the event loop, if one runs: a client's library may catch
+    whatever is raised inside it.
+    """
+    signal.signal(number, signal.default_int_handler)
+    with suppress(KeyError, AttributeError, RuntimeError):
+        loop = sys.modules["asyncio"].get_running_loop()
+        loop.call_soon_threadsafe(signal.default_int_handler, number, None)
+        return
+    raise KeyboardInterrupt
+
 
 try:
     # SIGTERM and SIGHUP act like Ctrl-C, so that nodes and workers are stopped. An ignored signal
     # (nohup) stays ignored.
     for number in (signal.SIGTERM, signal.SIGHUP):
         if signal.getsignal(number) is signal.SIG_DFL:
-            signal.signal(number, signal.default_int_handler)
+            signal.signal(number, _interrupt)
 
     if not __package__:
         sys.path.append(str(Path(__file__).resolve().parents[2]))

@@ -180,12 +180,7 @@ def images(*, bound: int, passes: int, **values: Any) -> int:
     default=1,
     help="How many passes of the same crash point to include.",
 )
-@_number_option(
-    "--seed",
-    type=click.IntRange(0, 2**63 - 1),
-    default=0,
-    help="Seed of the run.",
-)
+@_number_option("--seed", type=click.IntRange(0, 2**63 - 1), default=0, help="Seed of the run.")
 @bug_option
 @store_option
 @output_options

@@ -36,11 +36,7 @@ class NodesType(click.ParamType[dict[str, tuple[str, int]]]):
 
 
 _nodes = click.option(
-    "--nodes",
-    type=NodesType(),
-    required=True,
-    metavar=_ADDRESS_EXAMPLE,
-    help="Where nodes listen.",
+    "--nodes", type=NodesType(), required=True, metavar=_ADDRESS_EXAMPLE, help="Where nodes listen."
 )
 key_file_option = click.option(
     "--key-file",

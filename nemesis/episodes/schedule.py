@@ -12,14 +12,7 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from harness.generator import (
-    PENDING,
-    Answer,
-    Context,
-    Generator,
-    RandomSource,
-    nemesis,
-)
+from harness.generator import PENDING, Answer, Context, Generator, RandomSource, nemesis
 from harness.history.operation import NEMESIS, Operation
 from nemesis.episodes.crash_points import LOAD, START
 from nemesis.episodes.runner import EpisodeNemesis
@@ -157,11 +150,7 @@ class Author:
         return steps[1:]
 
     def crash_at_step(self) -> Steps:
-        return [
-            "await-writes 100",
-            self.arm(self.victims(), self.stop(), LOAD),
-            "await-crash",
-        ]
+        return ["await-writes 100", self.arm(self.victims(), self.stop(), LOAD), "await-crash"]
 
     def crash_at_start(self) -> Steps:
         """A node that has work to catch up with crashes while it does; its first start shows the steps."""
@@ -207,11 +196,7 @@ class Author:
     def second_crash(self, *, certain: bool = False) -> Steps:
         """The nodes that were touched crash while they recover."""
         if self.arms and (certain or self._random.below(2)):
-            return [
-                self.arm("touched", self.stop(), START),
-                "restore touched",
-                "await-crash",
-            ]
+            return [self.arm("touched", self.stop(), START), "restore touched", "await-crash"]
         return ["restore touched", self.moment(1024), f"{self.stop()} touched"]
 
     def made_leader(self, role: str) -> Steps:

@@ -178,7 +178,7 @@ def test_held_writes_wait_while_reads_go_on(require, reprise, tmp_path: Path) ->
 
     code, summary = reprise("run", "--scenario", file)
 
-    history = open_run(summary["run"]).read_history().operations
+    history = open_run(Path(summary["run"])).read_history().operations
     began, done = (one for one in history if one.f == "episode")
     released_ns = float(done.value["seen"][0].split()[0]) * 1e9
     held = [one for one in history if began.time_ns + 2e7 < one.time_ns < released_ns - 1e7]

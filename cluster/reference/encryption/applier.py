@@ -37,13 +37,7 @@ RowReplayGuard = Literal["index", "epoch"]
 """
 
 Decision = Literal[
-    "insert",
-    "advance",
-    "noop",
-    "noop_older",
-    "collision",
-    "rollback",
-    "inconsistent",
+    "insert", "advance", "noop", "noop_older", "collision", "rollback", "inconsistent"
 ]
 
 _HALTS: dict[Decision, tuple[type[EncryptionApplyError], str]] = {

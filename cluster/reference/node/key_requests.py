@@ -270,11 +270,7 @@ def _self(keys: NodeKeys, purpose: int, key_id: int) -> Registration:
 
 
 def _check(
-    replica: Replica,
-    keys: NodeKeys,
-    state: KeyState,
-    after: KeyState,
-    entry: Bootstrap | Rotation,
+    replica: Replica, keys: NodeKeys, state: KeyState, after: KeyState, entry: Bootstrap | Rotation
 ) -> None:
     """Raise unless every replica can apply `entry`: its keys unwrap, its writers can register."""
     for key_id in set(after.keys) - set(state.keys):
@@ -341,10 +337,7 @@ _ANSWERS: Final[dict[str, Callable[[Replica, NodeKeys], dict[str, Any]]]] = {
 _ENTRIES: Final[dict[str, tuple[Any, Callable[..., bytes]]]] = {
     "BootstrapEncryption": (_Bootstrap, _bootstrap),
     "RotateDEK": (_RotateDek, _rotate),
-    "EnableStorageEnvelope": (
-        _Nothing,
-        _cutover(SUB_TAG_ENABLE_STORAGE_ENVELOPE, PURPOSE_STORAGE),
-    ),
+    "EnableStorageEnvelope": (_Nothing, _cutover(SUB_TAG_ENABLE_STORAGE_ENVELOPE, PURPOSE_STORAGE)),
     "EnableRaftEnvelope": (_Nothing, _cutover(SUB_TAG_ENABLE_RAFT_ENVELOPE, PURPOSE_RAFT)),
 }
 

@@ -175,11 +175,7 @@ class Node:
 
 
 def _probe(
-    config: NodeConfig,
-    group: int,
-    disk: Disk,
-    strike: Strike,
-    sink: Callable[[Event], None] | None,
+    config: NodeConfig, group: int, disk: Disk, strike: Strike, sink: Callable[[Event], None] | None
 ) -> NodeProbe:
     return NodeProbe(
         node=config.name,

@@ -73,14 +73,7 @@ from cluster.reference.raft.core import NotLeader, NotNow, TooManyInFlight
 from cluster.requests import CrashOrder, Reply, Request, ok, refused
 from cluster.trace import ReadAsked
 
-_INVALID_ARGUMENTS = (
-    KeyError,
-    OverflowError,
-    RecursionError,
-    TypeError,
-    ValueError,
-    struct.error,
-)
+_INVALID_ARGUMENTS = (KeyError, OverflowError, RecursionError, TypeError, ValueError, struct.error)
 """Exceptions that arguments of the wrong type, size or depth raise while a request is read. Nothing
 was proposed by then."""
 
@@ -149,13 +142,7 @@ class RequestHandlers:
             self._outbox.complete(number, reply)
 
     def _dispatch(
-        self,
-        replica: Replica,
-        number: int,
-        request: Request,
-        now_ns: int,
-        *,
-        members_agree: bool,
+        self, replica: Replica, number: int, request: Request, now_ns: int, *, members_agree: bool
     ) -> Reply | None:
         kind = request.kind
         if kind.startswith("admin."):

@@ -66,10 +66,7 @@ def configuration_after(configuration: Configuration, change: Change) -> Configu
     """
     _validate(configuration, change)
     leaving = change.removes
-    voters = (
-        *(name for name in configuration.voters if name not in leaving),
-        *change.promotes,
-    )
+    voters = (*(name for name in configuration.voters if name not in leaving), *change.promotes)
     if not voters:
         raise ChangeRefused("nobody would be left to vote")
     learners = (

@@ -5,13 +5,7 @@
 
 from __future__ import annotations
 
-from cluster.power_loss import (
-    Below,
-    Change,
-    Undo,
-    surviving_content,
-    surviving_entries,
-)
+from cluster.power_loss import Below, Change, Undo, surviving_content, surviving_entries
 
 
 class Node:

@@ -62,11 +62,7 @@ def make_network(
         pool = IPAMConfig(pool_configs=[IPAMPool(subnet=str(subnet), gateway=str(subnet[1]))])
         try:
             network = client.networks.create(
-                f"reprise-{run}",
-                driver="bridge",
-                ipam=pool,
-                internal=internal,
-                labels=labels(run),
+                f"reprise-{run}", driver="bridge", ipam=pool, internal=internal, labels=labels(run)
             )
         except APIError as error:
             if "overlaps" in str(error.explanation):

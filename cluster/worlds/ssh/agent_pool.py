@@ -123,12 +123,7 @@ class _BundleCache:
 
 
 def _start(
-    place: HostAddress,
-    reach: SshAccess,
-    cache: _BundleCache,
-    listener: Listener,
-    *,
-    as_root: bool,
+    place: HostAddress, reach: SshAccess, cache: _BundleCache, listener: Listener, *, as_root: bool
 ) -> AgentClient:
     connection = HostConnection(place, reach)
     try:

@@ -96,10 +96,7 @@ class ReplyCutter:
         await asyncio.gather(*self._connections, return_exceptions=True)
 
     async def _serve(
-        self,
-        reader: asyncio.StreamReader,
-        writer: asyncio.StreamWriter,
-        node: Node | None = None,
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, node: Node | None = None
     ) -> None:
         task = asyncio.current_task()
         assert task is not None

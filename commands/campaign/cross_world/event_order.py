@@ -245,9 +245,4 @@ def _options(
     """Return the options of the new scenario; those of simulated links are kept only with `links`."""
     kept = {name: value for name, value in options.items() if links or name not in _SIMULATED}
     timed = {name: max(1, round(kept[name] * stretch)) for name in _TIMES_MS if name in kept}
-    return {
-        "spares": 0,
-        **kept,
-        **timed,
-        EXACT: [msgspec.to_builtins(step) for step in steps],
-    }
+    return {"spares": 0, **kept, **timed, EXACT: [msgspec.to_builtins(step) for step in steps]}

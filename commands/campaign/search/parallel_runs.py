@@ -73,11 +73,7 @@ class SeedRunner(Protocol):
     """Runs the seeds of a search that cannot be simulated, and stores them."""
 
     def results(
-        self,
-        decide: Callable[[], Attempt | None],
-        jobs: int,
-        end_s: float,
-        workers: Workers | None,
+        self, decide: Callable[[], Attempt | None], jobs: int, end_s: float, workers: Workers | None
     ) -> Generator[AttemptResult, None, None]:
         """Yield the results of attempts until `end_s` (`time.time`), in any order."""
 

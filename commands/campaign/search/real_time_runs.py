@@ -67,11 +67,7 @@ class RealTimeRuns:
         """How many runs did not start, and how many were not over when the budget was."""
 
     def results(
-        self,
-        decide: Callable[[], Attempt | None],
-        jobs: int,
-        end_s: float,
-        workers: Workers | None,
+        self, decide: Callable[[], Attempt | None], jobs: int, end_s: float, workers: Workers | None
     ) -> Generator[AttemptResult, None, None]:
         """Yield the results of attempts as they end. They run `jobs` at a time (0: as many as this machine
         has room for), or on `workers`.

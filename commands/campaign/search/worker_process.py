@@ -9,7 +9,7 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ProcessPoolExecutor
 from contextlib import contextmanager
-from types import MappingProxyType
+from types import FrameType, MappingProxyType
 from typing import Protocol, TypeVar
 
 from commands.campaign.extensions import registered_files, reload
@@ -67,24 +67,23 @@ def noted_interrupts(*, wanted: bool) -> Iterator[list[int]]:
     """
     noted: list[int] = []
 
-    def note(number: int, _frame: object) -> None:
-        noted.append(number)
-        raise KeyboardInterrupt
+    def note(number: int, frame: FrameType | None) -> None:
+        try:
+            before[signal.Signals(number)](number, frame)
+        except KeyboardInterrupt:
+            noted.append(number)
+            raise
 
-    numbers = [
-        number
-        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-        if wanted
-        and threading.current_thread() is threading.main_thread()
-        and signal.getsignal(number) is signal.default_int_handler
-    ]
+    numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+    wanted = wanted and threading.current_thread() is threading.main_thread()
+    before = {one: own for one in numbers if wanted and callable(own := signal.getsignal(one))}
     try:
-        for number in numbers:
+        for number in before:
             signal.signal(number, note)
         yield noted
     finally:
-        for number in numbers:
-            signal.signal(number, signal.default_int_handler)
+        for number, own in before.items():
+            signal.signal(number, own)
 
 
 def end_with_parent() -> None:

@@ -83,10 +83,7 @@ def _scope(scenario: Scenario, system: System, names: Collection[str]) -> Scope:
     kind = type(system)
     return Scope(
         nodes=node_names(scenario.nodes),
-        verbs=(
-            "resume",
-            *(verb for verb in [*verbs, *_HELPING] if VERBS[verb].needs in able),
-        ),
+        verbs=("resume", *(verb for verb in [*verbs, *_HELPING] if VERBS[verb].needs in able)),
         maintenance=tuple(system.maintenance),
         tells_leader=kind.leader is not System.leader,
         starts_in_parts=kind.recover is System.recover and not system.in_order,

@@ -51,10 +51,7 @@ def written_down(
 
 
 def _fault(
-    scenario: Scenario,
-    history: Sequence[Operation],
-    position: int,
-    leaders: Sequence[RoleChanged],
+    scenario: Scenario, history: Sequence[Operation], position: int, leaders: Sequence[RoleChanged]
 ) -> FaultEntry:
     """Return the fault that was invoked at `position`, with the nodes that it hit."""
     invoked = history[position]
