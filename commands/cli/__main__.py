@@ -4,6 +4,7 @@ commands.cli``.
 
 from __future__ import annotations
 
+import os
 import signal
 import sys
 from contextlib import suppress
@@ -12,11 +13,15 @@ from pathlib import Path
 
 def _interrupt(number: int, _frame: object) -> None:
     """Raise KeyboardInterrupt; the first time from the event loop, if one runs: a client's library may catch
-    whatever is raised inside it.
+    whatever is raised inside it. The signal is repeated if the loop is blocked or ends before that.
     """
     signal.signal(number, signal.default_int_handler)
     with suppress(KeyError, AttributeError, RuntimeError):
         loop = sys.modules["asyncio"].get_running_loop()
+        again = sys.modules["threading"].Timer(1, os.kill, (os.getpid(), number))
+        again.daemon = True
+        again.start()
+        loop.call_soon_threadsafe(again.cancel)
         loop.call_soon_threadsafe(signal.default_int_handler, number, None)
         return
     raise KeyboardInterrupt

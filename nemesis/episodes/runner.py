@@ -293,6 +293,8 @@ class _Runner:
         """Wait for a write that begins from now on, and then for the rest; return whether there was one."""
         world, clients = self._world, self._clients
         clients.count_from(world.now_ns())
+        if "hold-writes" in world.capabilities:
+            cast("Programs", world).hold_writes(held=False)
         if not self._faults.has_majority():
             return False
 

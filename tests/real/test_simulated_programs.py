@@ -358,12 +358,15 @@ async def with_a_held_message(hosts):
         await asyncio.sleep(2)
         logs.append(n2.log.read_text())
         world.hold_message(())
-    return logs
+    return logs, [(one.action, one.node) for one in world.trace()]
 
 
 def test_a_held_message_arrives_after_those_of_the_next_connection() -> None:
     """Heartbeats are not held, and neither is a second message."""
-    assert simulated(with_a_held_message) == ["...[second]", "...[second][first]"]
+    assert simulated(with_a_held_message) == (
+        ["...[second]", "...[second][first]"],
+        [("hold", "n1")],
+    )
 
 
 async def addresses(_hosts):

@@ -167,7 +167,7 @@ time_limit_s = 1.0
 [[faults]]
 f = "episode"
 when = { kind = "at", time_s = 0.5 }
-value = { steps = ["hold-writes", "await-reads 8", "release", "await-writes 3", "hold-writes"] }
+value = { steps = ["hold-writes", "await-reads 8", "await-writes 3", "hold-writes"] }
 """
 
 

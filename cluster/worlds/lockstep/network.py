@@ -167,11 +167,13 @@ class Network:
             if end.node is node and self.is_peer(end.other.address[0], node):
                 end.held_until_ns = self._scheduler.clock[NOW] + duration_ns
 
-    def hold_message(self, names: Sequence[str]) -> None:
-        """See `cluster.worlds.world.Moments`."""
+    def hold_message(self, names: Sequence[str]) -> list[str]:
+        """See `cluster.worlds.world.Moments`. Return the sender of each message that is let go."""
         self._holding = {name: {} for name in names}
-        for end in () if names else self._ends.values():
+        released = [end for end in self._ends.values() if end.held and not names]
+        for end in released:
             end.held = False
+        return [end.node.name for end in released]
 
     def _socket(self, node: Node, *kind: int) -> socket.socket:
         """Return a new socket in the network namespace of `node`; by default a Unix socket."""

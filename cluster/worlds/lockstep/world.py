@@ -41,12 +41,12 @@ class SimulatedWorld(SystemWorld):
     async def clock_rate(self, node: str, drift_ppm: int) -> None:
         """See `ClockFaults`."""
         SUPERVISOR.set_clock(node, "set_rate", drift_ppm)
-        self._fault("clock-rate", node)
+        if drift_ppm:
+            self._fault("clock-rate", node)
 
     def hold_message(self, nodes: Sequence[str]) -> None:
         """See `Moments`."""
-        SUPERVISOR.network.hold_message(nodes)
-        for node in nodes:
+        for node in SUPERVISOR.network.hold_message(nodes):
             self._fault("hold", node)
 
     async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:

@@ -38,6 +38,8 @@ def check_requirements(scenario: Scenario) -> None:
         with world_errors("option disk: "):
             require_mount()
     missing = sorted(plan.needs - supported_faults(scenario))
+    if {"hold-writes", "moments"} & {*missing}:
+        raise UnsupportedByWorld("holding writes or messages, and timed faults, need --system")
     if missing:
         able = sorted(world for world, words in CAPABILITIES.items() if plan.needs <= words)
         raise UnsupportedByWorld(

@@ -108,7 +108,7 @@ def check_faults(
         if lacking:
             raise UnsupportedByWorld(
                 f"{scenario.system} cannot have these faults in the world {scenario.world}: "
-                f"they need {', '.join(lacking)}"
+                f"they need {', '.join(lacking).replace('moments', 'a simulation (--world sim)')}"
             )
         return []
     about = {"nodes": node_names(scenario.nodes), "scope": Scope(nodes=(), verbs=())}
