@@ -186,8 +186,8 @@ class NodeCaller:
     async def _ask(
         self, connection: SystemConnection, method: str, arguments: Sequence[Any], *, reads: bool
     ) -> Any:
-        if not reads and connection.writes_go is not None:
-            await connection.writes_go.wait()
+        if not reads and (writes_go := getattr(connection, "writes_go", None)):
+            await writes_go.wait()
         began_ns = self._now_ns()
         timeout_ns = self._timeouts.of_call(self.node, began_ns)
         if self._is_reader and not self._timeouts.is_final:
