@@ -177,6 +177,28 @@ async def with_wrong_clocks(hosts):
     return round(slept), round(time.time() - began), round(wall - time.time())
 
 
+SHARED_PORT = """
+import errno, select, socket
+def listen(shares):
+    try:
+        return socket.create_server(("127.0.0.1", 7000), reuse_port=shares)
+    except OSError as error:
+        return errno.errorcode[error.errno]
+def waiting(listeners):
+    clients = [socket.create_connection(("127.0.0.1", 7000)) for _ in range(4)]
+    return len(select.select(listeners, [], [], 0)[0])
+first, second = listen(True), listen(True)
+print(listen(False), second.getsockname()[1], waiting([first, second]))
+first.close()
+print(waiting([second]))
+"""
+
+
+def test_sockets_that_ask_for_it_share_a_port_and_its_connections() -> None:
+    """A server with a listener in each thread uses SO_REUSEPORT; the port is served while one is left."""
+    assert simulated(printed, python(SHARED_PORT)) == "EADDRINUSE 7000 2\n1"
+
+
 def test_each_node_has_clocks_of_its_own() -> None:
     """A monotonic clock at twice the rate ends a sleep in half the time; the wall clock is set apart."""
     assert simulated(with_wrong_clocks) == (10, 5, 3600)

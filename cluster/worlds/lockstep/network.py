@@ -14,6 +14,7 @@ import socket
 from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import product
 from struct import Struct, pack
 from typing import Any
 
@@ -77,6 +78,8 @@ class Network:
         """Both have inodes of the guests' sockets."""
         self.sent = select.epoll()
         """Ready when `collect` has something to do."""
+        self.sharers = 1
+        """The most sockets that have shared one port; connections go to them in turn."""
         self._scheduler, self._links = scheduler, links
         self._nodes = {socket.inet_aton(node.address): node for node in nodes}
         self._ends: dict[int, _End] = {}
@@ -266,10 +269,11 @@ class Network:
             return True
         far = self._socket(server.node)
         far.bind(name_of(client.address, server.address, server.serial))
-        host, port = server.address
-        error = far.connect_ex(name_of((host, port)))
-        if error == errno.ECONNREFUSED:
-            error = far.connect_ex(name_of((ANY, port)))
+        for host, turn in product((server.address[0], ANY), range(self.sharers)):
+            place = (client.serial // 2 + turn) % self.sharers
+            error = far.connect_ex(name_of((host, server.address[1]), serial=place))
+            if error != errno.ECONNREFUSED:
+                break
         if error:
             far.close()
             if error == errno.EAGAIN:

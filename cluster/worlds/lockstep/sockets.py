@@ -24,6 +24,8 @@ from cluster.worlds.lockstep.waits import PARKED, READY, SIGNALLED, TIMED_OUT, W
 
 _FIRST_PORT, _PORTS, _DATAGRAM_MAX = 32768, 28000, 65507
 _INET = pack("H", socket.AF_INET)
+_SHARES_PORT = socket.SO_BROADCAST
+"""Stands for SO_REUSEPORT, which a Unix socket does not have."""
 
 
 class Sockets:
@@ -169,8 +171,10 @@ class Sockets:
 
     @handles("setsockopt")
     def _set_option(self, thread: Thread, _: int, level: int, option: int, *__: int) -> None:
-        if int32(level) != socket.SOL_SOCKET or int32(option) == socket.SO_REUSEPORT:
+        if int32(level) != socket.SOL_SOCKET:
             thread.answer(0)
+        elif int32(option) == socket.SO_REUSEPORT:
+            thread.rewrite({2: _SHARES_PORT})
 
     @handles("getsockopt")
     def _get_option(self, thread: Thread, descriptor: int, level: int, *more: int) -> None:
@@ -202,17 +206,21 @@ class Sockets:
 
     def _name(self, node: Node, one: socket.socket, address: Address) -> Address:
         """Bind a socket, to the next free port if `address` has none. Raises OSError."""
-        host, port = address
+        (host, port), place, unix = address, 0, _is_unix(one)
+        shares = unix and one.getsockopt(socket.SOL_SOCKET, _SHARES_PORT)
         while True:
             if not address[1]:
                 port = _FIRST_PORT + self._ports[node] % _PORTS
                 self._ports[node] += 1
+            name = name_of((host, port), serial=place) if unix else (socket.inet_ntoa(host), port)
             try:
-                one.bind(name_of((host, port)) if _is_unix(one) else (socket.inet_ntoa(host), port))
+                one.bind(name)
             except OSError as error:
-                if address[1] or error.errno != errno.EADDRINUSE:
+                if (address[1] and not shares) or error.errno != errno.EADDRINUSE:
                     raise
+                place += bool(address[1])
             else:
+                self._network.sharers = max(self._network.sharers, place + 1)
                 return host, port
 
 
