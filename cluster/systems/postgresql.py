@@ -49,6 +49,7 @@ cp -a "$made/pg" "$1/pg"
 
 Of three databases one is left, because recovery fsyncs every file.
 """
+_REMOVE_EMPTY = 'if [ -e "$0" ] && ! [ -s "$0" ]; then rm "$0"; fi; exec "$@"'
 DATABASE = "template1"
 """The database that is left."""
 
@@ -62,6 +63,7 @@ class PostgreSQL(Shipped):
         "synchronous_commit": ("on", "off"),
         "isolation": tuple(_PROMISES),
         "max_wal_size": "1GB",
+        "empty_lock_file": ("remove", "keep"),
     }
     draws = {"max_wal_size": ("1GB", "2MB")}
     maintenance = ("checkpoint", "vacuum", "rewrite")
@@ -83,6 +85,12 @@ class PostgreSQL(Shipped):
         place = ["-D", f"{node.data}/pg", "-h", node.address, "-p", str(node.port), "-k", ""]
         log = f"max_wal_size={self.options.get('max_wal_size', '1GB')}"
         return ["postgres", *place, "-c", commit, "-c", log]
+
+    def launcher(self, node: Node) -> Sequence[str]:
+        """Remove the empty lock file that a crash in a start can leave, as Debian's service does."""
+        if self.options.get("empty_lock_file") == "keep":
+            return ()
+        return ["sh", "-c", _REMOVE_EMPTY, f"{node.data}/pg/postmaster.pid"]
 
     async def ready(self, node: Node) -> None:
         async with aclosing(Client(node, database=DATABASE)) as client:

@@ -110,6 +110,19 @@ def test_a_search_stores_its_failure_with_logs_and_the_control_passes(failed, re
     assert reprise("run", "set", "--system", "redis", *SMALL, *faults[:4])[0] == 0
 
 
+@pytest.mark.parametrize(("lock_file", "expected"), [("keep", 1), ("remove", 0)])
+def test_postgresql_starts_again_only_if_its_empty_lock_file_is_removed(
+    require, reprise, lock_file: str, expected: int
+) -> None:
+    """It is killed between creating the file and writing to it."""
+    require("postgresql", "is simulated")
+    scenario = Path(__file__).parents[2] / "examples/systems/postgresql-lock-file.toml"
+
+    code, _ = reprise("run", "--scenario", scenario, *SMALL, "-o", f"empty_lock_file={lock_file}")
+
+    assert code == expected
+
+
 UNMODELLED = """
 import sys
 from reprise import System
