@@ -21,13 +21,20 @@ SYSTEMS = [entry.name for entry in SHIPPED if load_system(entry.name).version]
 """Those that bring a program; `maelstrom` runs the user's."""
 ALONE = ("mysql-group-replication", "rabbitmq")
 """Those that run with one node here, because three take a minute to start."""
+LOSING = ("nats", "pysyncobj", "redis-sentinel", "zookeeper")
+"""Clusters that lose writes with safe settings if the timing is bad; docs/shipped-systems.md has how."""
 
 
-@pytest.mark.parametrize("system", SYSTEMS)
+@pytest.mark.parametrize(
+    ("system", "world"), [(one, "local") for one in SYSTEMS] + [(one, "sim") for one in LOSING]
+)
 def test_nothing_acknowledged_is_lost(
-    tmp_path: Path, system: str, require: Callable[[str, str], str]
+    tmp_path: Path, system: str, world: str, require: Callable[[str, str], str]
 ) -> None:
-    """With the default settings, after a node lost its power; a system that never fsyncs is killed instead."""
+    """With the default settings, after a node lost its power; a system that never fsyncs is killed instead.
+
+    What those in `LOSING` keep is judged in simulation, where the seed decides the timing.
+    """
     require("namespaces", "makes the network of the nodes")
     require("fuse", "mounts their disks")
     if load_system(system).version[0] != sys.executable:
@@ -41,6 +48,8 @@ def test_nothing_acknowledged_is_lost(
     result = reprise.run(
         workload,
         system=system,
+        world=world,
+        seed=0,
         store=tmp_path,
         nodes=nodes,
         faults=[crash],
@@ -48,7 +57,9 @@ def test_nothing_acknowledged_is_lost(
         rate=50,
     )
 
-    assert result.valid is True, result.findings
+    by_chance = ("set", "nodes") if system in LOSING and world == "local" else ()
+    assert [one for one in result.findings if one["checker"] not in by_chance] == []
+    assert by_chance or result.valid is True
     assert result.data["facts"]["operations"][write]["ok"] > 0
     crashes = result.data["facts"]["kills"], result.data["facts"]["power_losses"]
     assert crashes == ((0, 1) if power else (1, 0))
