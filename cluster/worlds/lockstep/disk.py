@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from random import Random
@@ -22,7 +22,7 @@ from cluster.worlds.host.power_disk.recorder import Recorder
 from cluster.worlds.host.power_disk.spans import Span
 from cluster.worlds.host.power_disk.volume import Handle, Volume
 from cluster.worlds.lockstep.fixed_world import HIDDEN, RUN, memory_folder
-from cluster.worlds.lockstep.guests import Node
+from cluster.worlds.lockstep.guests import Node, Thread
 from cluster.worlds.lockstep.linux import BIND, mount
 from cluster.worlds.lockstep.mapped_files import MappedFile
 
@@ -86,6 +86,8 @@ class Disk:
         self.mapped: dict[int, MappedFile] = {}
         self.modified_ns: dict[int, int] = {}
         """Both by inode."""
+        self.writing: dict[Thread, Callable[[], object]] = {}
+        """Threads in a write with O_SYNC or O_DSYNC -> what makes their bytes durable."""
 
     def path_of(self, descriptor: int) -> str:
         """Return the path of an open file, relative to `data`; ``""`` if it has none."""
@@ -105,9 +107,10 @@ class Disk:
         return end
 
     @contextmanager
-    def opened(self, descriptor: int) -> Iterator[int]:
-        """Yield a handle of `volume` for the file behind a descriptor."""
-        handle = self.volume.adopt(os.open(f"/proc/self/fd/{descriptor}", os.O_RDWR))
+    def opened(self, file: int | str) -> Iterator[int]:
+        """Yield a handle of `volume` for the file behind a descriptor, or at a path."""
+        path = file if isinstance(file, str) else f"/proc/self/fd/{file}"
+        handle = self.volume.adopt(os.open(path, os.O_RDWR))
         try:
             yield handle
         finally:
@@ -121,6 +124,18 @@ class Disk:
                 path = self.path_of(file.descriptor)
                 file.compare(partial(self.volume.overwritten, path, handle), *span)
         return file
+
+    def sync(self, file: int | str, path: str, flags: int, span: Span | None) -> None:
+        """Sync the `file` that has this `path` on the disk, as for the `flags` of open. Raises OSError."""
+        self.catch_up(os.stat(file).st_ino, *([span] if span else []))
+        with self.opened(file) as handle:
+            self.volume.fsync(path, handle, data_only=flags != os.O_SYNC, span=span)
+
+    def finish_writes(self) -> None:
+        """End the synchronous writes of killed threads: Linux does not break one off before its sync."""
+        for thread in [one for one in self.writing if one.tid not in one.process.threads]:
+            with suppress(OSError):
+                self.writing.pop(thread)()
 
     def forget_mappings(self, *, deleted_only: bool = False) -> None:
         """Stop watching files that were deleted, or all: then the processes that mapped them have ended."""
@@ -138,6 +153,7 @@ class Disk:
     def power_loss(self, seed: int | None, *, in_order: bool = True) -> None:
         """Drop what was not synced, but for a part drawn from `seed`; the node must be down."""
         self.forget_mappings()
+        self.writing.clear()
         below = None if seed is None else Random(seed).randrange  # noqa: S311 - it must repeat
         self.volume.power_loss(below, in_order=in_order)
 

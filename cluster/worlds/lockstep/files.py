@@ -7,6 +7,7 @@ import os
 import stat
 from collections.abc import Callable
 from fcntl import F_GETFL, fcntl
+from functools import partial
 from mmap import MAP_ANONYMOUS, PROT_WRITE
 
 from cluster.worlds.host.power_disk.spans import Span
@@ -75,7 +76,9 @@ class Files:
 
         self.carry_out(thread, disk.begin(thread.node, "write", path), write)
         if flags & os.O_DSYNC and (count := thread.result) > 0:
-            self._sync(thread, copy, flags & os.O_SYNC, (offset, offset + count))
+            how = (flags & os.O_SYNC, (offset, offset + count))
+            disk.writing[thread] = partial(disk.sync, f"{disk.data}/{path}", path, *how)
+            self._sync(thread, copy, *how)
 
     @handles("ftruncate", "fallocate")
     def _resize(self, thread: Thread, descriptor: int, *arguments: int) -> None:
@@ -131,12 +134,11 @@ class Files:
         usual_ns = thread.began_ns + _SYNC_MIN_NS + thread.began_ns**2 // 7919 % _SYNC_SPREAD_NS
 
         def sync(path: str) -> int:
+            disk.writing.pop(thread, None)
             if is_folder:
                 disk.volume.fsync_directory(path)
-                return result
-            disk.catch_up(found.st_ino, *([span] if span else []))
-            with disk.opened(copy) as handle:
-                disk.volume.fsync(path, handle, data_only=flags != os.O_SYNC, span=span)
+            else:
+                disk.sync(copy, path, flags, span)
             return result
 
         def go_on(*_: object) -> None:

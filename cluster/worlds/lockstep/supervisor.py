@@ -225,6 +225,7 @@ class Supervisor:
                 shutil.rmtree(programs.shared_memory(node), ignore_errors=True)
             tell(pickle.dumps((code, self._struck)))
 
+        self.disks[name].finish_writes()
         self._world.show_named(" ".join([*command.words, *command.environment.values()]))
         self.tracer.executed |= dict.fromkeys(command.words)
         program = Program(node, ended)
