@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 from pathlib import Path
 
@@ -56,7 +57,9 @@ def test_a_copied_run_replays_byte_for_byte_in_other_surroundings(
     assert (code, again["identical"], again["valid"]) == (0, True, False)
     log = "nodes/n1/node.log"
     assert Path(looked["folder"], log).read_bytes() == (copied / log).read_bytes()
-    assert "fdatasync(" in Path(looked["calls"]).read_text()
+    calls = Path(looked["calls"]).read_text()
+    assert re.search(r"fdatasync\(\d+<\./appendonlydir/.*\.aof>\) = 0", calls)
+    assert "was ended by signal 9" in calls
 
 
 def test_a_replay_names_a_program_that_has_changed(copied, reprise) -> None:

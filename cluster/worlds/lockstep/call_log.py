@@ -13,6 +13,7 @@ from typing import TextIO
 from zlib import crc32
 
 from cluster.worlds.lockstep.clocks import SECOND_NS, START_NS
+from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.guests import CALL, PAIR, Thread
 from cluster.worlds.lockstep.linux import int32
 from cluster.worlds.lockstep.scheduler import NOW
@@ -20,19 +21,21 @@ from cluster.worlds.lockstep.system_calls import NAMES
 
 _SHOWN_BYTES = 48
 _FORMS = {
-    "ib": "read write pread64 pwrite64 recvfrom sendto getdents64",
-    "iv": "readv writev preadv pwritev pwritev2",
+    "db": "read write pread64 pwrite64 recvfrom sendto getdents64",
+    "dv": "readv writev preadv pwritev pwritev2",
     "b": "getrandom",
     "p": "open creat stat lstat access mkdir rmdir unlink truncate execve readlink chdir",
     "pp": "rename link symlink",
     "-p": "openat newfstatat mkdirat unlinkat readlinkat faccessat",
     "-p-p": "renameat renameat2 linkat",
-    "i": "close fsync fdatasync fstat accept accept4 connect bind listen epoll_wait epoll_pwait exit_group",
-    "ii": "ftruncate kill shutdown flock fcntl socket dup2",
+    "d": "fsync fdatasync",
+    "di": "ftruncate",
+    "i": "close fstat accept accept4 connect bind listen epoll_wait epoll_pwait exit_group",
+    "ii": "kill shutdown flock fcntl socket dup2",
     "-i": "futex",
     "-ii": "tgkill",
 }
-"""The arguments that are shown: an integer, a path, bytes, a vector of bytes; ``-``: not this one."""
+"""The arguments that are shown: an integer, a descriptor, a path, bytes, a vector of bytes; ``-``: not this one."""
 _FORM_OF = {name: form for form, names in _FORMS.items() for name in names.split()}
 
 
@@ -69,25 +72,29 @@ class CallLog:
             thread.then = returned
 
     def _write(self, thread: Thread, result: int) -> None:
-        name, now_ns = NAMES[thread.number], self._clock[NOW]
+        name = NAMES[thread.number]
         shown = [
             _argument(thread, kind, at, result)
             for at, kind in enumerate(_FORM_OF.get(name, ""))
             if kind != "-"
         ]
-        time = f"{(now_ns - (self.began_ns or START_NS)) / SECOND_NS:.6f}"
         # Addresses and registers are left out: they depend on the length of paths.
         outcome = errno.errorcode.get(-result) or (result if abs(result) < 1 << 31 else "")
-        self._file.write(
-            f"{'' if self.began_ns else 'start+'}{time} {thread.node.name} {thread.tid} "
-            f"{name}({', '.join(shown)}) = {outcome}\n"
-        )
+        self.note(thread, f"{name}({', '.join(shown)}) = {outcome}")
+
+    def note(self, thread: Thread, what: str) -> None:
+        """Write a line about a thread."""
+        if self._only in ("", thread.node.name):
+            time = f"{(self._clock[NOW] - (self.began_ns or START_NS)) / SECOND_NS:.6f}"
+            start = "" if self.began_ns else "start+"
+            self._file.write(f"{start}{time} {thread.node.name} {thread.tid} {what}\n")
 
 
 def _argument(thread: Thread, kind: str, at: int, result: int) -> str:
     value = thread.arguments[at]
-    if kind == "i":
-        return str(int32(value))
+    if kind in "id":
+        _, on_disk, name = thread.path(value, 0).partition(f"{RUN}/nodes/{thread.node.name}/data")
+        return f"{int32(value)}<.{name}>" if kind == "d" and on_disk else str(int32(value))
     if kind == "p":
         return ascii(thread.text(value))
     pieces = [(value, max(0, result))]

@@ -224,6 +224,8 @@ class Tracer:
         del self._threads[thread.tid], process.threads[thread.tid]
         if process.threads:
             return
+        if self._log is not None and os.WIFSIGNALED(status):
+            self._log.note(thread, f"was ended by signal {os.WTERMSIG(status)}")
         os.close(process.handle)
         os.close(process.memory)
         del node.processes[process.pid]
