@@ -19,7 +19,7 @@ import msgspec
 from commands.campaign.run.outcome import Finished
 from commands.campaign.shrink.exact import CannotShrink
 from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
-from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
+from commands.campaign.shrink.smaller_scenarios import smaller_scenarios, tighter_scenarios
 from commands.campaign.shrink.trials import OutOfTime
 from commands.campaign.systems.repeats import Failure
 from commands.campaign.systems.simulation import simulate_system
@@ -150,6 +150,7 @@ def _smaller(scenario: Scenario) -> Iterator[Scenario]:
                 scenario, time_limit_s=round(share * scenario.time_limit_s, 3)
             )
     yield from smaller_scenarios(scenario)
+    yield from tighter_scenarios(scenario)
 
 
 def _with_seeds(scenarios: Iterable[Scenario], seeds: int) -> Iterator[Scenario]:

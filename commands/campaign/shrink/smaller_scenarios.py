@@ -52,6 +52,15 @@ def smaller_scenarios(scenario: Scenario) -> Iterator[Scenario]:
             yield msgspec.structs.replace(scenario, rate=round(scenario.rate / share, 1))
 
 
+def tighter_scenarios(scenario: Scenario) -> Iterator[Scenario]:
+    """Yield versions whose margins are too small for runs in real time."""
+    trimmed = _trimmed(scenario, scenario.faults, tail_s=TAIL_S / 10)
+    if trimmed.time_limit_s < SHORTER * scenario.time_limit_s:
+        yield trimmed
+    if scenario.concurrency > 1:
+        yield msgspec.structs.replace(scenario, concurrency=scenario.concurrency // 2)
+
+
 def _at_leader(fault: FaultEntry) -> FaultEntry:
     """Return a partition around the leader, and any other fault as it is."""
     if fault.value.get("around_leader") is not False:
@@ -84,12 +93,12 @@ def _with_fewer_faults(scenario: Scenario) -> Iterator[Scenario]:
         size //= 2
 
 
-def _trimmed(scenario: Scenario, faults: Sequence[FaultEntry]) -> Scenario:
+def _trimmed(scenario: Scenario, faults: Sequence[FaultEntry], tail_s: float = TAIL_S) -> Scenario:
     """Return the scenario with these faults only, and with little load before and after them."""
     if not faults or not all(isinstance(fault.when, At) for fault in faults):
         return msgspec.structs.replace(scenario, faults=list(faults))
     earlier_s = max(0.0, min(map(_at_s, faults)) - LEAD_S)
-    end_s = max(_at_s(fault) + _lasts_s(fault) for fault in faults) + TAIL_S
+    end_s = max(_at_s(fault) + _lasts_s(fault) for fault in faults) + tail_s
     moved = [_moved(fault, _at_s(fault) - earlier_s) for fault in faults]
     limit_s = round(min(scenario.time_limit_s, end_s) - earlier_s, 3)
     return msgspec.structs.replace(scenario, faults=moved, time_limit_s=limit_s)
