@@ -119,9 +119,7 @@ def compact(value: Any) -> str:
 
 
 def fact_name(name: str) -> str:
-    """Return ``lost sync writes`` for ``lost_sync_writes``. The unit of a time is shown with its
-    value.
-    """
+    """Return ``lost sync writes`` for ``lost_sync_writes``. The unit of a time is shown with its value."""
     return name.removesuffix("_ns").replace("_", " ")
 
 

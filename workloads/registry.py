@@ -265,9 +265,7 @@ def _last_write(f: str, key: str) -> Generator:
 
 
 def _poison(poison: str) -> dict[str, Any]:
-    """Return the entry that must halt every replica after n498 has registered under key 9 with
-    epoch 5.
-    """
+    """Return the entry that must halt every replica after n498 has registered under key 9 with epoch 5."""
     first, second = COLLIDING
     if poison == "rollback":
         return _registration("propose_raw", POISONED_DEK, first, POISONED_EPOCH - 1)

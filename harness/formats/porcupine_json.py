@@ -173,9 +173,7 @@ def _with_processes(
 
 
 def _parse(request: Any, response: Any) -> tuple[str, Any, Any, Any, Kind] | None:
-    """Return (f, key, argument, result, type of completion), or None for a request that touches no
-    key.
-    """
+    """Return (f, key, argument, result, type of completion), or None for a request that touches no key."""
     if not isinstance(request, dict):
         raise _Unsupported(
             f"has the Input {request!r}, which is not a request to a key-value store"

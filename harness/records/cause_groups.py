@@ -36,9 +36,7 @@ class FailedRun(Protocol):
 
 
 class Group(msgspec.Struct, frozen=True):
-    """One cause: its number of runs, and the seed and folder of the first (empty if it was not
-    stored).
-    """
+    """One cause: its number of runs, and the seed and folder of the first (empty if it was not stored)."""
 
     cause: str
     runs: int

@@ -167,9 +167,7 @@ def _names(names: Sequence[str | None]) -> pd.Categorical[Any]:
 
 
 def _categories(codes: npt.NDArray[Any], names: Sequence[Any]) -> pd.Categorical[Any]:
-    """Return positions in `names` as categories in the order of the alphabet; None and "" are
-    missing.
-    """
+    """Return positions in `names` as categories in the order of the alphabet; None and "" are missing."""
     import pandas as pd  # noqa: PLC0415 - takes seconds to import
 
     used = np.flatnonzero(np.bincount(codes, minlength=1)).tolist() if len(codes) else []

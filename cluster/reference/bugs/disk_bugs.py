@@ -83,9 +83,7 @@ class HalfWrites(_OnDisk):
 
 
 class SegmentNameNotSynced(_OnDisk):
-    """R-A8: a new segment is used before its directory is fsynced (etcd #6368; CockroachDB PR
-    #117383).
-    """
+    """R-A8: a new segment is used before its directory is fsynced (etcd #6368; CockroachDB PR #117383)."""
 
     careless = _NamesNotSynced
 

@@ -291,9 +291,7 @@ class EqualEpochRefused(KeyApplier):
 
 
 class OnlyOldLeaderEncrypts(Replica):
-    """P12: only the leader that proposed the raft cutover encrypts its entries, its successors do
-    not.
-    """
+    """P12: only the leader that proposed the raft cutover encrypts its entries, its successors do not."""
 
     def propose(self, request: int, payload: bytes, now_ns: int) -> None:
         if self._cutover_at:

@@ -175,9 +175,7 @@ def plan_epoch(disk: SimDisk, epoch: int | None, wall_ns: int) -> Repair:
 
 
 def plan_resync(disk: SimDisk, answer: Mapping[str, Any], wall_ns: int) -> Repair:
-    """Plan a sidecar with the keys and the registered epochs in a leader's `answer` to
-    ResyncSidecar.
-    """
+    """Plan a sidecar with the keys and the registered epochs in a leader's `answer` to ResyncSidecar."""
     own, registered = _own_store(disk)
     purposes = {name: number for number, name in PURPOSE_NAMES.items()}
     state = KeyState(

@@ -302,9 +302,7 @@ class Replica(GroupState):
         self._proposals[index] = (term, request)
 
     def read(self, request: int, query: Query, now_ns: int) -> None:
-        """Reply to `request` linearizably, now or later; refuse it if no leader
-        confirms the read.
-        """
+        """Reply to `request` linearizably, now or later; refuse it if no leader confirms the read."""
         self._reads.add(request, query, now_ns)
         self.raft.read(request, now_ns)
 

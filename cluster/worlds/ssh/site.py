@@ -212,8 +212,7 @@ class SshSite:
         """
         self.hosts: dict[str, SshHost] = {}
         self.able: frozenset[str] = frozenset()
-        """Those of ``cut``, ``link-faults`` and ``limits`` that every host can do; set by `open`.
-        """
+        """Those of ``cut``, ``link-faults`` and ``limits`` that every host can do; set by `open`."""
         self.clocks: dict[str, HostClock] = {}
         """The estimated clock of each node's host; kept after `close`."""
         self._reach = reach

@@ -44,9 +44,7 @@ _WAIT_FOR_POINT = frozenset({"crash-point"})
 
 _TIMES_MS = ("election_timeout_ms", "heartbeat_ms")
 _SIMULATED = ("delay_min_ms", "delay_max_ms", "loss_percent", "duplication_percent")
-"""Options of simulated links. They have no meaning for real links, and a real run does not record
-them.
-"""
+"""Options of simulated links. They have no meaning for real links, and a real run does not record them."""
 
 
 class _Moment(msgspec.Struct, frozen=True):

@@ -88,9 +88,7 @@ def prepare_place(world: str, needs: Needs, say: Say, reach: SshAccess | None = 
 
 
 def make_world(plan: Plan, directory: Path, reach: SshAccess | None = None) -> ProcessWorld:
-    """Return a world for `plan` with its files in `directory`; nothing is started. Raises
-    WorldFailed.
-    """
+    """Return a world for `plan` with its files in `directory`; nothing is started. Raises WorldFailed."""
     scenario = plan.scenario
     compat = scenario.compat if plan.node.encryption else ""
     options: dict[str, Any] = {

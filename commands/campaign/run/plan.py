@@ -68,9 +68,7 @@ ALWAYS = "crash-replay"
 TIMING_MS = {"sim": (300, 60), "local": (1000, 100), "docker": (1000, 100), "ssh": (1000, 100)}
 """World -> election timeout and heartbeat interval in milliseconds. Real disks have slow fsyncs."""
 WAL_SEGMENT_BYTES = 8 * 1024
-"""About eighty entries: small enough that runs create and delete segments and restarts read
-little.
-"""
+"""About eighty entries: small enough that runs create and delete segments and restarts read little."""
 INTERVALS_S = (0.3, 0.7, 1.5, 3.0)
 """Seconds between the faults of one nemesis; drawn for each where a scenario names several."""
 FREQUENT_S = 0.2

@@ -25,9 +25,7 @@ class UnsupportedByWorld(UserMistake):
 
 
 def check_requirements(scenario: Scenario) -> None:
-    """Raise UserMistake if `scenario` cannot be planned or its world does not support what it
-    needs.
-    """
+    """Raise UserMistake if `scenario` cannot be planned or its world does not support what it needs."""
     check_options(scenario.options, scenario.workload, WORKLOADS[scenario.workload].options)
     check_listed_values(scenario.workload, scenario.options)
     if WORKLOADS[scenario.workload].encryption:

@@ -40,9 +40,7 @@ PLAN_STREAMS: Final = ("plan", "swarm")
 """The streams from which a run's plan is drawn, before anything happens in the run."""
 
 _RARE_RUNS: Final = 3
-"""A cell is rare if at most this many runs reached it; each attempt to reach it again allows one
-more.
-"""
+"""A cell is rare if at most this many runs reached it; each attempt to reach it again allows one more."""
 _KINDS: Final[tuple[How, ...]] = ("fresh", "again", "altered")
 _FLOOR: Final = 0.2
 """The minimum share of each kind of attempt."""

@@ -29,9 +29,7 @@ _LAST_READ = {"registry": "read-rows"}
 """Workload with further operations after the final reads -> the last of these reads."""
 
 _OF_RANDOM_FAULTS = ("nemesis", "nemesis_interval_s", EXACT, CLOSING)
-"""Drawn values that are not options of a schedule: it has exact faults and lists its operations
-itself.
-"""
+"""Drawn values that are not options of a schedule: it has exact faults and lists its operations itself."""
 
 _HEALING = "resume"
 """The operation with which the healing of every run begins (`commands.campaign.run.plan`)."""

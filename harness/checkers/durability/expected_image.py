@@ -123,9 +123,7 @@ class LedgerImage:
         return found
 
     def unsynced(self, path: str) -> list[str]:
-        """Return one line for everything at or below `path` that a power loss would remove now,
-        sorted.
-        """
+        """Return one line for everything at or below `path` that a power loss would remove now, sorted."""
         lines: list[str] = []
         directory = self._root
         *above, last = path.split("/")

@@ -90,9 +90,7 @@ def search_each_key(calls: Calls, model: str, budget: Budget) -> KeyResults:
 
 
 def converted_budget(budget: Budget, model: str) -> Budget:
-    """Return `budget`, which counts steps of compiled searches, converted for searches in plain
-    Python.
-    """
+    """Return `budget`, which counts steps of compiled searches, converted for searches in plain Python."""
     if is_usable() and model in (*COMPILED_MODELS, VECTORS):
         return budget
     return msgspec.structs.replace(

@@ -142,8 +142,7 @@ class _EndState:
     def __init__(self, trace: Sequence[Event], healed_ns: int) -> None:
         self.applied: dict[_Replica, int] = {}
         self._reached: dict[_Replica, list[tuple[int, int]]] = {}
-        """(node, group) -> (time, applied index) since the heal, each index higher than the one
-        before."""
+        """(node, group) -> (time, applied index) since the heal, each index higher than the one before."""
         self._committed: dict[int, int] = {}
         self._configurations: dict[int, Reconfigured] = {}
         """Group -> the newest applied configuration, or the initial one. One that is not

@@ -24,9 +24,7 @@ import msgspec
 
 
 class Model(msgspec.Struct, frozen=True):
-    """A consistency model, the next weaker models, what it forbids beyond them, and the source of
-    both.
-    """
+    """A consistency model, the next weaker models, what it forbids beyond them, and the source of both."""
 
     name: str
     weaker: tuple[str, ...]
