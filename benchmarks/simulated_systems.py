@@ -2,14 +2,14 @@
 
     python benchmarks/simulated_systems.py PART... [--seeds N] [--only TEXT]
 
-repeats       each seed twice, the second time beside a busy loop: equal history, logs and system calls
+repeats       each seed twice, the second time with more runs than cores at once: equal history, logs and system calls
 violations    the rows of docs/shipped-systems.md: a violation within 20 seeds, and a control that passes
 speed         simulated seconds per CPU second, and the supervisor's memory after a short and a long run
 redis         CPU seconds until `everysec` fails, and until that is shrunk
 term          CPU seconds until the default search finds PySyncObj 0.3.14's forgotten term; 20 replays
-safe          false alarms and unknown runs of the default search over the systems with safe settings
+safe          failed and unknown runs among 1,000 seeds of the default search, over systems with safe settings
 
-Three small servers stand for other runtimes; they need node, cargo and go.
+Three small servers stand for other runtimes; they need node, cargo and go. --only also takes other shipped systems.
 Ends with exit code 1 if a run does not repeat or a verdict is not the expected one.
 """
 
@@ -26,14 +26,18 @@ import sys
 import tempfile
 from collections import Counter
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
 import systems as tables
+from pysyncobj.journal import FileJournal
 
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.simulation import first_difference, run_simulator, simulate_system
 from harness.scenario import Scenario
+from harness.store import open_run
 
 ROOT = tables.ROOT
 SERVERS = ROOT / "benchmarks" / "set_servers"
@@ -48,24 +52,40 @@ SHIPPED = (
     "zookeeper",
 )
 VIOLATION_SEEDS = 20
+TERM_CPU_S = 300
+SAFE_SEEDS = {
+    "etcd": 100,
+    "postgresql": 100,
+    "mariadb": 30,
+    "maelstrom": 50,
+    "tarantool": 70,
+    "redis": 350,
+    "go": 150,
+    "tokio": 100,
+    "node.js": 50,
+}
+"""More of those that cost little. Clusters that are known to lose writes with safe settings are left out."""
 
 
 def subjects(only: str) -> Iterator[tuple[str, str, dict[str, Any]]]:
     """Yield the name, the system and the options of each program."""
     broadcast = {"command": f"python3 {ROOT}/examples/maelstrom/broadcast.py", "set": "broadcast"}
-    found = [(name, name, {}) for name in SHIPPED] + [("maelstrom", "maelstrom", broadcast)]
     built = Path(os.environ.get("CARGO_TARGET_DIR", SERVERS / "target"))
     servers = {
-        "node.js": (f"node {SERVERS}/server.js", ["true"]),
+        "node.js": (f"node {SERVERS}/server.js", ["node", "--check", "server.js"]),
         "tokio": (f"{built}/debug/set-server", ["cargo", "build", "-q"]),
         "go": (f"{built}/go-server", ["go", "build", "-o", f"{built}/go-server", "server.go"]),
     }
-    yield from (one for one in found if one[0] in only.split(",") or not only)
-    for name, (command, build) in servers.items():
-        if name in only.split(",") or not only:
-            if not Path(command).exists():
-                subprocess.run(build, cwd=SERVERS, check=True)
-            yield name, str(SERVERS / "system.py"), {"command": command}
+    for name in only.split(",") if only else (*SHIPPED, "maelstrom", *servers):
+        if name not in servers:
+            yield name, name, broadcast if name == "maelstrom" else {}
+            continue
+        command, build = servers[name]
+        if not Path(command).exists():
+            if not shutil.which(build[0]):
+                sys.exit(f"{name} needs {build[0]}: install it, or name other programs with --only")
+            subprocess.run(build, cwd=SERVERS, check=True)
+        yield name, str(SERVERS / "system.py"), {"command": command}
 
 
 def scenario(system: str, options: dict[str, Any], seed: int, load_s: float) -> Scenario:
@@ -93,19 +113,18 @@ def repeats(seeds: int, only: str, _store: str) -> bool:
     """Run each seed twice."""
     right = True
     for name, system, options in subjects(only):
-        verdicts: Counter[object] = Counter()
-        for seed in range(seeds):
-            run = scenario(system, options, seed, 3.0)
-            first = simulate_system(run).results
-            with subprocess.Popen(["sh", "-c", "while kill -0 $PPID; do :; done"]) as load:
-                try:
-                    same = simulate_system(run).results.fingerprint == first.fingerprint
-                finally:
-                    load.kill()
-            verdicts.update([f"valid: {first.valid}", "equal" if same else "different"])
-            if not same:
+        runs = [scenario(system, options, seed, 3.0) for seed in range(seeds)]
+        first = [simulate_system(run).results for run in runs]
+        with ThreadPoolExecutor(len(os.sched_getaffinity(0)) + 1) as pool:
+            second = [*pool.map(lambda run: simulate_system(run).results.fingerprint, runs)]
+        verdicts = Counter(f"valid: {results.valid}" for results in first)
+        for run, results, again in zip(runs, first, second, strict=True):
+            verdicts["equal"] += results.fingerprint == again
+            if results.valid is not True:
+                print(f"  seed {run.seed}: {results.evidence[0]['what'][:200]}")
+            if results.fingerprint != again:
                 right = False
-                print(f"  seed {seed}: {first_difference(run)}")
+                print(f"  seed {run.seed}: {first_difference(run)}")
         print(f"{name}: {seeds} seeds, {dict(verdicts)}", flush=True)
     return right
 
@@ -168,52 +187,65 @@ def redis(seeds: int, _only: str, store: str) -> bool:
     return right
 
 
+def forgot_its_term(run: Path) -> bool:
+    """Return whether a run lost an element, and its journals show a forgotten term when that was acknowledged.
+
+    Then a term in a log is lower than the one before, or two entries with one index and term differ.
+    """
+    evidence = json.loads((run / "results.json").read_text())["evidence"]
+    lost = {found.get("element") for found in evidence if found["checker"] == "set"}
+    for one in open_run(run).read_history().operations:
+        if (one.f, one.type) == ("add", "ok") and one.value in lost:
+            folder = Path(reprise("replay", run, "--until", f"{one.time_ns / 1e9}s")[1]["folder"])
+            logs = [[*FileJournal(str(file))] for file in folder.glob("nodes/*/data/journal")]
+            entries = {(bytes(command), *place) for log in logs for command, *place in log}
+            falls = any(new[2] < old[2] for log in logs for old, new in pairwise(log))
+            return falls or len({entry[1:] for entry in entries}) < len(entries)
+    return False
+
+
 def term(seeds: int, _only: str, store: str) -> bool:
-    """Search from the seeds 0, 1000 ... on."""
+    """Search from the seeds 0, 1000 ... on, and go on after failures that have other causes."""
     tables.install(["examples/systems/pysyncobj-votes.toml"])
     older = ROOT / "examples/systems/older"
+    system = Path(store, "older.py")
+    system.write_text(
+        "from cluster.systems import pysyncobj\n\n\nclass Older(pysyncobj.PySyncObj):\n"
+        f"    def environment(self, node):\n        return {{'PYTHONPATH': '{older}'}}\n"
+    )
+    search = ["search", "set", "--system", system, "--world", "sim", "--jobs", 1, "--store", store]
     right = True
-    for seed in range(0, 1000 * seeds, 1000):
-        with tempfile.NamedTemporaryFile("w", suffix=".py", dir=store) as file:
-            file.write(
-                "from cluster.systems import pysyncobj\n\n\nclass Older(pysyncobj.PySyncObj):\n"
-                f"    def environment(self, node):\n        return {{'PYTHONPATH': '{older}'}}\n"
-            )
-            file.flush()
-            search = ["search", "set", "--system", file.name, "--world", "sim", "--jobs", 1]
-            search += ["-o", "value_bytes=0"]  # with large values another bug of 0.3.14 comes first
-            code, found, cpu_s = reprise(*search, "--seed", seed, "--seeds", 20, "--store", store)
-            print(
-                f"from seed {seed}: exit code {code}, {found.get('seeds')} seeds, {cpu_s:.0f} CPU s, {found.get('causes', found)}",
-                flush=True,
-            )
-            right &= code == 1
-            if code == 1 and not seed:
-                again = reprise("replay", found["run"], "--times", 20)[1]
-                print(f"  {again['words']}", flush=True)
-                right &= again["identical"]
+    for first in range(0, 1000 * seeds, 1000):
+        seed, used_s, shown = first, 0.0, False
+        while used_s < TERM_CPU_S and not shown:
+            code, found, cpu_s = reprise(*search, "--seed", seed, "--budget", TERM_CPU_S - used_s)
+            seed, used_s = seed + found["seeds"], used_s + cpu_s
+            shown = code == 1 and forgot_its_term(Path(found["run"]))
+            print(f"  {seed - first} seeds, {used_s:.0f} CPU s: {found['causes']}", flush=True)
+        print(f"from seed {first}: {'found' if shown else 'missed'} in {used_s:.0f} CPU s")
+        right &= shown and used_s < TERM_CPU_S
+        if shown and not first:
+            again = reprise("replay", found["run"], "--times", 20)[1]
+            print(f"  {again['words']}", flush=True)
+            right &= again["identical"]
     return right
 
 
 def safe(seeds: int, only: str, store: str) -> bool:
-    """Search with the default options."""
+    """Search with the default options, by default with `SAFE_SEEDS`."""
     right = True
-    for name, system, options in subjects(only):
+    for name, system, options in subjects(only or ",".join(SAFE_SEEDS)):
         given = [word for option in options.items() for word in ("-o", "=".join(option))]
         search = ["search", "set", "--system", system, "--world", "sim", "--keep-going", *given]
-        search += ["--jobs", 1]  # the CPU seconds of workers would not be counted
-        code, found, cpu_s = reprise(
-            *search, "--seed", 0, "--seeds", seeds, "--self-check", 0, "--store", store
-        )
+        search += ["--seed", 0, "--seeds", seeds or SAFE_SEEDS.get(name, 10), "--self-check", 0]
+        code, found, _ = reprise(*search, "--store", f"{store}/{name}")
         right &= code == 0
-        print(
-            f"{name}: {seeds} seeds, exit code {code}, {cpu_s:.0f} CPU s, {found.get('causes', found)}",
-            flush=True,
-        )
+        wanted = ("seeds", "seeds_unknown", "seeds_not_valid", "wall_s", "causes", "error")
+        print(f"{name}:", {key: found[key] for key in wanted if key in found}, flush=True)
     return right
 
 
-PARTS = {repeats: 20, violations: 1, speed: 1, redis: 3, term: 1, safe: 100}
+PARTS = {repeats: 20, violations: 1, speed: 1, redis: 3, term: 1, safe: 0}
 """Part -> its default number of seeds."""
 
 
