@@ -228,6 +228,8 @@ def search(
         # Runs in real time need Python's own handler, which their event loops replace.
         with noted_interrupts(wanted=runner is None) as noted, closing(results):
             for reached in () if over() else results:
+                if runner is None and stop_at_first and reached.brief.valid is False:
+                    results.close()  # other seeds would slow down the run that stores this one
                 if not reached.failure:
                     memory.remember(runs.record(reached, keep), time.monotonic() - began_s)
                     progress(len(runs.briefs), runs.failed)

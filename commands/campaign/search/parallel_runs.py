@@ -10,9 +10,12 @@ from __future__ import annotations
 import time
 from collections import deque
 from collections.abc import Callable, Generator, Sequence
+from concurrent.futures import Future
 from concurrent.futures.process import BrokenProcessPool
+from ctypes import c_bool
 from functools import partial
 from math import inf
+from multiprocessing.sharedctypes import RawValue
 from typing import Any, Protocol
 
 import msgspec
@@ -20,7 +23,7 @@ import msgspec
 from commands.campaign.search.attempt import Attempt, How, finish
 from commands.campaign.search.determinism_check import check_determinism
 from commands.campaign.search.steering import LAG, PLAN_STREAMS
-from commands.campaign.search.worker_process import Workers, worker_pool
+from commands.campaign.search.worker_process import Workers, is_stopped, worker_pool
 from harness.checkers.checker import Valid
 from harness.errors import RunFailed
 from harness.records.cause_groups import cause_of
@@ -87,7 +90,7 @@ def _simulate(attempt: Attempt, *, checked: bool, until: float) -> AttemptResult
     """
 
     def interrupt() -> None:
-        if time.time() >= until:
+        if time.time() >= until or is_stopped():
             raise OutOfTime
 
     began_s = time.process_time()
@@ -129,36 +132,38 @@ def run_attempts(
     They run on `jobs` processes of this machine, or on `workers`, which stop with the last. The
     caller must have recorded a result when it asks for the next one. Attempts of a `steered` search
     depend on these records, so their number in progress is always the same. `until(attempt)` is the
-    time (`time.time`) at which to end it. Raises OutOfTime then, WorkerDied and NotDeterministic.
+    time (`time.time`) at which to end it. Raises OutOfTime then, after yielding a later attempt that has
+    failed meanwhile; also WorkerDied and NotDeterministic.
     """
-    pool = workers or (worker_pool(jobs) if jobs > 1 else None)
-    started: deque[tuple[Attempt, Callable[[], AttemptResult]]] = deque()
+    stop = RawValue(c_bool) if jobs > 1 and not workers else None
+    pool = workers or (worker_pool(jobs, stop) if jobs > 1 else None)
+    started: deque[tuple[Attempt, Future[AttemptResult] | None]] = deque()
 
-    def run_here(attempt: Attempt) -> AttemptResult:
-        return _simulate(attempt, checked=is_checked(attempt.number), until=until(attempt))
-
-    def start(attempt: Attempt) -> Callable[[], AttemptResult]:
-        if pool is None:
-            return partial(run_here, attempt)
-        checked = is_checked(attempt.number)
-        return pool.submit(_simulate, attempt, checked=checked, until=until(attempt)).result
+    def call(attempt: Attempt) -> Callable[[], AttemptResult]:
+        return partial(_simulate, attempt, checked=is_checked(attempt.number), until=until(attempt))
 
     try:
         while True:
             # One process decides as far ahead as several would, so that the attempts are the same.
             ahead = LAG if steered else max(LAG, 2 * (workers.jobs if workers else jobs))
             while len(started) < ahead and (attempt := decide()) is not None:
-                started.append((attempt, start(attempt)))
+                started.append((attempt, pool.submit(call(attempt)) if pool else None))
             if not started:
                 return
-            attempt, result = started.popleft()
+            attempt, future = started.popleft()
             try:
-                reached = result()
+                reached = future.result() if future else call(attempt)()
+            except OutOfTime:
+                ended = [f.result() for _, f in started if f and f.done() and not f.exception()]
+                yield from [one for one in ended if one.brief.valid is False and not steered][:1]
+                raise
             except BrokenProcessPool as error:
                 raise WorkerDied(
                     f"a worker process died while it ran seed {attempt.scenario.seed} or one of the next"
                 ) from error
             yield reached
     finally:
+        if stop is not None:
+            stop.value = True
         if pool is not None:
             pool.shutdown(wait=True, cancel_futures=True)

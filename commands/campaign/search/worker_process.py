@@ -9,12 +9,15 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ProcessPoolExecutor
 from contextlib import contextmanager
+from ctypes import c_bool
 from types import FrameType, MappingProxyType
 from typing import Protocol, TypeVar
 
 from commands.campaign.extensions import registered_files, reload
 
 Returned = TypeVar("Returned")
+_stop: list[c_bool] = []
+"""In a worker: the flag that it shares with its parent, if it has one."""
 
 
 class Workers(Protocol):
@@ -35,18 +38,22 @@ class Workers(Protocol):
         """Stop working."""
 
 
-def worker_pool(jobs: int) -> ProcessPoolExecutor:
-    """Return a pool of `jobs` processes, each initialised with `initialise_worker`."""
-    context = multiprocessing.get_context("forkserver")
-    return ProcessPoolExecutor(
-        jobs, mp_context=context, initializer=initialise_worker, initargs=registered_files()
-    )
+def worker_pool(jobs: int, stop: c_bool | None = None) -> ProcessPoolExecutor:
+    """Return a pool of `jobs` processes, see `initialise_worker`. They see the shared flag `stop`."""
+    context, given = multiprocessing.get_context("forkserver"), (*registered_files(), stop)
+    return ProcessPoolExecutor(jobs, context, initialise_worker, given)
+
+
+def is_stopped() -> bool:
+    """Return whether this is a worker whose parent needs no more results."""
+    return any(_stop)
 
 
 def initialise_worker(
     workloads: Sequence[str] = (),
     nemeses: Sequence[str] = (),
     files: Mapping[str, str] = MappingProxyType({}),
+    stop: c_bool | None = None,
 ) -> None:
     """Ignore interrupts, exit when the parent does, and load the workloads and nemeses in these
     files.
@@ -56,6 +63,7 @@ def initialise_worker(
     sees it closed.
     """
     signal.signal(signal.SIGINT, signal.SIG_IGN)
+    _stop[:] = [] if stop is None else [stop]
     end_with_parent()
     reload(workloads, nemeses, files)
 

@@ -1,0 +1,56 @@
+"""What becomes of the seeds that are under way when a search ends."""
+
+from __future__ import annotations
+
+from concurrent.futures import Future
+from itertools import count
+
+import pytest
+
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.parallel_runs import AttemptResult, OutOfTime, RunBrief, run_attempts
+from harness.scenario import Scenario
+
+SHORT = Scenario(workload="register", time_limit_s=0.2)
+
+
+class Scripted:
+    """Workers whose calls end with these verdicts or errors; None: one that never ends."""
+
+    jobs = 2
+
+    def __init__(self, *outcomes):
+        self._outcomes, self._numbers = iter(outcomes), count()
+
+    def submit(self, *_):
+        future, number, outcome = Future(), next(self._numbers), next(self._outcomes, None)
+        if isinstance(outcome, Exception):
+            future.set_exception(outcome)
+        elif outcome is not None:
+            brief = RunBrief(number, outcome, "", {}, 0.0)
+            future.set_result(AttemptResult(Attempt(number, SHORT), brief, [], {}))
+        return future
+
+    def shutdown(self, **_):
+        pass
+
+
+def test_a_failure_behind_a_seed_that_ran_out_of_time_is_reported() -> None:
+    """Results come in order, so the slow seed would otherwise hide it."""
+    workers = Scripted(True, OutOfTime(), None, OutOfTime(), True, False, False)
+    results = run_attempts(lambda: Attempt(0, SHORT), 2, lambda _: False, workers=workers)
+
+    assert [next(results).brief.seed for _ in range(2)] == [0, 5]
+    with pytest.raises(OutOfTime):
+        next(results)
+
+
+@pytest.mark.slow
+def test_a_search_that_ends_does_not_wait_for_its_other_seeds() -> None:
+    """They would take hours; the timeout of the test ends a wait for them."""
+    endless = Scenario(workload="register", time_limit_s=100_000.0)
+    attempts = (Attempt(number, endless if number else SHORT) for number in count())
+    results = run_attempts(lambda: next(attempts), 2, lambda _: False)
+
+    assert next(results).attempt.number == 0
+    results.close()
