@@ -176,11 +176,11 @@ def test_a_program_crashes_at_its_nth_operation(crash: DiskCrash, left: str) -> 
     assert simulated(crashed, crash) == (-9, left)
 
 
-async def struck_in_a_synchronous_write(hosts, power):
+async def struck_in_a_synchronous_write(hosts, crash):
     host = hosts.hosts["n1"]
     host.write("data/log", "")
     await host.settle()
-    host.arm(DiskCrash("fsync", power=power))
+    host.arm(crash)
     code = "import os; os.write(os.open('log', os.O_WRONLY | os.O_DSYNC), b'1')"
     await host.launch(python(code), user="", environment={}, ended=lambda *_: None)
     await host.wait(5)
@@ -189,7 +189,16 @@ async def struck_in_a_synchronous_write(hosts, power):
     return seen, (host.data / "log").read_text()
 
 
-@pytest.mark.parametrize(("power", "left"), [(False, "1"), (True, "")])
-def test_a_kill_does_not_part_a_synchronous_write_from_its_sync(power: bool, left: str) -> None:
+@pytest.mark.parametrize(
+    ("crash", "left"),
+    [
+        (DiskCrash("write", after=True), "1"),
+        (DiskCrash("fsync"), "1"),
+        (DiskCrash("fsync", power=True), ""),
+    ],
+)
+def test_a_kill_does_not_part_a_synchronous_write_from_its_sync(
+    crash: DiskCrash, left: str
+) -> None:
     """What the next program reads of it survives a power loss. One in the middle of the write takes it."""
-    assert simulated(struck_in_a_synchronous_write, power) == (left, left)
+    assert simulated(struck_in_a_synchronous_write, crash) == (left, left)

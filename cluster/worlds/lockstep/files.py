@@ -71,14 +71,15 @@ class Files:
                 mapped.copy(span)
             if moves:
                 os.lseek(copy, offset + count, os.SEEK_SET)
+            if flags & os.O_DSYNC and count:
+                how = (path, flags & os.O_SYNC, (offset, offset + count))
+                disk.writing[thread] = partial(disk.sync, f"{disk.data}/{path}", *how)
             self.touch(disk, found.st_ino)
             return count
 
         self.carry_out(thread, disk.begin(thread.node, "write", path), write)
         if flags & os.O_DSYNC and (count := thread.result) > 0:
-            how = (flags & os.O_SYNC, (offset, offset + count))
-            disk.writing[thread] = partial(disk.sync, f"{disk.data}/{path}", path, *how)
-            self._sync(thread, copy, *how)
+            self._sync(thread, copy, flags & os.O_SYNC, (offset, offset + count))
 
     @handles("ftruncate", "fallocate")
     def _resize(self, thread: Thread, descriptor: int, *arguments: int) -> None:
