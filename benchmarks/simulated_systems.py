@@ -7,7 +7,7 @@ violations    the rows of docs/shipped-systems.md: a violation within 20 seeds, 
 speed         simulated seconds per CPU second, and the supervisor's memory after a short and a long run
 redis         CPU seconds until `everysec` fails, and until that is shrunk
 term          CPU seconds until the default search finds PySyncObj 0.3.14's forgotten term; 20 replays
-safe          failed and unknown runs among 1,000 seeds of the default search, over systems with safe settings
+safe          failed and unknown runs among 1,000 seeds of the default search, with safe settings
 
 Three small servers stand for other runtimes; they need node, cargo and go. --only also takes other shipped systems.
 Ends with exit code 1 if a run does not repeat or a verdict is not the expected one.
@@ -216,15 +216,16 @@ def term(seeds: int, _only: str, store: str) -> bool:
     search = ["search", "set", "--system", system, "--world", "sim", "--jobs", 1, "--store", store]
     right = True
     for first in range(0, 1000 * seeds, 1000):
-        seed, used_s, shown = first, 0.0, False
-        while used_s < TERM_CPU_S and not shown:
+        seed, used_s, code, shown = first, 0.0, 1, False
+        while code == 1 and used_s < TERM_CPU_S and not shown:
             code, found, cpu_s = reprise(*search, "--seed", seed, "--budget", TERM_CPU_S - used_s)
-            seed, used_s = seed + found["seeds"], used_s + cpu_s
+            seed, used_s = seed + found.get("seeds", 0), used_s + cpu_s
             shown = code == 1 and forgot_its_term(Path(found["run"]))
-            print(f"  {seed - first} seeds, {used_s:.0f} CPU s: {found['causes']}", flush=True)
+            causes = found.get("causes", found)
+            print(f"  {seed - first} seeds, {used_s:.0f} CPU s: {causes}", flush=True)
         print(f"from seed {first}: {'found' if shown else 'missed'} in {used_s:.0f} CPU s")
         right &= shown and used_s < TERM_CPU_S
-        if shown and not first:
+        if shown:
             again = reprise("replay", found["run"], "--times", 20)[1]
             print(f"  {again['words']}", flush=True)
             right &= again["identical"]
