@@ -207,10 +207,8 @@ def search(
     interrupted = False
 
     def over() -> bool:
-        if not runs.briefs:
-            return False
         late = runner is None and time.time() >= end_s
-        return late or (runs.stops and stop_at_first)
+        return bool(runs.briefs) and (late or (runs.stops and stop_at_first))
 
     end_s = inf if budget_s is None else time.time() + budget_s - memory.spent_s
 
