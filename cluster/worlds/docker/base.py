@@ -7,6 +7,7 @@ Do not publish that image, because it contains the machine's sources file.
 
 from __future__ import annotations
 
+import fcntl
 import hashlib
 import shutil
 import subprocess
@@ -93,16 +94,14 @@ def _bootstrap(client: DockerClient, say: Callable[[str], None]) -> str:
         )
     tag = bootstrap_tag()
     say(f"making {tag} from the packages in {sources} (half a minute, once)")
-    with tempfile.TemporaryDirectory(prefix="reprise-base-") as scratch:
+    with tempfile.TemporaryDirectory(prefix="reprise-base-") as scratch, sources.open("rb") as file:
+        # One at a time: a second base would take the name, and outdate the images made of the first.
+        fcntl.flock(file, fcntl.LOCK_EX)
+        if has_image(client, tag):
+            return tag
         archive = Path(scratch) / "base.tar"
-        with sources.open("rb") as file:
-            done = subprocess.run(
-                [program, *_arguments(), _suite(), str(archive), "-"],
-                stdin=file,
-                capture_output=True,
-                text=True,
-                check=False,
-            )
+        command = [program, *_arguments(), _suite(), str(archive), "-"]
+        done = subprocess.run(command, stdin=file, capture_output=True, text=True, check=False)
         if done.returncode != 0:
             raise WorldFailed(
                 f"mmdebstrap cannot make a base from {sources}:\n{done.stderr.strip()[-2000:]}"
