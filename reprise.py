@@ -1,8 +1,8 @@
 """The public API of Reprise: ``import reprise``. Every other module is internal and may change.
 
 * Systems: `System`, `Node`, `Fail`.
-* Runs: `run`, `search`, `replay`, `shrink`, `Result`, `Answer`, `load`, `load_nights`, `check`, `load_history`,
-  `Operation`, `HarnessError`.
+* Runs: `run`, `search`, `replay`, `shrink`, `Result`, `Answer`, `load`, `load_nights`, `check`,
+  `load_history`, `Operation`, `HarnessError`.
 * Workloads: `Workload`, and the generators of operations `any_of`, `cycle`, `delay`, `each_thread`,
   `limit`, `mix`, `phases`, `repeat`, `stagger`, `time_limit`, `until_ok`.
 * Checkers: `Checker`, `Run`, `Verdict`, `finding`.

@@ -1,6 +1,8 @@
-"""Carry out a command of Reprise in a child process, for the pytest plug-in and for ``import reprise``.
+"""Carry out a command of Reprise in a child process, for the pytest plug-in and for
+``import reprise``.
 
-The caller's side uses the standard library only, so the caller may have packages with the names of ours.
+The caller's side uses the standard library only, so the caller may have packages with the names of
+ours.
 """
 
 import json
@@ -22,7 +24,9 @@ PROGRAM = str((_HERE if _IN_CHECKOUT else Path(sysconfig.get_path("scripts"))) /
 
 @dataclass(frozen=True)
 class Answer:
-    """What a command printed as `text` and with ``--json``; after an error, its line and no `data`."""
+    """What a command printed as `text` and with ``--json``; after an error, its line and
+    no `data`.
+    """
 
     exit_code: int
     text: str
@@ -33,8 +37,8 @@ class Answer:
 
 
 def call(command: str, given: dict[str, Any]) -> Answer:
-    """Run `command` with the arguments of the function of its name. An exception in the caller, or its
-    end, interrupts the child once, which then undoes its faults.
+    """Run `command` with the arguments of the function of its name. An exception in the caller, or
+    its end, interrupts the child once, which then undoes its faults.
     """
     known = (f"{sys.prefix}/lib", f"{sys.base_prefix}/lib")
     project = [one for one in map(os.path.abspath, sys.path) if not one.startswith(known)]

@@ -1,4 +1,6 @@
-"""The pytest plug-in: the fixture `chaos` (docs/pytest.md). It imports none of Reprise's packages."""
+"""The pytest plug-in: the fixture `chaos` (docs/pytest.md). It imports none of
+Reprise's packages.
+"""
 
 import shlex
 from pathlib import Path
@@ -36,7 +38,9 @@ class Chaos:
         return self._judged("run", expect, {"workload": workload, **given})
 
     def search(self, workload: str = "", *, expect: bool | str = True, **given: Any) -> ChaosResult:
-        """Run many `seeds`, or for a `budget` of time; the arguments are those of `reprise.search`."""
+        """Run many `seeds`, or for a `budget` of time; the arguments are those
+        of `reprise.search`.
+        """
         return self._judged("search", expect, {"workload": workload, **given})
 
     def _judged(self, command: str, expect: object, given: dict[str, Any]) -> ChaosResult:
@@ -54,7 +58,10 @@ class Chaos:
         result, text = ChaosResult(answer), answer.text
         if (verdict := _VERDICTS[result.valid]) != expected:
             if result:  # the console offers no replay of a pass
-                text += f"\n  reproduce: {shlex.quote(PROGRAM)} {result.data['command'].partition(' ')[2]}"
+                text += (
+                    f"\n  reproduce: {shlex.quote(PROGRAM)} "
+                    f"{result.data['command'].partition(' ')[2]}"
+                )
             pytest.fail(f"expected {expected}, but the {command} is {verdict}\n{text}")
         print(text)  # noqa: T201 - pytest shows it with -s and -rP
         return result

@@ -1,8 +1,9 @@
-"""Judges against brute force: on small random histories every order is tried, and every verdict must be the same.
+"""Judges against brute force: on small random histories every order is tried, and every verdict
+must be the same.
 
-For each model, with unique values (where monitors judge) and with repeated ones: histories of up to eight operations with any
-overlap, some crashed, most of them spoiled. Every order that a checker hands out is verified, and the search must
-agree where a monitor judged.
+For each model, with unique values (where monitors judge) and with repeated ones: histories of up to
+eight operations with any overlap, some crashed, most of them spoiled. Every order that a checker
+hands out is verified, and the search must agree where a monitor judged.
 
     python benchmarks/agreement.py [--count N] [--seed N] [--models LIST] [--json]
 """
@@ -50,7 +51,9 @@ NOT_COUNTING = (JitSettings(2, 2, counts=False), JitSettings(2, 2))
 """So few places that a sweep forgets which crashed steps were used."""
 
 SWEPT_EVERY, WIDE_EVERY, WINDOW_EVERY = 10, 100, 50
-"""Of so many histories one is swept, swept with many places too, and has its window looked at if it has one."""
+"""Of so many histories one is swept, swept with many places too, and has its window looked at if it
+has one.
+"""
 
 BATCH = 500
 BUDGET = Budget()
@@ -97,7 +100,9 @@ def batch(rng: random.Random, model: str, *, unique: bool, size: int) -> dict[st
 
 
 def shown(rows: list[Any], model: str) -> bool:
-    """Ask brute force about the window of a history that is not linearizable; returns whether there was one."""
+    """Ask brute force about the window of a history that is not linearizable; returns whether there
+    was one.
+    """
     calls = joined([rows])
     window = find_counterexample(calls, model)
     kept = calls.select(np.array(window.rows, dtype=np.int64))
@@ -109,7 +114,9 @@ def shown(rows: list[Any], model: str) -> bool:
 
 
 def sweep(rows: list[Any], model: str, *, wide: bool, truth: bool) -> bool:
-    """Sweep over one history and check its order, where the model can be swept; returns whether there was a verdict."""
+    """Sweep over one history and check its order, where the model can be swept; returns whether
+    there was a verdict.
+    """
     if model not in SWEPT:
         return False
     calls = joined([rows])

@@ -1,7 +1,9 @@
-"""Checkers of whole objects against brute force: on small random histories the definitions are worked out by pairs, subsets and orders.
+"""Checkers of whole objects against brute force: on small random histories the definitions are
+worked out by pairs, subsets and orders.
 
-For each model of `tests/support/object_checkers.py`: histories of up to seven operations (twelve for logs) of up to three clients at
-once, with crashes, failures and answers that were made up. Every verdict, or where the oracle counts every count, must be the same.
+For each model of `tests/support/object_checkers.py`: histories of up to seven operations (twelve
+for logs) of up to three clients at once, with crashes, failures and answers that were made up.
+Every verdict, or where the oracle counts every count, must be the same.
 
     python benchmarks/agreement_checkers.py [--count N] [--seed N] [--models LIST] [--json]
 """
@@ -55,7 +57,8 @@ def main() -> None:
     for line in lines:
         print(
             f"{line['model']:>20}: {line['judged']:,} histories, {line.get('valid', 0):,} valid, "
-            f"{line.get('invalid', 0):,} invalid, {line.get('unknown', 0):,} unknown, all as by brute force"
+            f"{line.get('invalid', 0):,} invalid, {line.get('unknown', 0):,} unknown, "
+            "all as by brute force"
         )
 
 

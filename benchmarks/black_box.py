@@ -1,10 +1,11 @@
 """The black-box score: how many seeded bugs the default search of a system finds, from outside.
 
-Each bug is searched in `black_box_cluster.py` by ``reprise search --system`` and nothing else. The bugs are those
-that the catalogue expects a checker of clients to catch. A fixed seed splits them: twenty are for the score, and
-the search is tuned on the others only.
+Each bug is searched in `black_box_cluster.py` by ``reprise search --system`` and nothing else. The
+bugs are those that the catalogue expects a checker of clients to catch. A fixed seed splits them:
+twenty are for the score, and the search is tuned on the others only.
 
-    python benchmarks/black_box.py [--tuning | --only ID,ID] [--budget SECONDS] [--store DIR] [--reprise OTHER/reprise --workloads set,register] [-- OPTIONS]
+    python benchmarks/black_box.py [--tuning | --only ID,ID] [--budget SECONDS] [--store DIR]
+        [--reprise OTHER/reprise --workloads set,register] [-- OPTIONS]
 
 A release that needs a workload gets each of --workloads for an equal part of the budget.
 """
@@ -73,9 +74,9 @@ NOTICEABLE = [
     "K-9",
     "K-13",
 ]
-"""Bugs of one Raft group without keys and versions whose `caught_by` has linearizable, set, isolation, counter,
-total-queue, availability or errors. Left out: R-E1 and R-E2 need a change of members, R-A7, R-F1 and R-B8 a disk
-that fails, and R-D2 a setting of the nodes.
+"""Bugs of one Raft group without keys and versions whose `caught_by` has linearizable, set,
+isolation, counter, total-queue, availability or errors. Left out: R-E1 and R-E2 need a change of
+members, R-A7, R-F1 and R-B8 a disk that fails, and R-D2 a setting of the nodes.
 """
 SPLIT_SEED = 24
 SCORED = 20

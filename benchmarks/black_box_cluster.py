@@ -1,4 +1,5 @@
-"""The reference cluster as an ordinary system: no trace, no crash points, only a command and a client.
+"""The reference cluster as an ordinary system: no trace, no crash points, only a command and a
+client.
 
     ./reprise search --system benchmarks/black_box_cluster.py -o bug=R-D10 --budget 2m
 

@@ -1,11 +1,14 @@
-"""How often failures found in simulation come again on real nodes, carried there as an order of things.
+"""How often failures found in simulation come again on real nodes, carried there as an order of
+things.
 
-For every bug named (or a dozen and a half that need no bad links and no changed membership): the first seed of its own scenario that
-finds it, found as `bugs score` does and shrunk within a budget; then carried to a world and run there so many times. A try counts when the run
-fails of the same cause: the same checker, the same anomaly, behind the same crash point. Printed are tries and successes for each bug.
-Target: at least ten bugs that come again in docker.
+For every bug named (or a dozen and a half that need no bad links and no changed membership): the
+first seed of its own scenario that finds it, found as `bugs score` does and shrunk within a budget;
+then carried to a world and run there so many times. A try counts when the run fails of the same
+cause: the same checker, the same anomaly, behind the same crash point. Printed are tries and
+successes for each bug. Target: at least ten bugs that come again in docker.
 
-    python benchmarks/carrying.py [--world docker|local] [--tries N] [--budget SECONDS] [--bug ID]... [--keep DIR] [--json]
+    python benchmarks/carrying.py [--world docker|local] [--tries N] [--budget SECONDS]
+        [--bug ID]... [--keep DIR] [--json]
 """
 
 from __future__ import annotations
@@ -34,9 +37,25 @@ from harness.errors import RunFailed, RunStuck, UserMistake
 from harness.store import Store, open_run
 
 BUGS = (
-    "R-B2", "K-6", "R-B1", "B-S1", "B-S6", "B-S10", "HZ-1", "R-B11", "K-9", "K-2", "R-B3", "B-S1c", "K-7", "B-S7",
-    "B-S11", "HZ-21", "R-B6", "K-13",
-)  # fmt: skip
+    "R-B2",
+    "K-6",
+    "R-B1",
+    "B-S1",
+    "B-S6",
+    "B-S10",
+    "HZ-1",
+    "R-B11",
+    "K-9",
+    "K-2",
+    "R-B3",
+    "B-S1c",
+    "K-7",
+    "B-S7",
+    "B-S11",
+    "HZ-21",
+    "R-B6",
+    "K-13",
+)
 BUGS_TARGET = 10
 
 
@@ -105,7 +124,10 @@ def _line(row: dict[str, Any]) -> str:
         return f"{row['bug']:6} not carried: {row['why']}"
     size = f"{row['operations']} operations, {row['faults']} faults, {row['nodes']} nodes"
     rest = f"; otherwise {'; '.join(row['otherwise'])}" if row["otherwise"] else ""
-    return f"{row['bug']:6} {row['again']:>2}/{row['tries']} {row['wall_s']:>6.1f} s  {size}  {row['cause']}{rest}"
+    return (
+        f"{row['bug']:6} {row['again']:>2}/{row['tries']} {row['wall_s']:>6.1f} s  {size}  "
+        f"{row['cause']}{rest}"
+    )
 
 
 def main() -> int:

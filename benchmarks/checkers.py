@@ -1,11 +1,13 @@
-"""How long the checkers of whole objects take for one long valid history each, and what they find when one answer in it is a lie.
+"""How long the checkers of whole objects take for one long valid history each, and what they find
+when one answer in it is a lie.
 
-Histories come from the honest objects of `tests/support/object_histories.py`: ten clients at once, and one operation in a hundred crashes.
-The time is processor time of the checker alone, from operations to verdict, the best of three, the cyclic
-collector off as in `reprise check`.
+Histories come from the honest objects of `tests/support/object_histories.py`: ten clients at once,
+and one operation in a hundred crashes. The time is processor time of the checker alone, from
+operations to verdict, the best of three, the cyclic collector off as in `reprise check`.
 
-With `--check` whole commands are measured instead, for every model of ``reprise check``: a valid history as `history.jsonl`
-(`tests/support/checked_files.py`) is judged in a new process, start, page and end included; processor and wall time, the best of two.
+With `--check` whole commands are measured instead, for every model of ``reprise check``: a valid
+history as `history.jsonl` (`tests/support/checked_files.py`) is judged in a new process, start,
+page and end included; processor and wall time, the best of two.
 
     python benchmarks/checkers.py [--check] [--operations N] [--models LIST] [--json]
 """
@@ -124,7 +126,10 @@ def in_words(line: dict[str, Any]) -> str:
     """One line of the table."""
     more = f"with a lie {line['lie_valid']} in {line['lie_s']:.3f} s" if "lie_s" in line else ""
     more = more or f"{line['cpu_s']:.2f} s of processor time"
-    return f"{line['model']:>20}: {line['operations']:,} operations, {line['valid']} in {line['s']:.3f} s, {more}"
+    return (
+        f"{line['model']:>20}: {line['operations']:,} operations, "
+        f"{line['valid']} in {line['s']:.3f} s, {more}"
+    )
 
 
 if __name__ == "__main__":

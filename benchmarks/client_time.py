@@ -2,8 +2,9 @@
 
     python benchmarks/client_time.py [--budget 120] [--reprise OTHER/reprise] [-- WORKLOAD]
 
-A run's wall time reaches from the making of its hosts to its results, start and checks included. Clients succeed in
-a quarter of a second if an operation ended ``ok`` in it. Runs that take place side by side count each for itself.
+A run's wall time reaches from the making of its hosts to its results, start and checks included.
+Clients succeed in a quarter of a second if an operation ended ``ok`` in it. Runs that take place
+side by side count each for itself.
 """
 
 from __future__ import annotations
@@ -50,7 +51,8 @@ def main() -> None:
         search_s = time.monotonic() - began_s
     operations, served_s, wall_s = map(sum, zip(*runs.values(), strict=True))
     print(
-        f"{len(runs)} runs in {search_s:.0f} s; clients succeed in {served_s / wall_s:.0%} of their wall "
+        f"{len(runs)} runs in {search_s:.0f} s; "
+        f"clients succeed in {served_s / wall_s:.0%} of their wall "
         f"time; {60 * operations / search_s:,.0f} successful operations a minute"
     )
 

@@ -1,7 +1,8 @@
-"""How long the world docker takes: five nodes up and down, a kill, a start, a pause, a cut of every link.
+"""How long the world docker takes: five nodes up and down, a kill, a start, a pause, a cut of every
+link.
 
-The node image is built before the clock runs. Up means that every node serves; a start too. The figure is the median of the
-rounds, in milliseconds. Needs root and Docker.
+The node image is built before the clock runs. Up means that every node serves; a start too. The
+figure is the median of the rounds, in milliseconds. Needs root and Docker.
 
     python benchmarks/containers.py [--json] [--rounds N]
 """

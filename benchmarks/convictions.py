@@ -1,8 +1,9 @@
 """How often histories that went wrong in one place are found, and by how few operations.
 
-Every history is made by doing operations one after another, all clients always waiting, some crashing; then one thing goes wrong:
-a read sees what was there some operations ago (`stale read`), a write that was acknowledged does nothing (`lost write`), or a
-compare-and-set is acknowledged twice (`double cas`). With few values some of these can be explained after all: crashed operations
+Every history is made by doing operations one after another, all clients always waiting, some
+crashing; then one thing goes wrong: a read sees what was there some operations ago (`stale read`),
+a write that was acknowledged does nothing (`lost write`), or a compare-and-set is acknowledged
+twice (`double cas`). With few values some of these can be explained after all: crashed operations
 may stand for what is missing.
 
     python benchmarks/convictions.py [--count N] [--budget STEPS] [--json]

@@ -1,9 +1,10 @@
-"""What data keys cost: puts per second and latency of a three-node cluster with and without encryption, and the pause that
-clients see when keys change.
+"""What data keys cost: puts per second and latency of a three-node cluster with and without
+encryption, and the pause that clients see when keys change.
 
-Both clusters are up at the same time and take turns, so that they meet the same machine; figures are medians of the rounds. The
-pause is the longest time without a completed put in the second after a change, with one client that repeats refused puts at once;
-beside it stands the same without a change.
+Both clusters are up at the same time and take turns, so that they meet the same machine; figures
+are medians of the rounds. The pause is the longest time without a completed put in the second after
+a change, with one client that repeats refused puts at once; beside it stands the same without a
+change.
 
     python benchmarks/data_keys.py [--json] [--rounds N] [--seconds S]
 """

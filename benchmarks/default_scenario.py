@@ -1,9 +1,11 @@
-"""What the default scenario of the registry meets: verdicts, replays, power losses, and every crash point of the catalogue.
+"""What the default scenario of the registry meets: verdicts, replays, power losses, and every crash
+point of the catalogue.
 
-One seed is one run of `Scenario(workload="registry", seed=s)`, as `reprise search registry` makes it. A fault schedule that
-never hits a point has not tested the code behind it, whatever its verdicts say: over a thousand seeds every point must
-be hit at least five times. Beside that: how many cells of coverage the seeds reached together, and what share of
-their CPU time folding them took.
+One seed is one run of `Scenario(workload="registry", seed=s)`, as `reprise search registry` makes
+it. A fault schedule that never hits a point has not tested the code behind it, whatever its
+verdicts say: over a thousand seeds every point must be hit at least five times. Beside that: how
+many cells of coverage the seeds reached together, and what share of their CPU time folding them
+took.
 
     python benchmarks/default_scenario.py [--seeds N] [--first SEED] [--json]
 """

@@ -66,7 +66,8 @@ def main() -> None:
         row = measure(workload, options.first, options.seeds, options.jobs)
         rows.append(row)
         print(
-            f"{workload:<13}{row['seeds']:>7} seeds{row['invalid']:>5} invalid{row['unknown']:>5} unknown"
+            f"{workload:<13}{row['seeds']:>7} seeds{row['invalid']:>5} invalid{row['unknown']:>5} "
+            "unknown"
             f"{row['cpu_ms']:>7} ms each",
             flush=True,
         )

@@ -1,10 +1,13 @@
-"""How long a fault takes from the call until it holds: five nodes killed, all links cut and healed, one node power-cycled, paused and resumed.
+"""How long a fault takes from the call until it holds: five nodes killed, all links cut and healed,
+one node power-cycled, paused and resumed.
 
-Five ways in the same run, on this machine: the worlds ``docker`` and ``ssh`` (whose hosts are containers that run sshd), and beside
-them command lines, as a script would do it to the same hosts, on all five at once: ``docker exec``, ``ssh``, and ``ssh`` over a
-connection that stays open (ControlMaster). The command lines signal a ``sleep`` and replace a table of nft; to power-cycle a node
-they have no word: ``docker`` does a ``docker kill`` and a ``docker start`` of a node's container, which loses nothing that was
-written, until it serves again. A figure is the median of the rounds, in milliseconds. Needs root and Docker.
+Five ways in the same run, on this machine: the worlds ``docker`` and ``ssh`` (whose hosts are
+containers that run sshd), and beside them command lines, as a script would do it to the same hosts,
+on all five at once: ``docker exec``, ``ssh``, and ``ssh`` over a connection that stays open
+(ControlMaster). The command lines signal a ``sleep`` and replace a table of nft; to power-cycle a
+node they have no word: ``docker`` does a ``docker kill`` and a ``docker start`` of a node's
+container, which loses nothing that was written, until it serves again. A figure is the median of
+the rounds, in milliseconds. Needs root and Docker.
 
     python benchmarks/fault_latency.py [--json] [--rounds N]
 """
@@ -61,7 +64,9 @@ async def power_cycle(world: Any) -> None:
 
 
 async def in_world(world: Any, took_ms: Took, rounds: int, beside: Took) -> None:
-    """Do every act to a world of ours; `beside` takes the command line's way to cycle a container."""
+    """Do every act to a world of ours; `beside` takes the command line's way to cycle
+    a container.
+    """
     try:
         await world.up()
         for _ in range(rounds):
@@ -112,7 +117,9 @@ async def commands(lines: Sequence[Sequence[str]], text: str = "") -> None:
 async def by_command(
     hosts: Sequence[str], reach: Callable[[int], list[str]], took_ms: Took, rounds: int
 ) -> None:
-    """Do every act with command lines on `hosts` (addresses); `reach` says what stands in front of one for host number N."""
+    """Do every act with command lines on `hosts` (addresses); `reach` says what stands in front of
+    one for host number N.
+    """
     matrix = Matrix(addresses=dict(zip(NODES, hosts, strict=True)), cut=tuple(LINKS))
     cut, healed = render(matrix, TABLE, "ip"), render_removal(TABLE, "ip")
     everywhere = range(len(hosts))
@@ -133,9 +140,17 @@ async def by_command(
 def ssh_words(lab: ssh_lab.Lab, *, shared: bool) -> Callable[[int], list[str]]:
     """How ssh is called for host number N; `shared`: over one connection that stays open."""
     options = [
-        "-o", "BatchMode=yes", "-o", "IdentitiesOnly=yes", "-i", str(lab.key),
-        "-o", f"UserKnownHostsFile={lab.known_hosts}", "-o", "LogLevel=ERROR",
-    ]  # fmt: skip
+        "-o",
+        "BatchMode=yes",
+        "-o",
+        "IdentitiesOnly=yes",
+        "-i",
+        str(lab.key),
+        "-o",
+        f"UserKnownHostsFile={lab.known_hosts}",
+        "-o",
+        "LogLevel=ERROR",
+    ]
     if shared:
         options += ["-o", "ControlMaster=auto", "-o", "ControlPersist=60"]
         options += ["-o", f"ControlPath={lab.folder}/%h"]

@@ -1,7 +1,7 @@
 """Measure the first start of a fresh clone: ``python3 benchmarks/first_start.py``.
 
-It clones the checkout's HEAD to a temporary folder, and installs with empty caches. Prints the seconds
-and megabytes until a command can begin, then the whole output of ``./reprise run``.
+It clones the checkout's HEAD to a temporary folder, and installs with empty caches. Prints the
+seconds and megabytes until a command can begin, then the whole output of ``./reprise run``.
 """
 
 from __future__ import annotations

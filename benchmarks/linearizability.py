@@ -1,7 +1,9 @@
-"""How fast histories are judged whose truth is known: a million operations on registers, and searches that are hard.
+"""How fast histories are judged whose truth is known: a million operations on registers, and
+searches that are hard.
 
-Histories are made by giving every operation a moment at which it takes effect, so they are linearizable; a spoiled one
-gets one read that is certainly stale, near its end. Times are CPU seconds of one core, the best of a few runs after one warm-up.
+Histories are made by giving every operation a moment at which it takes effect, so they are
+linearizable; a spoiled one gets one read that is certainly stale, near its end. Times are CPU
+seconds of one core, the best of a few runs after one warm-up.
 
     python benchmarks/linearizability.py [--small] [--json]
 """
@@ -31,7 +33,9 @@ MANY, BATCH = 1_000_000, 20_000
 
 SEEDS = 5
 HARD = ((10_000, 10, 0.05, 0.05), (1000, 25, 0.0, 0.5), (1000, 50, 0.0, 2.0), (1000, 100, 0.0, 4.0))
-"""Searches that can be hard: operations, clients, share of crashed ones, goal in seconds; each with `SEEDS` seeds."""
+"""Searches that can be hard: operations, clients, share of crashed ones, goal in seconds; each with
+`SEEDS` seeds.
+"""
 
 
 def overlapping(
@@ -39,8 +43,8 @@ def overlapping(
 ) -> tuple[Column, Column, Column]:
     """Return calls, returns and which operations took effect, in the order of their effects.
 
-    Operation i takes effect at moment i and belongs to client ``i % clients``, which calls the next one as soon as one
-    returns: at every moment, all clients wait.
+    Operation i takes effect at moment i and belongs to client ``i % clients``, which calls the next
+    one as soon as one returns: at every moment, all clients wait.
     """
     moment = np.arange(count, dtype=np.float64)
     returned = moment + rng.random(count) * clients
@@ -90,7 +94,9 @@ def columns(
 
 
 def unique_writes(count: int, clients: int, keys: int, crashed: float, *, stale: bool) -> Calls:
-    """A register history with unique values, half reads; with `stale`, one late read sees a value long overwritten."""
+    """A register history with unique values, half reads; with `stale`, one late read sees a value
+    long overwritten.
+    """
     rng = np.random.default_rng(SEED)
     called, returned, happened = overlapping(rng, count, clients, crashed)
     key = rng.integers(0, keys, count)
@@ -124,7 +130,9 @@ def spoil(key: Column, called: Column, returned: Column, writes: Column, value: 
 def cas_register(
     count: int, clients: int, crashed: float, histories: int = 1, seed: int = SEED
 ) -> Calls:
-    """Registers with five values: reads, writes and compare-and-sets that fit; each history is a key of its own."""
+    """Registers with five values: reads, writes and compare-and-sets that fit; each history is a
+    key of its own.
+    """
     rng = np.random.default_rng(seed)
     total = count * histories
     called, returned, happened = overlapping(rng, total, clients, crashed)
@@ -195,7 +203,9 @@ def cases(scale: int) -> list[tuple[str, Callable[[], Calls], str, bool, float]]
 
 
 def many_short(scale: int) -> dict[str, Any]:
-    """Judge a million histories of 30 operations, in batches; the start of the compiled search is part of the time."""
+    """Judge a million histories of 30 operations, in batches; the start of the compiled search is
+    part of the time.
+    """
     batches = MANY // BATCH // scale or 1
     spent_s = 0.0
     steps = 0

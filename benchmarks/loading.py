@@ -1,10 +1,13 @@
 """How fast histories are read, and how much memory one takes as columns.
 
-Writes a register history of N operations (two events each) from ten clients on a hundred keys, once as history.jsonl with keys,
-once as EDN without, and once as EDN of list-append transactions, then reads each from the page cache: histories of registers straight
-into columns, transactions operation by operation. Times are of this process' CPU, the best of the rounds; bytes are those of the
-columns and of their tables. Frames, plots and page (docs/results.md) are those of a run with the first history, without faults. The last figures are of ``reprise check`` on 100,000 operations in a new process, start and page
-included: wall time, and CPU time of the process. The first round compiles the scanner where that was not done before.
+Writes a register history of N operations (two events each) from ten clients on a hundred keys, once
+as history.jsonl with keys, once as EDN without, and once as EDN of list-append transactions, then
+reads each from the page cache: histories of registers straight into columns, transactions operation
+by operation. Times are of this process' CPU, the best of the rounds; bytes are those of the columns
+and of their tables. Frames, plots and page (docs/results.md) are those of a run with the first
+history, without faults. The last figures are of ``reprise check`` on 100,000 operations in a new
+process, start and page included: wall time, and CPU time of the process. The first round compiles
+the scanner where that was not done before.
 
     python benchmarks/loading.py [--json] [--operations N] [--rounds N]
 """
@@ -42,7 +45,9 @@ CHECKED_OPERATIONS = 100_000
 
 
 def history(count: int, value_of: Callable[[str, int, int | None], Any]) -> Iterator[Operation]:
-    """Both ends of `count` reads and unique writes, interleaved; `value_of(f, key, value)` shapes their values."""
+    """Both ends of `count` reads and unique writes, interleaved; `value_of(f, key, value)` shapes
+    their values.
+    """
     draw = random.Random(1)  # noqa: S311 - the same history every time
     state: dict[int, int] = {}
     busy: dict[int, tuple[str, int, int | None]] = {}
@@ -146,7 +151,9 @@ def measure(folder: Path, count: int, rounds: int) -> dict[str, Any]:
 
 
 def checked(folder: Path, rounds: int) -> dict[str, float]:
-    """Wall and CPU time of ``reprise check`` on `CHECKED_OPERATIONS` of registers and of transactions, the best of the rounds."""
+    """Wall and CPU time of ``reprise check`` on `CHECKED_OPERATIONS` of registers and of
+    transactions, the best of the rounds.
+    """
     registers, lists = folder / "checked.jsonl", folder / "lists.edn"
     with registers.open("wb") as file:
         jsonl.write(history(CHECKED_OPERATIONS, keyed), file)
@@ -176,7 +183,9 @@ def children_s() -> float:
 
 
 def appends(count: int) -> Iterator[Operation]:
-    """Both ends of `count` serializable transactions that append to lists and read them, from ten clients; keys go out of use."""
+    """Both ends of `count` serializable transactions that append to lists and read them, from ten
+    clients; keys go out of use.
+    """
     draw = random.Random(1)  # noqa: S311 - the same history every time
     lists: dict[int, list[int]] = {}
     last: dict[int, int] = {}
@@ -236,14 +245,17 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="reprise-loading-") as folder:
         result = measure(Path(folder), options.operations, options.rounds)
     print(
-        f"history.jsonl to columns: {result['operations']:,} operations in {result['jsonl_to_columns_s']} s"
+        "history.jsonl to columns: "
+        f"{result['operations']:,} operations in {result['jsonl_to_columns_s']} s"
     )
     print(f"  {result['column_bytes_per_operation']} bytes each, tables included")
     print(
-        f"frame of operations: {result['frames_s']} s; plots: {result['plots_s']} s; page: {result['page_mb']} MB"
+        f"frame of operations: {result['frames_s']} s; plots: {result['plots_s']} s; page: "
+        f"{result['page_mb']} MB"
     )
     print(
-        f"history.edn to columns: {result['operations']:,} operations in {result['edn_to_columns_s']} s"
+        f"history.edn to columns: {result['operations']:,} operations in "
+        f"{result['edn_to_columns_s']} s"
     )
     print(f"EDN, list-append: {result['edn_append_events_per_s']:,} lines/s")
     for name, words in (("check_100k", "register"), ("check_100k_transactions", "list-append")):

@@ -1,11 +1,11 @@
 """The cost of support for membership changes in runs that change nothing.
 
-Each seed of `simulation.py` runs with the normal Raft core and with `FixedMembers`, a core without membership changes. Quorums
-are then counted over the initial voters, and log entries are not searched for configurations. Both runs must have the same
-fingerprint.
+Each seed of `simulation.py` runs with the normal Raft core and with `FixedMembers`, a core without
+membership changes. Quorums are then counted over the initial voters, and log entries are not
+searched for configurations. Both runs must have the same fingerprint.
 
-The result is CPU time of this process. Each seed runs several times, alternating between the two cores, and its fastest run
-counts, because other load on the machine only makes runs slower.
+The result is CPU time of this process. Each seed runs several times, alternating between the two
+cores, and its fastest run counts, because other load on the machine only makes runs slower.
 
     python benchmarks/membership.py [--json] [--seeds N] [--rounds N]
 """
@@ -113,7 +113,9 @@ class FixedMembers(Raft):
 
 
 def run(seed: int, parts: Components) -> tuple[float, str]:
-    """Run a seed of the benchmark with nodes made of `parts`; return its CPU seconds and its fingerprint."""
+    """Run a seed of the benchmark with nodes made of `parts`; return its CPU seconds and its
+    fingerprint.
+    """
     start_s = time.process_time()
     plan, tape = plan_of(seed)
     finished = simulate_plan(msgspec.structs.replace(plan, parts=parts), tape)
@@ -124,7 +126,9 @@ def run(seed: int, parts: Components) -> tuple[float, str]:
 
 
 def measure(seeds: int, rounds: int) -> dict[str, Any]:
-    """Alternate between both cores; return the CPU time per seed with each, and the extra cost in percent."""
+    """Alternate between both cores; return the CPU time per seed with each, and the extra cost in
+    percent.
+    """
     kinds = {"changeable": Components(), "fixed": Components(raft=FixedMembers)}
     best_s = {(name, seed): float("inf") for name in kinds for seed in range(1, seeds + 1)}
     run(0, kinds["fixed"])

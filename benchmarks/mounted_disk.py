@@ -1,9 +1,11 @@
-"""What a disk that can lose its power costs: appends with fsync, and registrations of one node, on each kind of disk.
+"""What a disk that can lose its power costs: appends with fsync, and registrations of one node, on
+each kind of disk.
 
-Appends of 4 KiB, each fsynced, by one process: on the temporary directory's own disk, and through the mount. Registrations
-with rising epochs, one after the other, at a cluster of one node: on plain files, with the undo log, on a mounted disk.
-The kinds take turns; each figure is the median of the rounds. The mount does not pass an fsync down.
-Also the time of a power loss, whole and torn, with one dirty byte in a sparse GiB, and the space that the file takes then.
+Appends of 4 KiB, each fsynced, by one process: on the temporary directory's own disk, and through
+the mount. Registrations with rising epochs, one after the other, at a cluster of one node: on plain
+files, with the undo log, on a mounted disk. The kinds take turns; each figure is the median of the
+rounds. The mount does not pass an fsync down. Also the time of a power loss, whole and torn, with
+one dirty byte in a sparse GiB, and the space that the file takes then.
 
     python benchmarks/mounted_disk.py [--json] [--rounds N] [--seconds S]
 """
@@ -52,7 +54,9 @@ def appends(folder: Path, seconds: float) -> float:
 
 
 def sparse_power_loss(disk: PowerDisk, seed: int | None) -> tuple[float, int]:
-    """Seconds of a power loss with one dirty byte in a sparse GiB, and the file's bytes on disk then."""
+    """Seconds of a power loss with one dirty byte in a sparse GiB, and the file's bytes on disk
+    then.
+    """
     with (disk.mount / "sparse").open("wb", buffering=0) as file:
         file.truncate(GIB)
         disk.settle()
@@ -147,7 +151,8 @@ def main() -> None:
         for kind, rate in result[what].items():
             print(f"{what.removesuffix('_per_s'):14}{kind:10}{rate:>8,}/s")
     print(
-        f"power loss with one dirty byte in a sparse GiB: at most {result['sparse_power_loss_s']} s, "
+        "power loss with one dirty byte in a sparse GiB: "
+        f"at most {result['sparse_power_loss_s']} s, "
         f"then {result['sparse_allocated_bytes']:,} bytes on disk"
     )
     if options.json:

@@ -1,12 +1,13 @@
 """Published bugs of released databases, searched with nothing but the name of the system.
 
-    python benchmarks/published_bugs.py --programs DIR [--only etcd-3.5.1] [--searches 3] [--budget 300] [--controls] [-- OPTIONS]
+    python benchmarks/published_bugs.py --programs DIR [--only etcd-3.5.1] [--searches 3]
+        [--budget 300] [--controls] [-- OPTIONS]
 
-DIR has a folder for each release in `RELEASES`, with its programs in ``bin``, or with its Python package. A release
-without a folder is left out. A finding counts only if it shows the published symptom, so each search goes on after
-other findings (--keep-going) until it has shown all symptoms of its release. With --controls the fixed releases are
-searched for the same symptoms, and must not show them. A bug counts if most searches show it; those that could not
-change that are left out.
+DIR has a folder for each release in `RELEASES`, with its programs in ``bin``, or with its Python
+package. A release without a folder is left out. A finding counts only if it shows the published
+symptom, so each search goes on after other findings (--keep-going) until it has shown all symptoms
+of its release. With --controls the fixed releases are searched for the same symptoms, and must not
+show them. A bug counts if most searches show it; those that could not change that are left out.
 """
 
 from __future__ import annotations
@@ -43,7 +44,9 @@ class Failure:
 
     @property
     def is_ahead(self) -> bool:
-        """Whether one node differs, with higher revisions than the others, and none has panicked."""
+        """Whether one node differs, with higher revisions than the others, and none
+        has panicked.
+        """
         found = re.search(r"differs from .*? is \D*(\d+).*? on n\d+ and \D*(\d+)", self.words)
         if (
             not found

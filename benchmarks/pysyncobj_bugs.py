@@ -1,4 +1,5 @@
-"""Two bugs of PySyncObj 0.3.17, shown with the library alone: messages are handed from node to node.
+"""Two bugs of PySyncObj 0.3.17, shown with the library alone: messages are handed from node to
+node.
 
 docs/shipped-systems.md explains them.
 
@@ -48,7 +49,9 @@ def catch_up(entry_bytes: int) -> str:
 
 
 def send_again() -> list[int]:
-    """Send three entries, then the first again; return the length of the follower's log after each message."""
+    """Send three entries, then the first again; return the length of the follower's log after each
+    message.
+    """
     follower, lengths = make(FOLLOWER, LEADER, []), []
     entries = [(NO_OP, index, 1) for index in (2, 3, 4)]
     head = {
@@ -68,7 +71,8 @@ def main() -> None:
     """Print what the follower has in each case."""
     for size in (100, 20_000):
         print(
-            f"entries of {size} bytes: the follower has {catch_up(size)} after {HEARTBEATS} heartbeats"
+            f"entries of {size} bytes: the follower has {catch_up(size)} after {HEARTBEATS} "
+            "heartbeats"
         )
     print("a batch is sent again: the follower had {} entries, and has {}".format(*send_again()))
 

@@ -1,4 +1,5 @@
-"""Make docs/report.png, verdict and timeline from the report of the README's failing run. It needs Chromium.
+"""Make docs/report.png, verdict and timeline from the report of the README's failing run. It needs
+Chromium.
 
 python benchmarks/report_picture.py
 """
@@ -28,7 +29,9 @@ EDGES = """[
 
 
 def make_picture(folder: Path) -> None:
-    """Run the example in `folder`, and save its page with few colours, which keeps the file small."""
+    """Run the example in `folder`, and save its page with few colours, which keeps the
+    file small.
+    """
     main(["run", "registry", "--compat", "original", "--seed", "1", "--store", str(folder)])
     # Outside the store, the page does not put the temporary folder into its commands.
     report = Path(shutil.copy(folder / "latest" / "report.html", folder))

@@ -1,8 +1,9 @@
-"""A three-node etcd on loopback, and the leanest client that can load it: gRPC by hand over one HTTP/2 line.
+"""A three-node etcd on loopback, and the leanest client that can load it: gRPC by hand over one
+HTTP/2 line.
 
-grpcio and the JSON gateway cost the client (and the gateway the server) more than etcd's own work, on a
-machine whose cores everybody shares; that would measure the client. Just enough of HTTP/2 is spoken here: requests
-in literal headers, no dynamic header table, windows as wide as they go.
+grpcio and the JSON gateway cost the client (and the gateway the server) more than etcd's own work,
+on a machine whose cores everybody shares; that would measure the client. Just enough of HTTP/2 is
+spoken here: requests in literal headers, no dynamic header table, windows as wide as they go.
 """
 
 from __future__ import annotations
@@ -28,7 +29,9 @@ _WIDEST = 0x7FFFFFFF
 
 
 class Etcd:
-    """Debian's etcd-server with its defaults: heartbeat 100 ms, election timeout 1 s, every commit fsynced."""
+    """Debian's etcd-server with its defaults: heartbeat 100 ms, election timeout 1 s, every commit
+    fsynced.
+    """
 
     name = "etcd"
 
@@ -130,12 +133,17 @@ def _http2(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
 _PUT_HEADERS = b"".join(
     (
         b"\x83\x86",  # :method POST and :scheme http, from the static table
-        b"\x04", _literal(b"/etcdserverpb.KV/Put"),  # :path
-        b"\x01", _literal(b"localhost"),  # :authority
-        b"\x0f\x10", _literal(b"application/grpc"),  # content-type
-        b"\x00", _literal(b"te"), _literal(b"trailers"),
+        b"\x04",
+        _literal(b"/etcdserverpb.KV/Put"),  # :path
+        b"\x01",
+        _literal(b"localhost"),  # :authority
+        b"\x0f\x10",
+        _literal(b"application/grpc"),  # content-type
+        b"\x00",
+        _literal(b"te"),
+        _literal(b"trailers"),
     )
-)  # fmt: skip
+)
 
 
 class _GrpcLine(asyncio.Protocol):

@@ -1,7 +1,9 @@
-"""A three-node PySyncObj with a journal on disk; its load runs inside the leader, as its users write it.
+"""A three-node PySyncObj with a journal on disk; its load runs inside the leader, as its users
+write it.
 
-As a script it is one node: it reads one JSON line per round (``{"in_flight", "seconds"}``) and answers with
-one (``{"per_s"}``, or ``{"leads": false}``). PySyncObj never calls fsync: its figure is of another promise.
+As a script it is one node: it reads one JSON line per round (``{"in_flight", "seconds"}``) and
+answers with one (``{"per_s"}``, or ``{"leads": false}``). PySyncObj never calls fsync: its figure
+is of another promise.
 """
 
 from __future__ import annotations
@@ -48,9 +50,15 @@ class PySyncObj:
         for name, address in zip(_NODES, addresses, strict=True):
             others = [other for other in addresses if other != address]
             process = await asyncio.create_subprocess_exec(
-                sys.executable, __file__, str(self._directory / name), address, *others,
-                stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.DEVNULL,
-            )  # fmt: skip
+                sys.executable,
+                __file__,
+                str(self._directory / name),
+                address,
+                *others,
+                stdin=asyncio.subprocess.PIPE,
+                stdout=asyncio.subprocess.PIPE,
+                stderr=asyncio.subprocess.DEVNULL,
+            )
             self._processes.append(process)
 
     async def rate(self, in_flight: int, seconds: float) -> float:

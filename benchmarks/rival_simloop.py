@@ -1,13 +1,15 @@
 """Seeds per CPU second of `simulation.py` beside simloop's Raft campaign on disks that lose power.
 
-Both simulate five Raft nodes for some 15 seconds: messages take 10-50 ms, 2 % are lost and 2 % come twice, partitions
-and restarts strike, and a client proposes every 0.3-1 s. simloop's nodes store their state in one write, without
-snapshots, and four invariants are checked; ours are the real nodes, with everything that judges a run. The two take
-turns in batches, each in a process of its own; the figures are the medians of `time.process_time`.
+Both simulate five Raft nodes for some 15 seconds: messages take 10-50 ms, 2 % are lost and 2 % come
+twice, partitions and restarts strike, and a client proposes every 0.3-1 s. simloop's nodes store
+their state in one write, without snapshots, and four invariants are checked; ours are the real
+nodes, with everything that judges a run. The two take turns in batches, each in a process of its
+own; the figures are the medians of `time.process_time`.
 
 simloop needs Python 3.12 (``pip install simloop``), and its example is only in its repository.
 
-    python benchmarks/rival_simloop.py --python PATH --example simloop/examples/raft [--seeds N] [--json]
+    python benchmarks/rival_simloop.py --python PATH --example simloop/examples/raft [--seeds N]
+        [--json]
 """
 
 from __future__ import annotations
@@ -72,7 +74,8 @@ def main() -> None:
         "ratio": round(statistics.median(a / b for a, b in zip(ours, theirs, strict=True)), 1),
     }
     print(
-        f"seeds per CPU second: {result['ours_per_s']}, simloop {result['simloop_per_s']}; ratio {result['ratio']}"
+        f"seeds per CPU second: {result['ours_per_s']}, simloop {result['simloop_per_s']}; "
+        f"ratio {result['ratio']}"
     )
     if options.json:
         print(json.dumps(result))

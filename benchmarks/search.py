@@ -1,14 +1,17 @@
 """What a search gains by a second process, and what it costs to hand runs out.
 
-The same seeds of the usual scenario of the registry (6 s of load, as `reprise search registry --keep-going`) with one process
-and with two. The ratio of wall times says what was gained on this machine at this moment, and is at most what a machine with two idle
-cores gives; on one that is busy it says little. What does not depend on that is CPU time: that of the runs, and that
-of the process which hands them out, which no second core takes away. It is measured between two numbers of seeds, so that starts of
-processes do not count, and bounds the ratio: two cores cannot do both in less than half the sum. Cores that share caches or are
-shared themselves make each run dearer, and that shows in the wall times alone.
+The same seeds of the usual scenario of the registry (6 s of load, as
+`reprise search registry --keep-going`) with one process and with two. The ratio of wall times says
+what was gained on this machine at this moment, and is at most what a machine with two idle cores
+gives; on one that is busy it says little. What does not depend on that is CPU time: that of the
+runs, and that of the process which hands them out, which no second core takes away. It is measured
+between two numbers of seeds, so that starts of processes do not count, and bounds the ratio: two
+cores cannot do both in less than half the sum. Cores that share caches or are shared themselves
+make each run dearer, and that shows in the wall times alone.
 
-`--dask SECONDS` measures workers of dask.distributed (docs/search.md) on a machine that others use too: a search with one
-worker and a search with two run at the same time, so both meet the same load, and the seeds that they finish are compared.
+`--dask SECONDS` measures workers of dask.distributed (docs/search.md) on a machine that others use
+too: a search with one worker and a search with two run at the same time, so both meet the same
+load, and the seeds that they finish are compared.
 
     python benchmarks/search.py [--seeds N | --dask SECONDS] [--json]
 """

@@ -1,9 +1,11 @@
 """How small the failures of the seeded bugs become, and how long that takes.
 
-For every bug of the catalogue: the first seed of its own scenario that finds it, found as `bugs score` does, shrunk within a
-budget. Printed are operations, faults and nodes before and after, whether everything was tried, how many of a hundred replays of
-the result were byte for byte the same (those for which the budget left no time are made afterwards), and whether the same scenario is
-free of this failure without the bug (else the failure would not be the bug's). Targets: at the median at most ten operations and three faults.
+For every bug of the catalogue: the first seed of its own scenario that finds it, found as
+`bugs score` does, shrunk within a budget. Printed are operations, faults and nodes before and
+after, whether everything was tried, how many of a hundred replays of the result were byte for byte
+the same (those for which the budget left no time are made afterwards), and whether the same
+scenario is free of this failure without the bug (else the failure would not be the bug's). Targets:
+at the median at most ten operations and three faults.
 
     python benchmarks/shrinking.py [--budget SECONDS] [--jobs N] [--bug ID]... [--json]
 """
@@ -122,7 +124,8 @@ def _line(row: dict[str, Any]) -> str:
     end = "" if row["complete"] else ", time over"
     clean = "" if row["clean"] else ", NOT VALID WITHOUT THE BUG"
     return (
-        f"{row['bug']:6} {row['workload']:12} {sizes} {row['tried']:>5} runs {row['wall_s']:>6.1f} s "
+        f"{row['bug']:6} {row['workload']:12} {sizes} {row['tried']:>5} runs "
+        f"{row['wall_s']:>6.1f} s "
         f"{row['identical']}/{row['replays']} same  {row['cause']}{end}{clean}"
     )
 

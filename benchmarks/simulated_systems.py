@@ -1,16 +1,22 @@
-"""Other people's programs in simulation: do runs repeat, do they find what real runs find, and how fast?
+"""Other people's programs in simulation: do runs repeat, do they find what real runs find, and how
+fast?
 
     python benchmarks/simulated_systems.py PART... [--seeds N] [--only TEXT]
 
-repeats       each seed twice, the second time with more runs than cores at once: equal history, logs and system calls
-violations    the rows of docs/shipped-systems.md: a violation within 20 seeds, and a control that passes
-speed         simulated seconds per CPU second, and the supervisor's memory after a short and a long run
+repeats       each seed twice, the second time with more runs than cores at once: equal history,
+              logs and system calls
+violations    the rows of docs/shipped-systems.md: a violation within 20 seeds, and a control that
+              passes
+speed         simulated seconds per CPU second, and the supervisor's memory after a short and a long
+              run
 redis         CPU seconds until `everysec` fails, and until that is shrunk
-term          CPU seconds until the default search finds PySyncObj 0.3.14's forgotten term; 20 replays
+term          CPU seconds until the default search finds PySyncObj 0.3.14's forgotten term; 20
+              replays
 safe          failed and unknown runs among 1,000 seeds of the default search, with safe settings
 
-Three small servers stand for other runtimes; they need node, cargo and go. --only also takes other shipped systems.
-Ends with exit code 1 if a run does not repeat or a verdict is not the expected one.
+Three small servers stand for other runtimes; they need node, cargo and go. --only also takes other
+shipped systems. Ends with exit code 1 if a run does not repeat or a verdict is not the expected
+one.
 """
 
 from __future__ import annotations
@@ -64,7 +70,9 @@ SAFE_SEEDS = {
     "tokio": 100,
     "node.js": 50,
 }
-"""More of those that cost little. Clusters that are known to lose writes with safe settings are left out."""
+"""More of those that cost little. Clusters that are known to lose writes with safe settings are
+left out.
+"""
 
 
 def subjects(only: str) -> Iterator[tuple[str, str, dict[str, Any]]]:
@@ -130,7 +138,9 @@ def repeats(seeds: int, only: str, _store: str) -> bool:
 
 
 def violations(seeds: int, only: str, store: str) -> bool:
-    """Run the rows of the table whose system is one of `subjects`; a control has so many `seeds`."""
+    """Run the rows of the table whose system is one of `subjects`; a control has so
+    many `seeds`.
+    """
     right = True
     for fails, passes, *_ in tables.rows("fails"):
         command = tables.code(fails)
@@ -166,7 +176,8 @@ def speed(_seeds: int, only: str, _store: str) -> bool:
         )
         print(
             f"{name}: {long.simulated_ns / 1e9 / long.cpu_s:.1f} simulated seconds per CPU second, "
-            f"{long.calls} calls; supervisor {short.memory_bytes >> 20} MB, then {long.memory_bytes >> 20} MB",
+            f"{long.calls} calls; supervisor {short.memory_bytes >> 20} MB, "
+            f"then {long.memory_bytes >> 20} MB",
             flush=True,
         )
     return True
@@ -181,16 +192,21 @@ def redis(seeds: int, _only: str, store: str) -> bool:
         _, shrunk, shrink_s = reprise("shrink", failed["run"], "--jobs", 1)
         right &= code == 1
         print(
-            f"seed {seed}: exit code {code} after {run_s:.1f} CPU s; {shrunk.get('faults')} faults after {shrink_s:.1f}",
+            (
+                f"seed {seed}: exit code {code} after {run_s:.1f} CPU s; "
+                f"{shrunk.get('faults')} faults after {shrink_s:.1f}"
+            ),
             flush=True,
         )
     return right
 
 
 def forgot_its_term(run: Path) -> bool:
-    """Return whether a run lost an element, and its journals show a forgotten term when that was acknowledged.
+    """Return whether a run lost an element, and its journals show a forgotten term when that was
+    acknowledged.
 
-    Then a term in a log is lower than the one before, or two entries with one index and term differ.
+    Then a term in a log is lower than the one before, or two entries with one index and term
+    differ.
     """
     evidence = json.loads((run / "results.json").read_text())["evidence"]
     lost = {found.get("element") for found in evidence if found["checker"] == "set"}

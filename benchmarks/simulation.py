@@ -1,22 +1,28 @@
 """Seeds per CPU second of the simulation, checks included, and where the time goes.
 
-One seed is one run of the `registry` workload through the same code as `reprise run` and `reprise search`:
+One seed is one run of the `registry` workload through the same code as `reprise run` and
+`reprise search`:
 
-* five nodes, each the real node code with its write-ahead log and SQLite (through our VFS) on a simulated disk;
+* five nodes, each the real node code with its write-ahead log and SQLite (through our VFS) on a
+  simulated disk;
 * election timeout 1-2 s and heartbeats every 200 ms, which suit the latency;
-* every message, those between client and node too, takes 10-50 ms, 2 % are lost, 2 % are delivered twice;
-* one client proposes a registration or a put every 0.3-1 s for 15 virtual seconds, looking for the leader as clients
-  do; then everything is healed, and after a quiet second all rows are read;
-* three partitions of 1.5 s, each of a drawn shape around a drawn node, and one kill with a restart a second later;
-* judged by everything that judges the workload: Raft's invariants after every event of the trace, state hashes,
-  agreement of all replicas, the registry model, durability claims, restart loops, availability, crash facts, statistics.
+* every message, those between client and node too, takes 10-50 ms, 2 % are lost, 2 % are delivered
+  twice;
+* one client proposes a registration or a put every 0.3-1 s for 15 virtual seconds, looking for the
+  leader as clients do; then everything is healed, and after a quiet second all rows are read;
+* three partitions of 1.5 s, each of a drawn shape around a drawn node, and one kill with a restart
+  a second later;
+* judged by everything that judges the workload: Raft's invariants after every event of the trace,
+  state hashes, agreement of all replicas, the registry model, durability claims, restart loops,
+  availability, crash facts, statistics.
 
-The plan of a seed (making it, drawing its faults) and its fingerprint (a hash over history, trace and every delivery)
-are part of the time. CPU time of this one process, `time.process_time`; the figure is the median over batches of seeds.
-Every run must end valid: a benchmark of runs that prove nothing would be worth nothing.
+The plan of a seed (making it, drawing its faults) and its fingerprint (a hash over history, trace
+and every delivery) are part of the time. CPU time of this one process, `time.process_time`; the
+figure is the median over batches of seeds. Every run must end valid: a benchmark of runs that prove
+nothing would be worth nothing.
 
-The split comes from a second pass: a timer of the process's CPU time interrupts it every millisecond, and
-the sample counts for the innermost frame that is ours.
+The split comes from a second pass: a timer of the process's CPU time interrupts it every
+millisecond, and the sample counts for the innermost frame that is ours.
 
     python benchmarks/simulation.py [--json] [--seeds N] [--scenario benchmark|registry]
 """
@@ -158,7 +164,9 @@ def run_benchmark(seed: int) -> Finished:
 
 
 def run_registry(seed: int) -> Finished:
-    """One seed of what `reprise run registry` runs: denser load, crash points, whatever faults the seed draws."""
+    """One seed of what `reprise run registry` runs: denser load, crash points, whatever faults the
+    seed draws.
+    """
     return simulate(Scenario(workload="registry", seed=seed))
 
 
@@ -225,7 +233,9 @@ def split(run: Callable[[int], Finished], seeds: int) -> dict[str, float]:
 
 
 def _package_of(frame: FrameType | None) -> str:
-    """The package of the innermost frame that is ours, two folders deep, three in the reference cluster; a module stands for itself."""
+    """The package of the innermost frame that is ours, two folders deep, three in the reference
+    cluster; a module stands for itself.
+    """
     while frame is not None:
         path = Path(frame.f_code.co_filename)
         if path.is_relative_to(ROOT) and ".venv" not in path.parts:

@@ -1,16 +1,25 @@
-"""Long proofs on real nodes: many runs, many power losses, every crash point, every row of the fault model, every seeded bug.
+"""Long proofs on real nodes: many runs, many power losses, every crash point, every row of the
+fault model, every seeded bug.
 
-    python benchmarks/soak.py runs --runs 50 --seconds 30     faults from every surviving row; all valid, nothing left
-    python benchmarks/soak.py power-losses --count 200        one cluster loses power so often; nothing acknowledged is lost
-    python benchmarks/soak.py points                          A4: power loss at every crash point of the durable writes
-    python benchmarks/soak.py variants                        A1' in its 36 variants, A2' and A3' in every replay mode
-    python benchmarks/soak.py a5                              A5: a crash at every point of a snapshot, leader and follower
-    python benchmarks/soak.py fault-model                     the files of examples/fault-model, each with its right verdict
-    python benchmarks/soak.py bugs                            the bugs of the registry are found
+    python benchmarks/soak.py runs --runs 50 --seconds 30
+        faults from every surviving row; all valid, nothing left
+    python benchmarks/soak.py power-losses --count 200
+        one cluster loses power so often; nothing acknowledged is lost
+    python benchmarks/soak.py points
+        A4: power loss at every crash point of the durable writes
+    python benchmarks/soak.py variants
+        A1' in its 36 variants, A2' and A3' in every replay mode
+    python benchmarks/soak.py a5
+        A5: a crash at every point of a snapshot, leader and follower
+    python benchmarks/soak.py fault-model
+        the files of examples/fault-model, each with its right verdict
+    python benchmarks/soak.py bugs
+        the bugs of the registry are found
 
-All take ``--world`` (docker unless said otherwise; `variants` and `a5` know sim too), ``--first-seed`` and ``--json``. Each part ends with the figures, what is left on
-this machine that was not there before, and exit code 0 only when everything was as it must be. Runs that were not as they
-must be keep their folder below ``--store``; the others are removed.
+All take ``--world`` (docker unless said otherwise; `variants` and `a5` know sim too),
+``--first-seed`` and ``--json``. Each part ends with the figures, what is left on this machine that
+was not there before, and exit code 0 only when everything was as it must be. Runs that were not as
+they must be keep their folder below ``--store``; the others are removed.
 """
 
 from __future__ import annotations
@@ -82,8 +91,10 @@ class Proof:
         self.nemeses.update(scenario.nemesis)
         self.memory_mib.append(resident_mib())
         print(
-            f"{self.runs:>4} {scenario.name:<28} seed {scenario.seed:<5} {scenario.bug or scenario.compat} "
-            f"{','.join(scenario.nemesis)} {valid:<8} {self.memory_mib[-1]} MiB {time.monotonic() - begun_s:.0f} s",
+            f"{self.runs:>4} {scenario.name:<28} seed {scenario.seed:<5} "
+            f"{scenario.bug or scenario.compat} "
+            f"{','.join(scenario.nemesis)} {valid:<8} {self.memory_mib[-1]} MiB "
+            f"{time.monotonic() - begun_s:.0f} s",
             flush=True,
         )
         if valid == case.right:
@@ -130,11 +141,28 @@ def prove(part: str, cases: Iterable[Case], store: Path) -> dict[str, Any]:
 
 _SUMS = frozenset(
     {
-        "acked_sync_writes", "error_exits", "halted_exits", "installs", "kills", "leader_changes", "lost_sync_writes",
-        "membership_changes", "packets_dropped", "power_losses", "replayed_noops", "restarts", "snapshots", "torn_tails_cut",
-        "false_claims", "images_judged", "acked_synced_by_ledger", "ledger_promises", "ledger_images", "ledger_images_not_compared",
+        "acked_sync_writes",
+        "error_exits",
+        "halted_exits",
+        "installs",
+        "kills",
+        "leader_changes",
+        "lost_sync_writes",
+        "membership_changes",
+        "packets_dropped",
+        "power_losses",
+        "replayed_noops",
+        "restarts",
+        "snapshots",
+        "torn_tails_cut",
+        "false_claims",
+        "images_judged",
+        "acked_synced_by_ledger",
+        "ledger_promises",
+        "ledger_images",
+        "ledger_images_not_compared",
     }
-)  # fmt: skip
+)
 
 
 def main() -> int:

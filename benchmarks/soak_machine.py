@@ -1,4 +1,6 @@
-"""What a run could leave on this machine, by name: for proofs that it leaves nothing. Looks only."""
+"""What a run could leave on this machine, by name: for proofs that it leaves nothing.
+Looks only.
+"""
 
 from __future__ import annotations
 
@@ -40,9 +42,25 @@ _LISTS = {
     "nft": ["nft", "list", "tables"],
     "iptables": ["iptables-save", "-t", "mangle"],
     "queue": ["tc", "qdisc", "show"],
-    "container": ["docker", "ps", "--all", "--filter", "label=reprise.run", "--format", "reprise {{.Names}}"],
-    "network": ["docker", "network", "ls", "--filter", "label=reprise.run", "--format", "reprise {{.Name}}"],
-}  # fmt: skip
+    "container": [
+        "docker",
+        "ps",
+        "--all",
+        "--filter",
+        "label=reprise.run",
+        "--format",
+        "reprise {{.Names}}",
+    ],
+    "network": [
+        "docker",
+        "network",
+        "ls",
+        "--filter",
+        "label=reprise.run",
+        "--format",
+        "reprise {{.Name}}",
+    ],
+}
 
 
 def _processes() -> Iterator[str]:

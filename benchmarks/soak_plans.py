@@ -27,10 +27,22 @@ from harness.scenario import At, FaultEntry, Scenario, load_scenario
 FAULT_MODEL = EXAMPLES / "fault-model"
 
 NEMESES = (
-    "clients", "clock", "crash-replay", "disk", "kill", "membership", "packet", "partition", "pause", "power", "realtime",
+    "clients",
+    "clock",
+    "crash-replay",
+    "disk",
+    "kill",
+    "membership",
+    "packet",
+    "partition",
+    "pause",
+    "power",
+    "realtime",
     "snapshot",
-)  # fmt: skip
-"""The random faults; `disk` also fails fsyncs, which its node must not survive and its cluster must."""
+)
+"""The random faults; `disk` also fails fsyncs, which its node must not survive and its cluster
+must.
+"""
 WORKLOADS = ("registry", "register", "append", "set", "bank")
 TOGETHER = 4
 """Nemeses of one run."""
@@ -54,17 +66,23 @@ SLACK_S = 15.0
 STRETCH = 1.5
 """How much slower than in its file, which simulated nodes can follow, A5 goes on real ones."""
 VARIANT_S = 60.0
-"""The end of a variant of A1' at the latest: its faults wait for operations, and a slow machine starts a node in ten seconds."""
+"""The end of a variant of A1' at the latest: its faults wait for operations, and a slow machine
+starts a node in ten seconds.
+"""
 POINT_S = 4.0
 INSTALL_S = 7.0
-"""Time for one fault of a crash point; one of a received snapshot leaves a follower behind first."""
+"""Time for one fault of a crash point; one of a received snapshot leaves a follower
+behind first.
+"""
 
 BUGS = ("B-S1", "B-S1b", "B-S1c", "B-S7", "B-S10", "original")
 HALTS = ("a2-rollback-halts", "a3-collision-less", "a3-collision-equal", "a3-collision-greater")
 
 
 class Case(msgspec.Struct, frozen=True):
-    """A scenario, the verdict it must come to (`true`, `false`, `unknown`), and what must hold besides: raises AssertionError."""
+    """A scenario, the verdict it must come to (`true`, `false`, `unknown`), and what must hold
+    besides: raises AssertionError.
+    """
 
     scenario: Scenario
     right: str
@@ -127,9 +145,11 @@ def power_losses(options: argparse.Namespace) -> Iterator[Case]:
 
 
 def points(options: argparse.Namespace) -> Iterator[Case]:
-    """A4: power losses at every crash point of the durable writes D1 to D9, a few points a run; some replays are struck again.
+    """A4: power losses at every crash point of the durable writes D1 to D9, a few points a run;
+    some replays are struck again.
 
-    The disk is compared with its ledger at each, and the node's state with that of the others once it is back.
+    The disk is compared with its ledger at each, and the node's state with that of the others once
+    it is back.
     """
     families = (
         [point for point in POINTS if not point.startswith("inst.")],
@@ -231,7 +251,9 @@ def a5(options: argparse.Namespace) -> Iterator[Case]:
 
 
 def _on_mounted_disks(scenario: Scenario, given: argparse.Namespace, **changes: object) -> Scenario:
-    """`scenario`, changed, in the world that is `given`; on disks with a ledger where that is a world of real nodes."""
+    """`scenario`, changed, in the world that is `given`; on disks with a ledger where that is a
+    world of real nodes.
+    """
     changed = msgspec.structs.replace(scenario, world=given.world, seed=given.first_seed, **changes)
     if given.world == "sim":
         return changed
@@ -250,7 +272,9 @@ def fault_model(options: argparse.Namespace) -> Iterator[Case]:
 
 
 def bugs(options: argparse.Namespace) -> Iterator[Case]:
-    """The seeded bugs of the registry and the original behaviour: the main job must find each of them."""
+    """The seeded bugs of the registry and the original behaviour: the main job must find each of
+    them.
+    """
     for bug in BUGS:
         original = bug == "original"
         yield Case(

@@ -1,13 +1,16 @@
-"""What of a search pays: how many runs, and how much CPU time, until a seeded bug is found, in three manners.
+"""What of a search pays: how many runs, and how much CPU time, until a seeded bug is found, in
+three manners.
 
-Each bug of the catalogue is looked for as somebody would who knows nothing of it: by the workload that can show it, with none of the
-timings, faults and sizes that its own scenario has. The manners are: seeds of the usual scenario *as chosen*; a *wide* search,
-which draws nodes, timeouts, load and storms of faults; and a *steered* one, which is wide and follows what few runs reached. All have the
+Each bug of the catalogue is looked for as somebody would who knows nothing of it: by the workload
+that can show it, with none of the timings, faults and sizes that its own scenario has. The manners
+are: seeds of the usual scenario *as chosen*; a *wide* search, which draws nodes, timeouts, load and
+storms of faults; and a *steered* one, which is wide and follows what few runs reached. All have the
 same seeds, and a fresh run of a steered search is the run of that number in the wide one.
 
-A ratio compares a mode with the one before it, over the pairs of which at least one found the bug; above one the later paid. One that
-found nothing counts with its whole budget, which makes the difference look smaller than it is. For steering the pairs are told
-apart in which the wide search was done within 16 runs, before anything can be learnt.
+A ratio compares a mode with the one before it, over the pairs of which at least one found the bug;
+above one the later paid. One that found nothing counts with its whole budget, which makes the
+difference look smaller than it is. For steering the pairs are told apart in which the wide search
+was done within 16 runs, before anything can be learnt.
 
     python benchmarks/steering.py [--bugs ID,ID] [--searches N] [--runs N] [--jobs N] [--json]
 """
@@ -70,7 +73,9 @@ def hunt(bug: str, mode: str, number: int, runs: int) -> dict[str, Any]:
 def compared(
     hunts: Sequence[dict[str, Any]], one: str, other: str, more_than: int = 0
 ) -> dict[str, Any]:
-    """How mode `other` did beside mode `one`, over the searches in which `one` needed more than so many runs."""
+    """How mode `other` did beside mode `one`, over the searches in which `one` needed more than so
+    many runs.
+    """
     by = {(hunt["bug"], hunt["search"], hunt["manner"]): hunt for hunt in hunts}
     pairs = [
         (hunt, by[bug, number, other]) for (bug, number, mode), hunt in by.items() if mode == one

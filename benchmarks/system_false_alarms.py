@@ -1,11 +1,13 @@
 """False alarms on other people's databases: runs with safe settings, which are their defaults here.
 
-With these settings each system promises to keep what it acknowledged, so an invalid run is a mistake of a
-checker or of a fault, or a bug of that system: look at it. Runs that failed are kept in the store; docs/shipped-systems.md
-explains the known ones. With --seeds every shipped system has so many short runs of its default faults. Without it three
-systems have runs of half a minute with all faults.
+With these settings each system promises to keep what it acknowledged, so an invalid run is a
+mistake of a checker or of a fault, or a bug of that system: look at it. Runs that failed are kept
+in the store; docs/shipped-systems.md explains the known ones. With --seeds every shipped system has
+so many short runs of its default faults. Without it three systems have runs of half a minute with
+all faults.
 
-    python benchmarks/system_false_alarms.py [--seeds N | --minutes N] [--only etcd,redis] [--first SEED] [--store DIR]
+    python benchmarks/system_false_alarms.py [--seeds N | --minutes N] [--only etcd,redis]
+        [--first SEED] [--store DIR]
 """
 
 from __future__ import annotations
@@ -44,7 +46,9 @@ CRASHES = ("kills", "power_losses")
 
 
 def measure(system: str, seeds: range, settings: dict[str, Any], store: Path) -> Counter[str]:
-    """Run `system` once for each seed; print what is not valid, and count the verdicts and crashes."""
+    """Run `system` once for each seed; print what is not valid, and count the verdicts
+    and crashes.
+    """
     verdicts: Counter[str] = Counter()
     for seed in seeds:
         workload = WORKLOADS[system][seed % len(WORKLOADS[system])]
@@ -97,8 +101,10 @@ def main() -> None:
         passed &= verdicts["True"] == runs
         print(
             f"{system}: {runs} runs with {faults} faults, {verdicts['False']} invalid, "
-            f"{verdicts['unknown']} unknown, {verdicts['failed']} failed, {verdicts['True']} valid; "
-            f"{verdicts['kills']} kills, {verdicts['power_losses']} power losses ({time.monotonic() - began_s:.0f} s)",
+            f"{verdicts['unknown']} unknown, {verdicts['failed']} failed, "
+            f"{verdicts['True']} valid; "
+            f"{verdicts['kills']} kills, "
+            f"{verdicts['power_losses']} power losses ({time.monotonic() - began_s:.0f} s)",
             flush=True,
         )
     sys.exit(0 if passed else 1)

@@ -1,7 +1,9 @@
-"""Every shipped system past its first snapshot and past 100,000 elements: does its client read them all?
+"""Every shipped system past its first snapshot and past 100,000 elements: does its client read them
+all?
 
-Each system is loaded in bulk until every node has a snapshot or checkpoint, and gets some more elements from its client.
-All nodes are killed and started, and the client reads everything at each node. Ends with exit code 1 if something is missing.
+Each system is loaded in bulk until every node has a snapshot or checkpoint, and gets some more
+elements from its client. All nodes are killed and started, and the client reads everything at each
+node. Ends with exit code 1 if something is missing.
 
     python benchmarks/system_snapshots.py [--only etcd,redis] [--store DIR]
 """
@@ -103,11 +105,16 @@ async def _ask_redis(node: Node, command: str) -> None:
 
 
 async def _checkpoint_postgresql(node: Node) -> None:
-    """Return when recovery would begin after the load; a replica must have replayed the primary's checkpoint."""
+    """Return when recovery would begin after the load; a replica must have replayed the primary's
+    checkpoint.
+    """
     client = postgresql.Client(node, database=postgresql.DATABASE)
     await client.connect()
     await client._ask("execute", "checkpoint")
-    current = "select next_xid = '0:' || pg_snapshot_xmax(pg_current_snapshot()) from pg_control_checkpoint()"
+    current = (
+        "select next_xid = '0:' || pg_snapshot_xmax(pg_current_snapshot()) from "
+        "pg_control_checkpoint()"
+    )
     done = await client._ask("fetchval", current)
     await client.aclose()
     if not done:
@@ -170,9 +177,16 @@ _REDIS = Recipe(
 _INNODB = Recipe(_mysql, snapshot=_checkpoint_innodb)
 _POSTGRESQL = Recipe(_postgresql, snapshot=_checkpoint_postgresql)
 RECIPES = {
-    "etcd": Recipe(_etcd, "etcd/member/snap/*.snap", environment={"ETCD_SNAPSHOT_COUNT": "400"}, batch=128),
+    "etcd": Recipe(
+        _etcd, "etcd/member/snap/*.snap", environment={"ETCD_SNAPSHOT_COUNT": "400"}, batch=128
+    ),
     "kvrocks": Recipe(_redis, "db/*.sst", lambda node: _ask_redis(node, "COMPACT")),
-    "maelstrom": Recipe(_maelstrom, options={"command": f"python3 {ROOT}/examples/maelstrom/broadcast.py"}, batch=105_000, in_memory=True),
+    "maelstrom": Recipe(
+        _maelstrom,
+        options={"command": f"python3 {ROOT}/examples/maelstrom/broadcast.py"},
+        batch=105_000,
+        in_memory=True,
+    ),
     "mariadb": _INNODB,
     "mariadb-galera": _INNODB,
     # More than fit into one reply.
@@ -184,13 +198,23 @@ RECIPES = {
     "postgresql-replica": _POSTGRESQL,
     "pysyncobj": Recipe(_pysyncobj, "dump", options={"snapshot_entries": 50}),
     # A queue takes snapshots of what has left it.
-    "rabbitmq": Recipe(_rabbitmq, "*/quorum/*/*/snapshots/*/snapshot.dat", batch=200, elements=115_000, taken=10_000),
+    "rabbitmq": Recipe(
+        _rabbitmq,
+        "*/quorum/*/*/snapshots/*/snapshot.dat",
+        batch=200,
+        elements=115_000,
+        taken=10_000,
+    ),
     "redis": _REDIS,
     "redis-sentinel": _REDIS,
     "tarantool": Recipe(_tarantool, "*[1-9]*.snap", _snapshot_tarantool),
     "valkey": _REDIS,
-    "zookeeper": Recipe(_zookeeper, "version-2/snapshot.?????????", environment={"JAVA_TOOL_OPTIONS": "-Dzookeeper.snapCount=50"}),
-}  # fmt: skip
+    "zookeeper": Recipe(
+        _zookeeper,
+        "version-2/snapshot.?????????",
+        environment={"JAVA_TOOL_OPTIONS": "-Dzookeeper.snapCount=50"},
+    ),
+}
 
 
 async def _again(attempt: Callable[[], Awaitable[Any]], after: type[Exception] = Exception) -> Any:
@@ -258,7 +282,9 @@ async def _restart(world: SystemWorld, nodes: Sequence[str]) -> None:
 
 
 async def _exercise(world: SystemWorld, system: System, recipe: Recipe) -> tuple[int, float]:
-    """Return how many elements the worst read lacks or has in excess, and the seconds of the slowest."""
+    """Return how many elements the worst read lacks or has in excess, and the seconds of the
+    slowest.
+    """
     thread = CallThread()
     client = await _again(lambda: call(thread, system.client, world.places()[0]))
     for batch in _batches(recipe):
@@ -325,11 +351,17 @@ def main() -> None:
         folder.chmod(0o755)  # some programs run as other users
         try:
             wrong, read_s = measure(name, folder)
-            text = f"{RECIPES[name].elements + LATER:,} elements, {wrong:,} wrong, read in {read_s:.1f} s"
+            text = (
+                f"{RECIPES[name].elements + LATER:,} elements, {wrong:,} wrong, "
+                f"read in {read_s:.1f} s"
+            )
         except Exception as error:  # noqa: BLE001 - the other systems still run
             wrong, text = 1, f"{type(error).__name__}: {error}"
         print(
-            f"{name}: {text} ({time.monotonic() - began_s:.0f} s){f', see {folder}' if wrong else ''}",
+            (
+                f"{name}: {text} ({time.monotonic() - began_s:.0f} "
+                f"s){f', see {folder}' if wrong else ''}"
+            ),
             flush=True,
         )
         failed |= bool(wrong)

@@ -1,7 +1,8 @@
 """The tables of docs/shipped-systems.md, run as they stand: does each system do what its rows say?
 
-Every system runs with its default settings while its nodes are killed, and must be valid. Every command of the second
-table must find a violation, and its control none. Ends with exit code 1 if a verdict differs from the table.
+Every system runs with its default settings while its nodes are killed, and must be valid. Every
+command of the second table must find a violation, and its control none. Ends with exit code 1 if a
+verdict differs from the table.
 
     python benchmarks/systems.py [--only TEXT] [--times N] [--json]
 """

@@ -1,9 +1,11 @@
-"""Puts per second of a three-node cluster on this machine, every one fsynced on a majority, beside others.
+"""Puts per second of a three-node cluster on this machine, every one fsynced on a majority, beside
+others.
 
-Load: one client process, one line to the leader, 100-byte values, 1 and 32 requests in flight. All systems are up
-at the same time and take turns, so that they meet the same machine; the figure is the median of the rounds.
-Trace, crash points and the undo log are off. etcd and PySyncObj are measured where they are installed.
-`mvcc` is the reference cluster with versions (docs/reference-cluster.md).
+Load: one client process, one line to the leader, 100-byte values, 1 and 32 requests in flight. All
+systems are up at the same time and take turns, so that they meet the same machine; the figure is
+the median of the rounds. Trace, crash points and the undo log are off. etcd and PySyncObj are
+measured where they are installed. `mvcc` is the reference cluster with versions
+(docs/reference-cluster.md).
 
     python benchmarks/throughput.py [--json] [--rounds N] [--seconds S]
 """

@@ -1,13 +1,16 @@
-"""Seconds to judge transactions whose truth is known: loading, judging, and what an injected anomaly costs.
+"""Seconds to judge transactions whose truth is known: loading, judging, and what an injected
+anomaly costs.
 
-A store that applies whole transactions at one moment between their call and return makes histories that are strictly serializable;
-the smallest example of an anomaly (`tests/support/transaction_anomalies.py`), on keys of its own, is put into their middle, and
-must be found under its name, with its shortest cycle. Transactions have one to four micro-operations, half of them reads, on
-ten keys at a time; a key is given up after 32 writes. 20 processes are always busy. Registers are claimed to be
-sequential, key by key; `--order search` claims nothing, and looks for an order of versions instead. The peak is that of the
-whole process, history included.
+A store that applies whole transactions at one moment between their call and return makes histories
+that are strictly serializable; the smallest example of an anomaly
+(`tests/support/transaction_anomalies.py`), on keys of its own, is put into their middle, and must
+be found under its name, with its shortest cycle. Transactions have one to four micro-operations,
+half of them reads, on ten keys at a time; a key is given up after 32 writes. 20 processes are
+always busy. Registers are claimed to be sequential, key by key; `--order search` claims nothing,
+and looks for an order of versions instead. The peak is that of the whole process, history included.
 
-    python benchmarks/transactions.py [--json] [--transactions N] [--kind list-append|rw-register] [--order claimed|search]
+    python benchmarks/transactions.py [--json] [--transactions N] [--kind list-append|rw-register]
+        [--order claimed|search]
 """
 
 from __future__ import annotations
@@ -104,7 +107,9 @@ def strict_serializable(kind: str, count: int, seed: int = 1) -> list[Operation]
 
 
 def injected(history: list[Operation], kind: str, name: str) -> list[Operation]:
-    """Put the smallest example of an anomaly into the middle of `history`, on processes and keys of its own."""
+    """Put the smallest example of an anomaly into the middle of `history`, on processes and keys of
+    its own.
+    """
     ended, _ = (LISTS if kind == "list-append" else REGISTERS)[name]
     example = [
         Operation(
@@ -120,7 +125,9 @@ def injected(history: list[Operation], kind: str, name: str) -> list[Operation]:
 
 
 def expected(kind: str, name: str) -> dict[str, int]:
-    """Name of each anomaly of an example -> transactions in its shortest cycle, 0 where it is none."""
+    """Name of each anomaly of an example -> transactions in its shortest cycle, 0 where it
+    is none.
+    """
     reported: dict[str, int] = (LISTS if kind == "list-append" else REGISTERS)[name][1]
     return reported
 

@@ -1,10 +1,14 @@
-"""Isolation against brute force: on small random histories every order is tried, for every model, and the checker must agree.
+"""Isolation against brute force: on small random histories every order is tried, for every model,
+and the checker must agree.
 
-Histories have two to five transactions with one to three micro-operations on up to three keys, made by a store whose isolation is
-drawn, some ended indeterminate or failed, some reads spoiled. The truth follows from the models' axioms over orders and
-visibility (`tests/support/transaction_oracle.py`); it knows nothing of graphs. Anything else than agreement ends the script.
+Histories have two to five transactions with one to three micro-operations on up to three keys, made
+by a store whose isolation is drawn, some ended indeterminate or failed, some reads spoiled. The
+truth follows from the models' axioms over orders and visibility
+(`tests/support/transaction_oracle.py`); it knows nothing of graphs. Anything else than agreement
+ends the script.
 
-    python benchmarks/transactions_agreement.py [--count N] [--seed N] [--kinds LIST] [--jobs N] [--json]
+    python benchmarks/transactions_agreement.py [--count N] [--seed N] [--kinds LIST] [--jobs N]
+        [--json]
 """
 
 from __future__ import annotations
@@ -31,7 +35,9 @@ KINDS = {"list-append": "append", "rw-register": "w"}
 
 
 def batch(kind: str, seed: int, size: int) -> dict[str, int]:
-    """Judge some histories; returns how many each model holds in. Raises where judge and brute force differ."""
+    """Judge some histories; returns how many each model holds in. Raises where judge and brute
+    force differ.
+    """
     rng = random.Random(f"{kind} {seed}")  # noqa: S311 - histories, no secrets
     # Short histories are judged without a witness: here every other batch with one.
     judge.WITNESS_FROM = 0 if seed % 2 else 1 << 62
@@ -78,7 +84,8 @@ def main() -> None:
         return
     for line in lines:
         print(
-            f"{line['kind']}: {line['histories']} histories in {line['s']} s, all as by brute force; held:"
+            f"{line['kind']}: {line['histories']} histories in {line['s']} s, "
+            "all as by brute force; held:"
         )
         for model, number in line["holds"].items():
             print(f"{number:>9,}  {model}")

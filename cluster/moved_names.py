@@ -1,4 +1,6 @@
-"""Tables of `cluster.old_names`: packages, modules and public names that moved. Add a row when one moves."""
+"""Tables of `cluster.old_names`: packages, modules and public names that moved. Add a row when one
+moves.
+"""
 
 from typing import Final
 
@@ -47,7 +49,9 @@ ARGUMENTS: Final = {
     "workloads.set": {"line": "connection"},
     "workloads.transactions": {"line": "connection"},
 }
-"""Module -> old and new names of arguments, in every function and method of it that has the new one."""
+"""Module -> old and new names of arguments, in every function and method of it that has the new
+one.
+"""
 
 MODULES: Final = {
     "cluster.ask": "cluster.reference.query_cli",
@@ -353,9 +357,13 @@ NAMES: Final = {
     "harness.campaign.mending:mend": "clean_up_killed_runs",
     "harness.campaign.needs:WorldCannot": "UnsupportedByWorld",
     "harness.campaign.needs:check_needs": "check_requirements",
-    "harness.campaign.night_folder:remembering": "commands.campaign.nightly.search_progress:search_progress",
+    "harness.campaign.night_folder:remembering": (
+        "commands.campaign.nightly.search_progress:search_progress"
+    ),
     "harness.campaign.night_plan:Surroundings": "PlanContext",
-    "harness.campaign.nightly.folder:search_progress": "commands.campaign.nightly.search_progress:search_progress",
+    "harness.campaign.nightly.folder:search_progress": (
+        "commands.campaign.nightly.search_progress:search_progress"
+    ),
     "harness.campaign.outcome:conclude": "judge_run",
     "harness.campaign.outcome:keep": "store_run",
     "harness.campaign.places:prepare": "commands.campaign.run.jobs:prepare",
@@ -365,7 +373,9 @@ NAMES: Final = {
     "harness.campaign.runs:MANY_SEEDS": "commands.campaign.subjects.reference:MANY_SEEDS",
     "harness.campaign.runs:run_real": "run_seed",
     "harness.campaign.score:look_for": "search_bug",
-    "harness.campaign.search.coverage_files:write_coverage": "commands.campaign.run.jobs:write_coverage",
+    "harness.campaign.search.coverage_files:write_coverage": (
+        "commands.campaign.run.jobs:write_coverage"
+    ),
     "harness.campaign.search:Brief": "commands.campaign.search.parallel_runs:RunBrief",
     "harness.campaign.search:Manner": "SearchMode",
     "harness.campaign.search:Memory": "SearchState",
@@ -381,10 +391,16 @@ NAMES: Final = {
     "harness.campaign.shrink_sibling:closest_sibling": "find_closest_passing_run",
     "harness.campaign.shrink_trials:is_the_bugs": "needs_bug",
     "harness.campaign.systems.catalogue:SHIPPED": "cluster.systems.catalogue:SHIPPED",
-    "harness.campaign.systems.execution:CLIENTS_MIN": "commands.campaign.subjects.system:CLIENTS_MIN",
+    "harness.campaign.systems.execution:CLIENTS_MIN": (
+        "commands.campaign.subjects.system:CLIENTS_MIN"
+    ),
     "harness.campaign.systems.execution:RATE_HZ": "commands.campaign.subjects.system:RATE_HZ",
-    "harness.campaign.systems.execution:TIME_LIMIT_S": "commands.campaign.subjects.system:TIME_LIMIT_S",
-    "harness.campaign.systems.execution:scenario_from_file": "commands.campaign.subjects.catalogue:scenario_from_file",
+    "harness.campaign.systems.execution:TIME_LIMIT_S": (
+        "commands.campaign.subjects.system:TIME_LIMIT_S"
+    ),
+    "harness.campaign.systems.execution:scenario_from_file": (
+        "commands.campaign.subjects.catalogue:scenario_from_file"
+    ),
     "harness.campaign.systems.plan:check_faults": "commands.campaign.systems.faults:check_faults",
     "harness.campaign.widths:widened": "draw_configuration",
     "harness.campaign.workers:begin_worker": "initialise_worker",
@@ -415,7 +431,9 @@ NAMES: Final = {
     "harness.checkers.linearizable.by_sweep:sweep_key": "linearize_just_in_time",
     "harness.checkers.linearizable.calls:Monitored": "MonitorResult",
     "harness.checkers.linearizable.compiled:keep_only_current": "delete_stale_cache",
-    "harness.checkers.linearizable.compiled:tell_of_compiling": "harness.check.first_release:tell_of_compiling",
+    "harness.checkers.linearizable.compiled:tell_of_compiling": (
+        "harness.check.first_release:tell_of_compiling"
+    ),
     "harness.checkers.linearizable.containers:found_empty": "can_be_empty",
     "harness.checkers.linearizable.containers:paired": "pair_operations",
     "harness.checkers.linearizable.places:Open": "OpenSteps",

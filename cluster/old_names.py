@@ -54,7 +54,9 @@ def with_new_names(module: str, keywords: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _accept_old_arguments(owner: ModuleType | type, module: str) -> None:
-    """Let the public functions and methods that `module` defines take the old names of arguments."""
+    """Let the public functions and methods that `module` defines take the old names
+    of arguments.
+    """
 
     def wrapped(function: FunctionType) -> Callable[..., Any]:
         @functools.wraps(function)

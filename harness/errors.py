@@ -41,7 +41,9 @@ class RunStuck(HarnessError):
 
 
 def allowed_names(name: object, allowed: Iterable[str]) -> str:
-    """Return the end of a message about the unknown `name`: the closest match, and all `allowed`."""
+    """Return the end of a message about the unknown `name`: the closest match, and
+    all `allowed`.
+    """
     names = sorted(allowed)
     by_letters = {one.lower(): one for one in names}
     near = difflib.get_close_matches(str(name).lower(), by_letters, n=1)

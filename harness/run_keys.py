@@ -3,8 +3,8 @@
 They are computed, not stored: worlds give the key-encryption key to their nodes, clients wrap data
 keys with it, and checkers decrypt entries, but no run folder contains a key.
 
-A client of a run with data keys sends `hidden` values. The history names the values themselves, so a
-hidden one that is found in a run folder was stored by a node in cleartext.
+A client of a run with data keys sends `hidden` values. The history names the values themselves, so
+a hidden one that is found in a run folder was stored by a node in cleartext.
 """
 
 from hashlib import blake2b

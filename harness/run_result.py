@@ -62,8 +62,8 @@ class CheckerResult(_Judged):
 
 
 class RunResult(_Judged):
-    """The content of a run's ``results.json``. `evidence` has the findings of all checkers, the first
-    of each kind before the others.
+    """The content of a run's ``results.json``. `evidence` has the findings of all checkers, the
+    first of each kind before the others.
     """
 
     format: int = 1
@@ -108,7 +108,9 @@ class RunResult(_Judged):
 
     @classmethod
     def of(cls, fields: Mapping[str, Any]) -> Self:
-        """Return `fields` as a record of this class, with records for its checkers and its search."""
+        """Return `fields` as a record of this class, with records for its checkers and
+        its search.
+        """
         if isinstance(fields, cls):
             return fields
         record = super().of(fields)
@@ -138,7 +140,9 @@ class Summary(RunResult):
     seeds_with: dict[str, int] = {}
     """Fact -> number of runs in which it was above zero."""
     happened: dict[str, int] = {}
-    """What the runs of a system went through, with its number; `never` has a sentence for what they did not."""
+    """What the runs of a system went through, with its number; `never` has a sentence for what they
+    did not.
+    """
     never: list[str] = []
     cut_off: int = 0
     """Real-time runs that were not over when the budget was, and do not count."""

@@ -27,7 +27,9 @@ from harness.toml_writer import dumps
 from harness.triggers import EVENTS, Trigger, chain_of, conditions_of
 
 REFERENCE = "reprise"
-"""The value of `system` for the reference cluster. Any other is a name or a file (docs/systems.md)."""
+"""The value of `system` for the reference cluster. Any other is a name or a
+file (docs/systems.md).
+"""
 
 NODES_MAX = 99
 GROUPS_MAX = 16
@@ -129,8 +131,8 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     exact ones; a scenario has one kind only. `bug` is the id of a seeded bug, `compat` the name of
     a behaviour to imitate; both may be empty. `options` belong to the workload. `stimuli` are facts
     with their smallest value, in addition to those that the workload needs. `name` is the test name
-    in the store; empty means the workload's name. `keep_disks` keeps the disks of real nodes also if
-    the run passes.
+    in the store; empty means the workload's name. `keep_disks` keeps the disks of real nodes also
+    if the run passes.
     """
 
     workload: str
@@ -279,7 +281,8 @@ def _check_trigger(where: str, trigger: Trigger) -> None:
                 _check_name(f"{where}.{name}", value, kind.fields[name])
         if kind.needed and kind.needed not in given:
             raise ScenarioError(
-                f"{where}.{kind.needed}: this key is missing and needed with the event {condition.event!r}"
+                f"{where}.{kind.needed}: this key is missing and needed with the event "
+                f"{condition.event!r}"
             )
         where += ".after"
 
@@ -323,7 +326,10 @@ def _one_line(message: str, raw: Mapping[str, Any]) -> str:
     if path.endswith(".kind"):
         return f"{where}: {present!r} is unknown; {allowed_names(present, map(str, _KINDS))}"
     if path.endswith((".when.type", ".after.type")):
-        return f"{where}: {present!r} is unknown; {allowed_names(present, ('fail', 'info', 'invoke', 'ok'))}"
+        return (
+            f"{where}: {present!r} is unknown; "
+            f"{allowed_names(present, ('fail', 'info', 'invoke', 'ok'))}"
+        )
     if match := _EXPECTED.match(problem):
         wanted = match[1].replace("`", "").removesuffix(" | null")
         return f"{where}: {present!r} is not allowed; allowed: {_in_words(wanted)}"

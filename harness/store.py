@@ -100,7 +100,9 @@ class RunFolder:
         self._on_begin()
 
     def settle_disks(self, *, keep: bool) -> None:
-        """Remove the disks of the nodes, or `keep` them with holes for the space that they only reserved."""
+        """Remove the disks of the nodes, or `keep` them with holes for the space that they only
+        reserved.
+        """
         for disk in (path for name in _DISKS for path in self.path.glob(f"nodes/*/{name}")):
             (dig_holes if keep else _remove_tree)(disk)
 
@@ -163,7 +165,8 @@ class RunFolder:
             about = msgspec.convert(found, _Results)
         except FileNotFoundError:
             raise NotARunFolder(
-                f"{self.path}: the run has no results.json: it did not end (reprise check can still check its history)"
+                f"{self.path}: the run has no results.json: "
+                "it did not end (reprise check can still check its history)"
             ) from None
         except msgspec.MsgspecError as error:
             raise NotARunFolder(f"{self.results} is damaged: {error}") from None
@@ -207,8 +210,9 @@ class Store:
     def new_run(
         self, test_name: str, start_time: str, on_begin: Callable[[], None] = lambda: None
     ) -> Iterator[RunFolder]:
-        """Like `create`, for a run that may never begin: it becomes ``latest`` at `RunFolder.begin`,
-        and an exception before that removes its folder. After a later one it stays, but not as ``latest``.
+        """Like `create`, for a run that may never begin: it becomes ``latest`` at
+        `RunFolder.begin`, and an exception before that removes its folder. After a later one it
+        stays, but not as ``latest``.
         """
         is_first = not self.root.exists()
         path = self._new_folder(test_name, start_time)
@@ -262,7 +266,8 @@ class Store:
         for what, name in (("test name", test_name), ("start time", start_time)):
             if not _NAME.match(name) or name == _LATEST:
                 raise UserMistake(
-                    f"the {what} {name!r} cannot name a folder of the store; allowed are letters, digits "
+                    f"the {what} {name!r} cannot name a folder of the store; allowed are letters, "
+                    "digits "
                     f"and . _ + - (not as the first character), but not {_LATEST!r}"
                 )
         try:

@@ -23,7 +23,9 @@ MEMORY_MAX: Final = 1 << 26
 
 UNPACKED_FREE_BYTES: Final = 1 << 28
 GROWTH_MAX: Final = 200
-"""Beyond the free bytes, a file may unpack to so many times its size. Histories grow 10 to 50 times."""
+"""Beyond the free bytes, a file may unpack to so many times its size. Histories grow 10 to 50
+times.
+"""
 
 LAYERS_MAX: Final = 3
 """How often a file may have been compressed."""

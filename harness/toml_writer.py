@@ -1,7 +1,7 @@
 """Write TOML with `tomli_w`, and put each array of plain values on one line.
 
-`tomllib.loads(dumps(document)) == document` for every dict of strings, integers, floats but NaN, booleans, lists and
-dicts with string keys.
+`tomllib.loads(dumps(document)) == document` for every dict of strings, integers, floats but NaN,
+booleans, lists and dicts with string keys.
 """
 
 import re
@@ -10,7 +10,8 @@ from typing import Any
 
 import tomli_w
 
-# Strings hold no line breaks (they are escaped), so one after "[" or "," always separates elements of an array.
+# Strings hold no line breaks (they are escaped), so one after "[" or "," always separates elements
+# of an array.
 _AFTER_OPENING = re.compile(r"(?<=\[)\n *+(?!\{ )")
 _AFTER_ELEMENT = re.compile(r"(?<=,)\n *+(?!\{ |\])")
 _BEFORE_CLOSING = re.compile(r"(?<! \}),\n *+(?=\])")

@@ -1,12 +1,18 @@
 """Triggers: moments defined by events, such as "the 2nd `snap.renamed` on a follower after the
 leader changed".
 
-    when = { kind = "event", event = "point", point = "snap.renamed", nth = 2, on = "follower", after = { event = "leader-changed" } }
+    [faults.when]
+    kind = "event"
+    event = "point"
+    point = "snap.renamed"
+    nth = 2
+    on = "follower"
+    after = { event = "leader-changed" }
 
 A `Trigger` names a kind of event, conditions on its fields and a count; it may start counting only
-after another trigger has fired. A `TriggerMatcher` sees all events in order and returns the triggers that
-fire. The result depends on the events only, so it is the same in every world. Add a kind of event
-to `EVENTS`.
+after another trigger has fired. A `TriggerMatcher` sees all events in order and returns the
+triggers that fire. The result depends on the events only, so it is the same in every world. Add a
+kind of event to `EVENTS`.
 """
 
 from __future__ import annotations
@@ -35,8 +41,18 @@ from harness.history.operation import Kind, Operation
 
 ROLES: Final = ("leader", "follower", "candidate", "pre_candidate")
 DECISIONS: Final = (
-    "noop_entry", "configuration", "kv", "lease", "rejected", "insert", "advance", "noop", "noop_older", "keys", "halt"
-)  # fmt: skip
+    "noop_entry",
+    "configuration",
+    "kv",
+    "lease",
+    "rejected",
+    "insert",
+    "advance",
+    "noop",
+    "noop_older",
+    "keys",
+    "halt",
+)
 
 
 class Trigger(

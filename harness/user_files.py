@@ -1,5 +1,5 @@
-"""Python files of users: systems, workloads and faults. An exception in one is its author's to mend, so
-messages name the line.
+"""Python files of users: systems, workloads and faults. An exception in one is its author's to
+mend, so messages name the line.
 """
 
 import sys

@@ -144,7 +144,9 @@ def _in_order(checkers: Mapping[str, Any]) -> list[dict[str, Any]]:
 
 
 def _merged_findings(evidence: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Merge findings that agree in checker, invariant, node, group and index; ``times`` counts them."""
+    """Merge findings that agree in checker, invariant, node, group and index; ``times`` counts
+    them.
+    """
     found: dict[tuple[Any, ...], dict[str, Any]] = {}
     for finding in evidence:
         if "index" not in finding:

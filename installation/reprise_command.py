@@ -1,7 +1,8 @@
 """The installed command ``reprise``, and the search path of its packages.
 
-An installation keeps the six packages below ``reprise/packages``, so that other distributions may hold packages of
-the same names (PyPI has a `cluster`). ``reprise.pth`` puts that folder at the end of the path.
+An installation keeps the six packages below ``reprise/packages``, so that other distributions may
+hold packages of the same names (PyPI has a `cluster`). ``reprise.pth`` puts that folder at the end
+of the path.
 """
 
 from __future__ import annotations
@@ -17,13 +18,16 @@ FOLDER = Path(__file__).with_name("reprise") / "packages"
 
 
 def import_packages() -> None:
-    """Import the six packages from their own folder. Raises ImportError where others of these names are in use."""
+    """Import the six packages from their own folder. Raises ImportError where others of these names
+    are in use.
+    """
     for name in PACKAGES:
         other = sys.modules.get(name)
         place = Path((getattr(other, "__path__", None) or [FOLDER / name])[0])
         if place != FOLDER / name:
             raise ImportError(
-                f"reprise needs its own package {name!r}, but this process has imported {place}; use separate processes"
+                f"reprise needs its own package {name!r}, but this process has imported {place}; "
+                "use separate processes"
             )
     sys.path.insert(0, str(FOLDER))
     try:

@@ -1,7 +1,7 @@
 """Aim each random fault at one of the Raft groups of the nodes.
 
-The argument ``group`` of an operation says whose leader, members and crash points are meant; without
-it that is group 0.
+The argument ``group`` of an operation says whose leader, members and crash points are meant;
+without it that is group 0.
 """
 
 import msgspec

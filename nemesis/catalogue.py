@@ -106,7 +106,7 @@ def needs_of_fault(fault: FaultEntry) -> frozenset[str]:
 
 
 def check_fault(fault: FaultEntry, nodes: Sequence[str], groups: int = 1) -> None:
-    """Raise UserMistake if `fault` has wrong targets or arguments for a cluster of `nodes` with so many
-    Raft `groups`.
+    """Raise UserMistake if `fault` has wrong targets or arguments for a cluster of `nodes` with so
+    many Raft `groups`.
     """
     check_arguments(_KINDS[fault.f], fault, nodes, groups)

@@ -54,7 +54,8 @@ async def _behind(world: World, seen: Ends) -> list[str]:
 
 
 async def _behind_in(world: World, group: int, seen: Ends) -> list[str]:
-    """Return the running members that lack a part of the log of `group`, and note its end in `seen`.
+    """Return the running members that lack a part of the log of `group`, and note its end in
+    `seen`.
 
     Without a leader these are all; without a quorum the list is empty.
     """

@@ -5,8 +5,8 @@ exist, or with a misspelt argument, would fail in the middle of the run or never
 without faults looks like one that survived them.
 
 A fault is written in one of two ways: with `targets` (names of nodes and words), or copied from a
-random schedule, with the drawn `target` and `order` among its arguments. Any fault on nodes may also
-have the argument ``group`` (`nemesis.targets`).
+random schedule, with the drawn `target` and `order` among its arguments. Any fault on nodes may
+also have the argument ``group`` (`nemesis.targets`).
 """
 
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -73,9 +73,9 @@ DrawnDuration = drawn(Duration)
 class FaultKind(msgspec.Struct, frozen=True):
     """One operation of a nemesis.
 
-    `needs` are the abilities that its world must have. `untargeted` and `targeted` are its arguments
-    without and with targets; None forbids that form. `check` gets arguments of the right types and
-    the nodes, and raises UserMistake for what types cannot express.
+    `needs` are the abilities that its world must have. `untargeted` and `targeted` are its
+    arguments without and with targets; None forbids that form. `check` gets arguments of the right
+    types and the nodes, and raises UserMistake for what types cannot express.
     """
 
     needs: Collection[str]

@@ -45,8 +45,8 @@ class Package(msgspec.Struct, frozen=True, kw_only=True):
     """A nemesis and its schedule.
 
     `opening` is one fault, for runs that must have it. `final_generator` undoes the faults before
-    the final reads; `needs` are the abilities that the world must have. With `outlasts` the load goes
-    on until the last fault is over, and `closing` follows the time limit.
+    the final reads; `needs` are the abilities that the world must have. With `outlasts` the load
+    goes on until the last fault is over, and `closing` follows the time limit.
     """
 
     name: str

@@ -109,7 +109,9 @@ class ProcessNemesis(ListedNemesis):
 
 
 async def start_all(world: World, nodes: Sequence[str], **changes: Any) -> None:
-    """Start `nodes`; together in the world of another system, whose nodes may wait for each other."""
+    """Start `nodes`; together in the world of another system, whose nodes may wait for
+    each other.
+    """
     if together := getattr(world, "start_together", None):
         await together(nodes, **changes)
         return

@@ -1,8 +1,8 @@
 """Waits of the nemesis, for systems.
 
-``await-service``, before the first fault, ends when a request of a client succeeded: a fault that comes
-earlier tests nothing. ``catch-up``, between healing all faults and the final reads, ends when every
-node passes its ready check. Both wait no longer than that may take.
+``await-service``, before the first fault, ends when a request of a client succeeded: a fault that
+comes earlier tests nothing. ``catch-up``, between healing all faults and the final reads, ends when
+every node passes its ready check. Both wait no longer than that may take.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -36,10 +36,14 @@ class ReadyChecks(Protocol):
         """Return the nodes (of `names`, else of all) that do not serve, with the reason."""
 
     def grace_ns(self, limit_ns: int) -> int:
-        """Return how much longer a node may take because of an overloaded machine or a long partition."""
+        """Return how much longer a node may take because of an overloaded machine or a long
+        partition.
+        """
 
     def is_given_up(self, node: str) -> bool:
-        """Return whether waiting for a node is in vain: it ends at every start, is damaged, or was too late."""
+        """Return whether waiting for a node is in vain: it ends at every start, is damaged, or was
+        too late.
+        """
 
 
 def _limits(world: World) -> RecoveryLimits:
@@ -48,7 +52,9 @@ def _limits(world: World) -> RecoveryLimits:
 
 
 async def until(world: World, holds: Callable[[], bool]) -> bool:
-    """Wait until `holds` returns true, at most as long as a recovery may take; return its answer."""
+    """Wait until `holds` returns true, at most as long as a recovery may take; return
+    its answer.
+    """
     end_ns = world.now_ns() + _limits(world).serve_ns
     while not (held := holds()) and world.now_ns() < end_ns:
         await world.sleep(_POLL_NS)
@@ -79,8 +85,9 @@ class ReadyNemesis:
     fs = frozenset({AWAIT_SERVICE, CATCH_UP})
 
     def __init__(self, caught_up: Callable[[bool], None] = lambda _: None) -> None:
-        """`caught_up` is called at the end of ``catch-up``, when only the final operations are left. It
-        is told whether a majority has not come back, although their disks were never broken.
+        """`caught_up` is called at the end of ``catch-up``, when only the final operations are
+        left. It is told whether a majority has not come back, although their disks were never
+        broken.
         """
         self._caught_up = caught_up
 
@@ -88,7 +95,9 @@ class ReadyNemesis:
         """Nothing to prepare."""
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
-        """Wait; the completion of ``catch-up`` lists the nodes that are still ``behind``, and why."""
+        """Wait; the completion of ``catch-up`` lists the nodes that are still ``behind``,
+        and why.
+        """
         if operation.f == AWAIT_SERVICE:
             served = await until(world, cast("ReadyChecks", world).serves)
             return operation.completed("info", {"serves": served})

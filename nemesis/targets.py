@@ -1,8 +1,8 @@
 """Which nodes a fault hits: words for sets of nodes, resolved when the fault happens.
 
-The words are `one`, `minority`, `majority`, `all`, `leader` and `follower`; they mean the members of
-one Raft group, which the argument ``group`` of an operation names. A random schedule draws
-an order of the nodes and puts it into the operation, so that resolving needs no randomness and a
+The words are `one`, `minority`, `majority`, `all`, `leader` and `follower`; they mean the members
+of one Raft group, which the argument ``group`` of an operation names. A random schedule draws an
+order of the nodes and puts it into the operation, so that resolving needs no randomness and a
 replay hits the same nodes. A scenario file has a list of node names and such words instead; there
 `down` stands for the nodes that do not run.
 """
@@ -27,7 +27,9 @@ def shuffled(context: Context, nodes: Sequence[str]) -> list[str]:
 
 
 async def leader_of(world: World, group: int = 0, among: Sequence[str] | None = None) -> str:
-    """Return the running leader of `group` with the highest term, or ``""``; only nodes `among` these are asked."""
+    """Return the running leader of `group` with the highest term, or ``""``; only nodes `among`
+    these are asked.
+    """
     among = world.nodes if among is None else among
     if "logs" in world.capabilities:
         return await cast("Programs", world).leader(among)
@@ -64,7 +66,9 @@ async def resolve(world: World, target: str, order: Sequence[str], group: int = 
 async def resolve_all(
     world: World, targets: Sequence[str], order: Sequence[str], group: int = 0
 ) -> list[str]:
-    """Return the nodes that `targets` (names and words) stand for, each once, in the world's order."""
+    """Return the nodes that `targets` (names and words) stand for, each once, in the
+    world's order.
+    """
     found: list[str] = []
     for target in targets:
         if target in world.nodes:
@@ -90,7 +94,9 @@ async def _until_led(world: World) -> None:
 
 
 async def targets_of(world: World, value: Mapping[str, Any]) -> list[str]:
-    """Return the targets of an operation: those in `targets`, a drawn `target`, or else all nodes."""
+    """Return the targets of an operation: those in `targets`, a drawn `target`, or else
+    all nodes.
+    """
     group = value.get("group", 0)
     if value.get("targets"):
         return await resolve_all(world, value["targets"], world.nodes, group)

@@ -3,13 +3,14 @@
 ``timed-fault`` waits for the `number`-th `moment` of one of its targets, and then that node is
 
 * ``kill``, ``power``: restarted in no time, without or with a power loss;
-* ``hold``: restarted, while its old connections hold their bytes for `duration_ns`, so that these arrive
-  after those of its new connections;
+* ``hold``: restarted, while its old connections hold their bytes for `duration_ns`, so that these
+  arrive after those of its new connections;
 * ``cut``: cut off for `duration_ns`, before what it has just sent arrives;
-* ``stall``: left running, but for the thread that made the call, which stands still for `duration_ns`.
+* ``stall``: left running, but for the thread that made the call, which stands still for
+  `duration_ns`.
 
-With `election` the leader is cut off first and the other nodes are the targets. Their first messages to
-each other are then those of an election, whatever the protocol is.
+With `election` the leader is cut off first and the other nodes are the targets. Their first
+messages to each other are then those of an election, whatever the protocol is.
 """
 
 from __future__ import annotations
@@ -62,7 +63,9 @@ class TimedNemesis(ListedNemesis):
     }
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
-        """Strike the first target that reaches the moment; the completion has it as `struck`, or ``""``."""
+        """Strike the first target that reaches the moment; the completion has it as `struck`, or
+        ``""``.
+        """
         value = operation.value
         fault = msgspec.convert(
             {k: v for k, v in value.items() if k in _Timed.__struct_fields__}, _Timed
@@ -97,7 +100,8 @@ class TimedNemesis(ListedNemesis):
 def timed(options: Mapping[str, Any]) -> Package:
     """Strike at random moments, two times of three in an election.
 
-    The option ``kinds`` names the nemeses whose kinds of fault the system must survive; by default all.
+    The option ``kinds`` names the nemeses whose kinds of fault the system must survive; by default
+    all.
     """
     nodes, allowed = options["nodes"], options.get("kinds", ("kill", "power", "partition"))
 

@@ -40,7 +40,9 @@ def check_trigger(fault: FaultEntry, nodes: Sequence[str]) -> None:
 
 
 def points_to_watch(triggers: Sequence[Trigger]) -> tuple[str, ...]:
-    """Return the crash points that nodes must report for `triggers`, in the order of the catalogue."""
+    """Return the crash points that nodes must report for `triggers`, in the order of
+    the catalogue.
+    """
     chained = [part for trigger in triggers for part in chain_of(trigger)]
     named = {part.point for part in chained if part.event == "point"}
     return tuple(point for point in ALL_POINTS if point in named)

@@ -37,8 +37,8 @@ class UpgradeNemesis(ListedNemesis):
     }
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
-        """Restart the targets; the completion has those with another version than before as `nodes`,
-        and a node that does not serve with the reason as `not_ready`.
+        """Restart the targets; the completion has those with another version than before as
+        `nodes`, and a node that does not serve with the reason as `not_ready`.
         """
         value = operation.value or {}
         versions = cast("Versions", world)
@@ -75,7 +75,9 @@ def upgrade(options: Mapping[str, Any]) -> Package:
 
 
 def downgrade(options: Mapping[str, Any]) -> Package:
-    """Upgrade all nodes, one after the other, and go back to the oldest version, again and again."""
+    """Upgrade all nodes, one after the other, and go back to the oldest version, again
+    and again.
+    """
     steps = max(1, len(options.get("versions", ())) - 1)
     both = [limit(steps, _rolling(f, options)) for f in ("upgrade", "downgrade")]
     return _package("downgrade", cycle(both), options)

@@ -1,7 +1,7 @@
 """Render the results of ``reprise check`` as one self-contained HTML page without a script.
 
-The caller passes the operations around each finding (`FindingOperations`), since results do not contain the
-history.
+The caller passes the operations around each finding (`FindingOperations`), since results do not
+contain the history.
 """
 
 from collections.abc import Mapping, Sequence

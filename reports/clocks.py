@@ -62,7 +62,9 @@ def _by_name(found: dict[str, list[tuple[int, int]]]) -> list[tuple[str, list[tu
 
 
 def _rates(ended_ns: int, value: dict[str, Any]) -> list[tuple[int, int]]:
-    """Return when the rate of a clock changed and to what. Without a duration the wrong rate remains."""
+    """Return when the rate of a clock changed and to what. Without a duration the wrong rate
+    remains.
+    """
     if "duration_ns" not in value:
         return [(ended_ns, value["drift_ppm"])]
     return [(max(0, ended_ns - value["duration_ns"]), value["drift_ppm"]), (ended_ns, 0)]

@@ -77,7 +77,9 @@ def rows(history: Iterable[Operation], end_ns: int) -> list[Row]:
 
 
 def columns(all_rows: Sequence[Row]) -> dict[str, Any]:
-    """Return the data for the page: names, columns, texts, and how many of all operations are included."""
+    """Return the data for the page: names, columns, texts, and how many of all operations are
+    included.
+    """
     shown = _thinned(all_rows)
     fs = sorted({row.f for row in shown})
     nodes = ["", *sorted({row.node for row in shown} - {""})]

@@ -33,7 +33,9 @@ class Column(msgspec.Struct, frozen=True):
 
 
 class Mark(msgspec.Struct, frozen=True):
-    """A cell of the table: in how many runs it was reached, and by which faults at which log entries."""
+    """A cell of the table: in how many runs it was reached, and by which faults at which log
+    entries.
+    """
 
     runs: int
     words: str

@@ -1,7 +1,7 @@
 """Halts that a run caused on purpose: an entry that every replica must refuse.
 
-The entry is found with the reference model of the writer registry, and counts as planned only if the
-run planted one (``plan.poison`` in the results).
+The entry is found with the reference model of the writer registry, and counts as planned only if
+the run planted one (``plan.poison`` in the results).
 """
 
 from collections.abc import Mapping, Sequence
@@ -18,7 +18,9 @@ _REASONS: Final = {"kek": "it needs a key that no node has", "malformed": "it is
 
 
 class PlannedHalt(msgspec.Struct, frozen=True, kw_only=True):
-    """An entry planted to halt every replica of `group`. `nodes` did so, at each of their starts."""
+    """An entry planted to halt every replica of `group`. `nodes` did so, at each of
+    their starts.
+    """
 
     group: int
     index: int
@@ -46,8 +48,10 @@ def planned_halts(results: Mapping[str, Any], trace: Sequence[Event]) -> list[Pl
         here = [one for one in halts if (one.group, one.index, one.error_class) == wanted]
         nodes = sorted({event.node for event in here})
         text = (
-            f"Entry {halt.index:,} was planted past the leader's check: {_reason(halt, poison)}. Every "
-            f"replica must halt at it, and again at every start. {', '.join(nodes) or 'No replica'} "
+            f"Entry {halt.index:,} was planted past the leader's check: {_reason(halt, poison)}. "
+            "Every "
+            "replica must halt at it, and again at every start. "
+            f"{', '.join(nodes) or 'No replica'} "
             f"halted, {counted(len(here), 'time')} in all."
         )
         found.append(
@@ -68,6 +72,7 @@ def _reason(halt: Expectation, kind: str) -> str:
             f"{halt.before.last_epoch} that the row has (a rollback)"
         )
     return (
-        f"it registers a writer under key {key} whose identity shares its 16 bits with the owner of the "
+        f"it registers a writer under key {key} whose identity shares its 16 bits with the owner "
+        "of the "
         f"row (a collision)"
     )

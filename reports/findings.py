@@ -1,7 +1,7 @@
 """Turn the findings of the checkers into cards: what is wrong, where, and what led to it.
 
-Only ``what`` is required in a finding. A card lists the events that explain it (`reports.story`) and
-the operations that the finding names.
+Only ``what`` is required in a finding. A card lists the events that explain it (`reports.story`)
+and the operations that the finding names.
 """
 
 from collections.abc import Mapping, Sequence
@@ -44,10 +44,35 @@ _OPERATIONS: Final = 12
 _CYCLES: Final = 3
 
 _SHOWN_FIELDS: Final = frozenset(
-    {"what", "summary", "checker", "invariant", "node", "group", "index", "crash_point", "epoch_entry",
-     "epoch_row", "time_ns", "times", "alike", "operations", "contradicts", "failed_write", "rows", "rows_differing",
-     "state_hash", "expected_hash", "steps", "cycles", "dot", "svg", "durable_id", CIRCUMSTANCES}
-)  # fmt: skip
+    {
+        "what",
+        "summary",
+        "checker",
+        "invariant",
+        "node",
+        "group",
+        "index",
+        "crash_point",
+        "epoch_entry",
+        "epoch_row",
+        "time_ns",
+        "times",
+        "alike",
+        "operations",
+        "contradicts",
+        "failed_write",
+        "rows",
+        "rows_differing",
+        "state_hash",
+        "expected_hash",
+        "steps",
+        "cycles",
+        "dot",
+        "svg",
+        "durable_id",
+        CIRCUMSTANCES,
+    }
+)
 
 
 class Line(msgspec.Struct, frozen=True, kw_only=True):
@@ -121,7 +146,9 @@ class Context(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def cards(evidence: Sequence[Mapping[str, Any]], context: Context) -> list[Card]:
-    """Return at most `FINDINGS_MAX` cards in the order of `evidence`, one for each kind of finding."""
+    """Return at most `FINDINGS_MAX` cards in the order of `evidence`, one for each kind
+    of finding.
+    """
     kinds = alike(evidence)[:FINDINGS_MAX]
     return [_card(number, kind, context) for number, kind in enumerate(kinds, 1)]
 
@@ -293,7 +320,9 @@ def _time(found: Mapping[str, Any], operations: Sequence[tuple[Operation, int]])
 
 
 def _about(found: Mapping[str, Any], operation: Operation) -> Operation:
-    """Return an operation as a card shows it: of a set that was read, whether it had the element."""
+    """Return an operation as a card shows it: of a set that was read, whether it had
+    the element.
+    """
     if "element" not in found or not isinstance(operation.value, list):
         return operation
     had = "with" if found["element"] in operation.value else "without"

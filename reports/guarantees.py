@@ -1,7 +1,8 @@
-"""What valid runs proved: one line for each guarantee with its evidence, and the faults it held through.
+"""What valid runs proved: one line for each guarantee with its evidence, and the faults it held
+through.
 
-The console, the page of a run and the page of a night show these lines. To word the guarantee of a new
-checker, add a row to `_ROWS`.
+The console, the page of a run and the page of a night show these lines. To word the guarantee of a
+new checker, add a row to `_ROWS`.
 """
 
 from collections import Counter, defaultdict
@@ -37,8 +38,8 @@ _ROWS: Final = (
     ("nodes", "all nodes held the same in the end", "{keys_compared:key}"),
     ("durability", "synced writes survived", "{acked_sync_writes} of {acked_sync_writes}"),
 )
-"""Checker, its guarantee, and the evidence: ``{fact}`` is a number, ``{fact:noun}`` one with its noun. If
-the first fact is zero, the guarantee was not exercised.
+"""Checker, its guarantee, and the evidence: ``{fact}`` is a number, ``{fact:noun}`` one with its
+noun. If the first fact is zero, the guarantee was not exercised.
 """
 
 _ABOUT_CRASHES: Final = ("durability", "set", "total-queue")
@@ -71,7 +72,9 @@ class _Amount(int):
 
 
 def guarantees(results: Iterable[Mapping[str, Any]]) -> list[Guarantee]:
-    """Return what the valid ones among runs or searches proved together; nothing if one is invalid."""
+    """Return what the valid ones among runs or searches proved together; nothing if one
+    is invalid.
+    """
     runs = [RunResult.of(one) for one in results]
     if any(run.valid is False for run in runs):
         return []

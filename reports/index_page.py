@@ -24,8 +24,8 @@ from reports.wording import options_phrase, start_phrase, time_phrase
 
 
 class IndexRow(msgspec.Struct, frozen=True, kw_only=True):
-    """One run, check or nightly run. `verdict` is ``unfinished`` without results. `link` is relative
-    to the store, and empty without a report.
+    """One run, check or nightly run. `verdict` is ``unfinished`` without results. `link` is
+    relative to the store, and empty without a report.
     """
 
     verdict: str
@@ -54,8 +54,8 @@ class IndexRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def index_rows(store: Store) -> list[IndexRow]:
-    """Return a row for every run, check and nightly run of `store`, newest first; none for one whose
-    scenario or results lie behind a link that leaves the store.
+    """Return a row for every run, check and nightly run of `store`, newest first; none for one
+    whose scenario or results lie behind a link that leaves the store.
     """
     root = store.root.resolve()
 

@@ -1,7 +1,7 @@
 """The timeline of a failure in a few steps, with the state of each node at each of them.
 
-The pages of a night and of a shrunk run draw it (``assets/parts.html``). Its steps are the most telling
-lines of the finding's card.
+The pages of a night and of a shrunk run draw it (``assets/parts.html``). Its steps are the most
+telling lines of the finding's card.
 """
 
 from collections.abc import Mapping
@@ -20,7 +20,9 @@ _ROUTINE: Final = ("started", "applied", "vote", "role", "snapshot", "committed"
 
 
 class KeySteps(msgspec.Struct, frozen=True):
-    """The `steps` up to a finding, which the last one shows. `states` has a row for each node and client."""
+    """The `steps` up to a finding, which the last one shows. `states` has a row for each node and
+    client.
+    """
 
     card: Card
     steps: list[Line]

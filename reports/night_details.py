@@ -1,5 +1,5 @@
-"""What the pages of a night read from the folder of a run: the finding and timeline of its shrunk run, or
-what it proved. Of a run that is gone or damaged they show what the night's journal has.
+"""What the pages of a night read from the folder of a run: the finding and timeline of its shrunk
+run, or what it proved. Of a run that is gone or damaged they show what the night's journal has.
 """
 
 from contextlib import suppress

@@ -92,8 +92,8 @@ def render_night(view: NightView, folder: Path) -> str:
 
 
 def _link(path: Path, folder: Path) -> str:
-    """Return the address of a file of the store for the page in `folder`: that of its copy there, if
-    it belongs to a run that the night included.
+    """Return the address of a file of the store for the page in `folder`: that of its copy there,
+    if it belongs to a run that the night included.
     """
     address = os.path.relpath(path, folder)
     within = Path("runs", os.path.relpath(path, folder.parents[2]))
@@ -218,7 +218,10 @@ def _junit_result(row: NightRow) -> str:
 
 def _describe_run(run: RunLine) -> str:
     where = f"{run.world}, seed {run.seed}"
-    return f"{verdict_of(run)} on {where}: {_in_store(run)} (reproduce: {portable_command(run.command)})"
+    return (
+        f"{verdict_of(run)} on {where}: {_in_store(run)} (reproduce: "
+        f"{portable_command(run.command)})"
+    )
 
 
 def _clean(text: str) -> str:

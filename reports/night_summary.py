@@ -37,7 +37,9 @@ class NightRow(msgspec.Struct, frozen=True, kw_only=True):
     runs: tuple[RunLine, ...]
     past: tuple[str, ...] = ()
     new: bool = False
-    """Whether it did not pass, and the night before had another grade or cause, or no such entry."""
+    """Whether it did not pass, and the night before had another grade or cause, or no
+    such entry.
+    """
     since: str = ""
     """How it did the night before, as a sentence."""
     number: int = 0

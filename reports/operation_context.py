@@ -1,5 +1,5 @@
-"""What history and trace know of a client's operation: how a node answered it, which log entries hold
-its request, what ran beside it, and which crashes can have undone it.
+"""What history and trace know of a client's operation: how a node answered it, which log entries
+hold its request, what ran beside it, and which crashes can have undone it.
 """
 
 from collections import Counter
@@ -132,7 +132,9 @@ def unsynced_sentence(crashes: Sequence[Event]) -> str:
 
 
 def applied_together(event: Applied, trace: Sequence[Event]) -> int:
-    """Return how many entries the node applied in one batch with that of `event`, itself included."""
+    """Return how many entries the node applied in one batch with that of `event`,
+    itself included.
+    """
     return _batches(trace)[event.node, event.group, event.at_ns]
 
 

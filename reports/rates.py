@@ -1,8 +1,8 @@
 """Rate and latency quantiles over time, for the two charts with lines.
 
-The run is cut into windows of equal length. An operation counts in the window in which it completed;
-one that never completed counts nowhere. `rates.js` draws the lines, grouped by operation or by
-outcome.
+The run is cut into windows of equal length. An operation counts in the window in which it
+completed; one that never completed counts nowhere. `rates.js` draws the lines, grouped by operation
+or by outcome.
 """
 
 from collections.abc import Iterable, Mapping

@@ -90,7 +90,8 @@ def run_events(history: Sequence[Operation], trace: Sequence[Event]) -> list[Run
         if operation.process != NEMESIS
     ]
     faults = [(place, one) for place, one in enumerate(history) if one.process == NEMESIS]
-    # The nemesis acts one fault at a time: every second operation is the completion of the one before.
+    # The nemesis acts one fault at a time: every second operation is the completion of the one
+    # before.
     for (place, invoked), end in zip_longest(faults[::2], faults[1::2]):
         lines.append((invoked.time_ns, place, _fault(invoked, end[1] if end else None)))
     lines += [
@@ -121,7 +122,9 @@ def _operation(operation: Operation) -> RunEvent:
 
 
 def _fault(invoked: Operation, completed: Operation | None) -> RunEvent:
-    """Return one line for both ends of a fault, with those parts of its value that say something."""
+    """Return one line for both ends of a fault, with those parts of its value that
+    say something.
+    """
     value = (completed.value if completed else None) or invoked.value
     if isinstance(value, Mapping) and "steps" in value:  # an episode
         value = f"{' → '.join(value['steps'])} ({'; '.join(value.get('seen', ()))})"

@@ -46,9 +46,7 @@ _OF_ELECTIONS: Final = (RoleChanged, VoteDecided)
 _NEARBY: Final = 3
 _SOON_NS: Final = 1_000_000_000
 """How long after a finding an event of its node can be a consequence."""
-_NOTABLE: Final = (
-    FalseClaim, Halted, HitPoint, Installed, MatchLost, Started, Stopped, Truncated
-)  # fmt: skip
+_NOTABLE: Final = (FalseClaim, Halted, HitPoint, Installed, MatchLost, Started, Stopped, Truncated)
 """Events of the finding's node that are shown if they are among the nearest."""
 
 
@@ -137,7 +135,9 @@ def _is_consequence(event: Event) -> bool:
 
 
 def _without_repetitions(chosen: Sequence[Event]) -> Iterator[Event]:
-    """Yield the events, of equal failures of a process only the first: it may fail at each start."""
+    """Yield the events, of equal failures of a process only the first: it may fail at
+    each start.
+    """
     failures: dict[tuple[str, str], None] = {}
     for event in chosen:
         if isinstance(event, Stopped) and event.cause == "error":
@@ -192,8 +192,8 @@ def _known_leader(before: Sequence[Event]) -> str:
 
 
 def _elections(before: Sequence[Event], node: str, at_ns: int) -> list[int]:
-    """Return the terms whose election matters: the one that `node` won, stood or voted in just then, and
-    those with two leaders.
+    """Return the terms whose election matters: the one that `node` won, stood or voted in just
+    then, and those with two leaders.
     """
     leaders: dict[int, dict[str, None]] = {}
     terms: dict[int, None] = {}
@@ -209,8 +209,8 @@ def _elections(before: Sequence[Event], node: str, at_ns: int) -> list[int]:
 
 
 def _election(before: Sequence[Event], term: int) -> Iterator[Event]:
-    """Yield who stood and who voted in `term`, also in the vote before it (pre-vote), and restarts of
-    voters between two of their votes.
+    """Yield who stood and who voted in `term`, also in the vote before it (pre-vote), and restarts
+    of voters between two of their votes.
     """
     votes: dict[str, list[int]] = {}
     for at, event in enumerate(before):

@@ -71,8 +71,10 @@ def timeline(bars: Sequence[Bar]) -> str:
         letters = max(1, int((x2 - x1 - 6) / 6.4))
         dashes = "" if bar.end >= 0 else ' stroke-dasharray="4 3"'
         parts.append(
-            f'<g class="{"told" if bar.told else "near"}"><title>{escape(bar.label)}, from event {bar.begin} {until}</title>'
-            f'<rect x="{x1:.1f}" y="{y - 12}" width="{max(x2 - x1, 4):.1f}" height="24" rx="5"{dashes}/>'
+            f'<g class="{"told" if bar.told else "near"}"><title>{escape(bar.label)}, '
+            f"from event {bar.begin} {until}</title>"
+            f'<rect x="{x1:.1f}" y="{y - 12}" width="{max(x2 - x1, 4):.1f}" height="24" '
+            f'rx="5"{dashes}/>'
             f'<text x="{x1 + 5:.1f}" y="{y + 4}">{escape(_cut(bar.label, letters))}</text></g>'
         )
     return "".join([*parts, "</svg>"])
@@ -98,7 +100,10 @@ def cycle(steps: Sequence[Mapping[str, Any]], operations: Sequence[Mapping[str, 
         for number, name in enumerate(names)
     }
     parts = [
-        f'<svg class="cycle" viewBox="0 0 {2 * centre_x:.0f} {2 * centre_y:.0f}" role="img" font-size="12">',
+        (
+            f'<svg class="cycle" viewBox="0 0 {2 * centre_x:.0f} {2 * centre_y:.0f}" role="img" '
+            'font-size="12">'
+        ),
         f"<title>A cycle of {len(names)} transactions</title>",
     ]
     parts += [_arrow(step, places) for step in steps]
@@ -106,9 +111,12 @@ def cycle(steps: Sequence[Mapping[str, Any]], operations: Sequence[Mapping[str, 
         text = texts.get(name, "")
         parts.append(
             f'<g class="told"><title>{escape(f"{name}: {text}")}</title>'
-            f'<rect x="{x - width / 2:.1f}" y="{y - height / 2:.1f}" width="{width}" height="{height}" rx="7"/>'
-            f'<text x="{x:.1f}" y="{y - 4:.1f}" text-anchor="middle" font-weight="700">{escape(name)}</text>'
-            f'<text x="{x:.1f}" y="{y + 12:.1f}" text-anchor="middle">{escape(_cut(text, _LETTERS))}</text></g>'
+            f'<rect x="{x - width / 2:.1f}" y="{y - height / 2:.1f}" width="{width}" '
+            f'height="{height}" rx="7"/>'
+            f'<text x="{x:.1f}" y="{y - 4:.1f}" text-anchor="middle" '
+            f'font-weight="700">{escape(name)}</text>'
+            f'<text x="{x:.1f}" y="{y + 12:.1f}" '
+            f'text-anchor="middle">{escape(_cut(text, _LETTERS))}</text></g>'
         )
     return "".join([*parts, "</svg>"])
 
@@ -130,9 +138,11 @@ def _arrow(step: Mapping[str, Any], places: Mapping[str, tuple[float, float]]) -
         for turn in (-0.4, 0.4)
     )
     return (
-        f'<g class="arrow {escape(str(step["type"]))}"><title>{escape(str(step.get("why", label)))}</title>'
+        '<g class="arrow '
+        f'{escape(str(step["type"]))}"><title>{escape(str(step.get("why", label)))}</title>'
         f'<path d="M{x1:.1f} {y1:.1f}Q{bend_x:.1f} {bend_y:.1f} {x2:.1f} {y2:.1f}" fill="none" '
-        f'stroke="currentColor" stroke-width="1.6"/><polygon points="{x2:.1f},{y2:.1f} {head}" fill="currentColor"/>'
+        f'stroke="currentColor" stroke-width="1.6"/><polygon points="{x2:.1f},{y2:.1f} {head}" '
+        'fill="currentColor"/>'
         f"{_label((x1 + 2 * bend_x + x2) / 4, (y1 + 2 * bend_y + y2) / 4, places, label)}</g>"
     )
 
@@ -148,7 +158,10 @@ def _label(x: float, y: float, places: Mapping[str, tuple[float, float]], text: 
         anchor = "start" if out_x > 0 else "end"
     else:
         y, anchor = y + (14 if out_y > 0 else -5), "middle"
-    return f'<text x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}" fill="currentColor">{escape(text)}</text>'
+    return (
+        f'<text x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}" '
+        f'fill="currentColor">{escape(text)}</text>'
+    )
 
 
 def in_words(value: Any) -> str:
@@ -167,7 +180,9 @@ def _key(key: Any) -> str:
 
 
 def _border(x: float, y: float, toward_x: float, toward_y: float) -> tuple[float, float]:
-    """Return the point where a line from the centre of a box towards another point crosses its border."""
+    """Return the point where a line from the centre of a box towards another point crosses its
+    border.
+    """
     across, down = toward_x - x, toward_y - y
     scale = max(abs(across) / (_BOX[0] / 2), abs(down) / (_BOX[1] / 2), 1e-9)
     return x + across / scale, y + down / scale

@@ -56,7 +56,9 @@ def headline(
 
 
 def planted_bug(bug: str, compat: str) -> str:
-    """Return what was planted in the nodes, such as ``B-S1 (an equal epoch halts)``; empty if nothing."""
+    """Return what was planted in the nodes, such as ``B-S1 (an equal epoch halts)``; empty if
+    nothing.
+    """
     if bug:
         return f"{bug} ({CATALOGUE[bug].title})" if bug in CATALOGUE else bug
     return f"--compat {compat} (the rules of the public system)" if compat == "original" else ""

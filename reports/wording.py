@@ -119,7 +119,9 @@ def compact(value: Any) -> str:
 
 
 def fact_name(name: str) -> str:
-    """Return ``lost sync writes`` for ``lost_sync_writes``. The unit of a time is shown with its value."""
+    """Return ``lost sync writes`` for ``lost_sync_writes``. The unit of a time is shown with its
+    value.
+    """
     return name.removesuffix("_ns").replace("_", " ")
 
 
@@ -178,7 +180,8 @@ def options_phrase(options: Mapping[str, Any]) -> str:
 
 
 def version_phrase(program: str) -> str:
-    """Return what a program says about its version, without what follows the number: how it was built.
+    """Return what a program says about its version, without what follows the number: how it was
+    built.
 
     Each of several versions has its name and a colon before it.
     """
@@ -220,7 +223,10 @@ def _applied(event: Applied) -> str:
     words += f" entry {event.index:,}: {_DECISIONS.get(event.decision, event.decision)}"
     if event.epoch_entry >= 0:
         row = "no row" if event.epoch_row < 0 else f"a row at epoch {event.epoch_row}"
-        words += f" ({writer_name(event.full_node_id)}, key {event.dek_id}: epoch {event.epoch_entry} over {row})"
+        words += (
+            f" ({writer_name(event.full_node_id)}, key {event.dek_id}: "
+            f"epoch {event.epoch_entry} over {row})"
+        )
         if event.row_writes and event.decision not in ("insert", "advance"):
             words += f", but {counted(event.row_writes, 'write')} to the row"
     return words + (f", {event.error_class}" if event.error_class else "")
@@ -301,7 +307,10 @@ def _truncated(event: Truncated) -> str:
     if event.new_term == event.old_term:
         reason = f"{event.sender} sent them again, without a conflict"
     else:
-        reason = f"{event.sender} sent entry {first:,} of term {event.new_term:,}, not {event.old_term:,}"
+        reason = (
+            f"{event.sender} sent entry {first:,} of term {event.new_term:,}, "
+            f"not {event.old_term:,}"
+        )
     return f"removed {span} from its log: {reason}"
 
 
@@ -369,7 +378,8 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     HitPoint: _hit,
     Passed: lambda event: f"passed {event.point} as {ROLES.get(event.role, event.role)}",
     FalseClaim: lambda event: (
-        f"reported {DURABLE_WRITES.get(event.durable_id, event.durable_id)} as durable below {event.path}, but: {event.missing}"
+        f"reported {DURABLE_WRITES.get(event.durable_id, event.durable_id)} as durable below "
+        f"{event.path}, but: {event.missing}"
     ),
     Stopped: _stopped,
     Fault: _fault,

@@ -1,7 +1,9 @@
-"""What all tests share: needs that a machine may lack, and the rule that under CI nothing may be skipped.
+"""What all tests share: needs that a machine may lack, and the rule that under CI nothing may be
+skipped.
 
-A test that needs more than Python asks for it by name through the `require` fixture and is skipped, visibly and
-with the reason, where it is missing. With REPRISE_REQUIRE=all in the environment every skip is a failure.
+A test that needs more than Python asks for it by name through the `require` fixture and is skipped,
+visibly and with the reason, where it is missing. With REPRISE_REQUIRE=all in the environment every
+skip is a failure.
 """
 
 from __future__ import annotations
@@ -27,14 +29,16 @@ settings.register_profile(
 settings.load_profile("reprise")
 
 for _number in (signal.SIGINT, signal.SIGHUP):
-    # In the background both are ignored, and processes that tests start and interrupt would inherit that.
+    # In the background both are ignored, and processes that tests start and interrupt would inherit
+    # that.
     if signal.getsignal(_number) is signal.SIG_IGN:
         signal.signal(_number, lambda *_: None)
 
 # Commands in the output begin with the program as it was called, here with that of the checkout.
 os.environ.pop("REPRISE_CALLED_AS", None)
 
-# The tests start thousands of processes. Without cached bytecode each of them compiles its modules again.
+# The tests start thousands of processes. Without cached bytecode each of them compiles its modules
+# again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
 
@@ -97,7 +101,9 @@ NEEDS: dict[str, Callable[[], str | None]] = {
 
 @pytest.fixture(scope="session")
 def require() -> Callable[[str, str], str]:
-    """``require("chromium", "draws the report")``: the path of the program, or a skip with that reason."""
+    """``require("chromium", "draws the report")``: the path of the program, or a skip with that
+    reason.
+    """
 
     def found(need: str, reason: str) -> str:
         where = NEEDS[need]()
@@ -110,7 +116,9 @@ def require() -> Callable[[str, str], str]:
 
 @pytest.fixture(scope="session")
 def thorough() -> bool:
-    """Whether a test takes many seeds in place of a few: it does in ``benchmarks/proofs/test_many_seeds.py``."""
+    """Whether a test takes many seeds in place of a few: it does in
+    ``benchmarks/proofs/test_many_seeds.py``.
+    """
     return False
 
 

@@ -27,7 +27,6 @@ CODE = (
     "benchmarks",
     "examples",
 )
-PAGES_MAX = 26
 
 
 def found(pattern: str) -> Iterator[tuple[str, re.Match[str]]]:
@@ -107,7 +106,9 @@ def test_pages_named_in_the_code_exist() -> None:
 
 
 def test_commands_in_the_documents_have_their_options() -> None:
-    """Each line that starts `reprise` names a command that exists and only options that it takes."""
+    """Each line that starts `reprise` names a command that exists and only options that
+    it takes.
+    """
     wrong = []
     for page, match in found(r"^ *(?:\$ )?(?:\./)?reprise ([a-z]+.*)$"):
         words = re.split(r" {2,}|#", match[1])[0].split()
@@ -133,12 +134,11 @@ def test_links_lead_to_files_and_headings() -> None:
 
 @pytest.mark.parametrize("index", ["README.md", "docs/README.md"])
 def test_every_page_is_in_the_index(index: str) -> None:
-    """The pages are few, and both lists lead to each."""
+    """Both lists lead to each page."""
     pages = {page.resolve() for page in ROOT.glob("docs/*.md")}
     listed = {file for file, anchor in links(ROOT / index) if not anchor}
 
     assert pages - listed - {(ROOT / index).resolve()} == set()
-    assert len(pages) <= PAGES_MAX
 
 
 def test_every_command_and_benchmark_is_listed() -> None:

@@ -1,4 +1,4 @@
-"""The linter, the type checker and the import contracts, as tests."""
+"""The linter, the formatter, the type checker and the import contracts, as tests."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ PROGRAMS = Path(sys.executable).parent
 
 CHECKS = {
     "ruff": ["ruff", "check", "--quiet", "."],
+    "formatter": ["ruff", "format", "--check", "--quiet", "."],
     "mypy": ["mypy", "--no-error-summary"],
     "import-linter": ["lint-imports"],
 }

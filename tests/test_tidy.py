@@ -1,7 +1,8 @@
 """The style of the project, as tests: what a reviewer should not have to say twice.
 
-Rules that ruff or mypy know are theirs (tests/test_quality.py). Here stand sizes, words, and purity: everything in
-`cluster`, `nemesis`, `workloads`, `harness` is deterministic unless it stands in `EDGES` with its reason.
+Rules that ruff or mypy know are theirs (tests/test_quality.py). Here stand sizes, words, and
+purity: everything in `cluster`, `nemesis`, `workloads`, `harness` is deterministic unless it stands
+in `EDGES` with its reason.
 """
 
 from __future__ import annotations
@@ -41,7 +42,9 @@ EDGES = {
     "cluster/reference/storage/mounted_disk.py": "real files",
     "cluster/reference/storage/real_disk.py": "real files",
     "cluster/reference/storage/undo_file.py": "real files",
-    "cluster/reference/storage/vfs.py": "SQLite wants file names made by os.path and the constants of os",
+    "cluster/reference/storage/vfs.py": (
+        "SQLite wants file names made by os.path and the constants of os"
+    ),
     "cluster/command_name.py": "how a person called the program",
     "cluster/reference/query_cli.py": "a question from a shell to a running cluster",
     "cluster/reference/node/start_rotation.py": "an administrator inside a real process",
@@ -54,21 +57,31 @@ EDGES = {
     "cluster/worlds/host/packet_queue.py": "starts the daemon that holds packets",
     "cluster/worlds/host/packet_queue_daemon.py": "packets of the kernel, in real time",
     "cluster/worlds/host/programs.py": "runs programs of the host",
-    "cluster/worlds/host/repair_journal.py": "knows the process that a change of the host belongs to",
+    "cluster/worlds/host/repair_journal.py": (
+        "knows the process that a change of the host belongs to"
+    ),
     "cluster/worlds/host/loop_disk.py": "mounts real file systems",
     "cluster/worlds/host/sparse_files.py": "real files",
     "cluster/worlds/host/power_disk/__main__.py": "a real process begins here",
     "cluster/worlds/host/power_disk/backing.py": "real files",
     "cluster/worlds/host/power_disk/caller.py": "reads in /proc what a thread waits for",
     "cluster/worlds/host/power_disk/control.py": "a socket and a thread beside FUSE's loop",
-    "cluster/worlds/host/power_disk/crash_gate.py": "holds a thread of FUSE until the harness releases it",
+    "cluster/worlds/host/power_disk/crash_gate.py": (
+        "holds a thread of FUSE until the harness releases it"
+    ),
     "cluster/worlds/host/power_disk/operations.py": "what FUSE calls",
     "cluster/worlds/host/power_disk/power_disk.py": "starts and ends a daemon",
-    "cluster/worlds/host/power_disk/socket_name.py": "a descriptor of a folder, for a name that is short",
+    "cluster/worlds/host/power_disk/socket_name.py": (
+        "a descriptor of a folder, for a name that is short"
+    ),
     "cluster/worlds/host/power_disk/sparse_file.py": "real files",
-    "cluster/worlds/host/power_disk/volume.py": "real files, and the numbers of errors and flags in os",
+    "cluster/worlds/host/power_disk/volume.py": (
+        "real files, and the numbers of errors and flags in os"
+    ),
     "cluster/worlds/isolated/": "real processes in namespaces of their own",
-    "cluster/worlds/lockstep/": "traces real processes, to which it gives time, network and randomness",
+    "cluster/worlds/lockstep/": (
+        "traces real processes, to which it gives time, network and randomness"
+    ),
     "cluster/worlds/local/": "real processes, ports and time",
     "cluster/worlds/process/": "what worlds of real processes share: real time, signals, lines",
     "cluster/systems/": "clients of other programs",
@@ -84,9 +97,21 @@ EDGES = {
 """Where time, randomness, processes and sockets may be touched, and why."""
 
 IMPURE_MODULES = frozenset(
-    ["asyncio", "datetime", "multiprocessing", "os", "random", "secrets", "socket", "subprocess", "tempfile",
-     "threading", "time", "uuid"]
-)  # fmt: skip
+    [
+        "asyncio",
+        "datetime",
+        "multiprocessing",
+        "os",
+        "random",
+        "secrets",
+        "socket",
+        "subprocess",
+        "tempfile",
+        "threading",
+        "time",
+        "uuid",
+    ]
+)
 
 ORDER_FREE = frozenset(["all", "any", "frozenset", "len", "max", "min", "set", "sorted", "sum"])
 """Calls whose result does not depend on the order in which they see the elements."""
@@ -210,8 +235,8 @@ def test_edges_exist() -> None:
 class SetIteration(ast.NodeVisitor):
     """Finds iterations over sets whose order could reach a result.
 
-    Known to be sets: literals, comprehensions, calls of set and frozenset, and names or attributes of self that are
-    assigned one of these anywhere in the file.
+    Known to be sets: literals, comprehensions, calls of set and frozenset, and names or attributes
+    of self that are assigned one of these anywhere in the file.
     """
 
     def __init__(self, module: ast.Module) -> None:
@@ -271,7 +296,9 @@ class SetIteration(ast.NodeVisitor):
 
 @pytest.mark.slow
 def test_nothing_depends_on_the_order_of_a_set() -> None:
-    """Pure modules never iterate over a set where the order could matter: it changes with every process."""
+    """Pure modules never iterate over a set where the order could matter: it changes with every
+    process.
+    """
     iterating = [f"{name(path)}:{line}" for path in PURE for line in SetIteration(tree(path)).found]
 
     assert iterating == []
@@ -306,7 +333,9 @@ def test_order_free_use_of_a_set_is_allowed(code: str) -> None:
 
 
 def test_every_module_has_a_subject() -> None:
-    """No module is called utils, helpers, misc or common: such a name says nothing of its contents."""
+    """No module is called utils, helpers, misc or common: such a name says nothing of
+    its contents.
+    """
     nameless = [
         name(path)
         for path in sources(*PACKAGES)
@@ -318,7 +347,9 @@ def test_every_module_has_a_subject() -> None:
 
 @pytest.mark.slow
 def test_nothing_is_left_for_later() -> None:
-    """No TO-DO marker stands in the tree: what is missing is an issue or a sentence in the documentation."""
+    """No TO-DO marker stands in the tree: what is missing is an issue or a sentence in the
+    documentation.
+    """
     marker = re.compile(r"\b(TO" + r"DO|FIX" + r"ME|X" + r"XX)\b")
     left = [
         f"{name(path)}:{number}"
@@ -355,7 +386,9 @@ def test_version_is_said_once() -> None:
 
 
 def test_imports_come_from_the_checkout() -> None:
-    """The packages under test are ours: on package indexes there are others called cluster, harness, reports."""
+    """The packages under test are ours: on package indexes there are others called cluster,
+    harness, reports.
+    """
     strangers = [
         package.__name__
         for package in (cluster, harness, nemesis, reports, workloads)
@@ -366,7 +399,9 @@ def test_imports_come_from_the_checkout() -> None:
 
 
 def test_locks_name_the_same_versions() -> None:
-    """What a user gets is what the tests ran with: each line of the small lock stands in the large one."""
+    """What a user gets is what the tests ran with: each line of the small lock stands in the large
+    one.
+    """
     small, large = (
         {
             line.partition(" ;")[0]  # a marker tells who needs a package, not which version
@@ -380,7 +415,8 @@ def test_locks_name_the_same_versions() -> None:
 
 
 KNOW_THE_KIND = [
-    "commands/campaign/run/plan.py",  # refuses to simulate a system as if it were the reference cluster
+    # refuses to simulate a system as if it were the reference cluster
+    "commands/campaign/run/plan.py",
     "commands/campaign/subjects/catalogue.py",  # chooses the implementation
     "commands/campaign/systems/catalogue.py",  # the name is taken, and has no class
     "harness/scenario.py",  # the default
@@ -388,8 +424,8 @@ KNOW_THE_KIND = [
 
 
 def tells_the_kinds_apart(module: ast.Module) -> bool:
-    """Whether a module uses the name of the reference cluster or the class of a subject, or compares a
-    `system` with a literal.
+    """Whether a module uses the name of the reference cluster or the class of a subject, or
+    compares a `system` with a literal.
     """
     marks = {"REFERENCE", "OWN_SYSTEM", "ReferenceCluster", "SystemUnderTest"}
     for node in ast.walk(module):

@@ -40,7 +40,9 @@ class WorkloadEntry(msgspec.Struct, frozen=True):
     options: Mapping[str, Any] = {}
     """Its own options: name -> type."""
     over_many: Mapping[str, int] = {}
-    """Facts with the smallest sums that many seeds with the default faults must reach for a pass."""
+    """Facts with the smallest sums that many seeds with the default faults must reach for
+    a pass.
+    """
     opcode: int = OPCODE_KV
     """Opcode of its log entries; crash points around applying an entry wait for one of these."""
     encryption: bool = False

@@ -60,7 +60,9 @@ def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def workload(options: Mapping[str, Any]) -> Workload:
-    """Return the workload. Options: `read_percent`, `insists`; the other operations are increments."""
+    """Return the workload. Options: `read_percent`, `insists`; the other operations
+    are increments.
+    """
 
     def make(random: RandomSource, _: int) -> NextOperation:
         return (

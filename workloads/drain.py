@@ -1,6 +1,7 @@
 """The end of the workload `queue` on other systems, whose queue may be long and slow.
 
-The queue is drained for as long as a final operation may take. What is still in it then is not lost.
+The queue is drained for as long as a final operation may take. What is still in it then is not
+lost.
 """
 
 import msgspec
@@ -37,12 +38,16 @@ class _Drain(msgspec.Struct, frozen=True):
 
 
 def drain(limit_ns: int) -> Generator:
-    """Return a generator in which every thread dequeues until the queue is empty, at most for `limit_ns`."""
+    """Return a generator in which every thread dequeues until the queue is empty, at most for
+    `limit_ns`.
+    """
     return time_limit(limit_ns, each_thread(_Drain()))
 
 
 class DrainedQueue(TotalQueue):
-    """Like `TotalQueue`, but unknown if elements are missing and the queue was never found empty."""
+    """Like `TotalQueue`, but unknown if elements are missing and the queue was never
+    found empty.
+    """
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""

@@ -79,7 +79,8 @@ def exact_load(raw: Sequence[Any], concurrency: int, *, last: bool) -> Generator
     for step in steps:
         if step.client >= concurrency:
             raise UserMistake(
-                f"options.exact_operations: there is no client {step.client}; concurrency is {concurrency}"
+                f"options.exact_operations: there is no client {step.client}; "
+                f"concurrency is {concurrency}"
             )
     selected = [step for step in steps if step.last == last]
     timed = sorted([step for step in selected if step.when is None], key=lambda step: step.at_ns)
@@ -88,8 +89,8 @@ def exact_load(raw: Sequence[Any], concurrency: int, *, last: bool) -> Generator
 
 
 def continued(load: Generator, raw: Sequence[Any]) -> Generator:
-    """Return a workload's `load` for use after the steps `raw`. One that counts its unique values in a
-    field `number` goes on above all numbers in the steps.
+    """Return a workload's `load` for use after the steps `raw`. One that counts its unique values
+    in a field `number` goes on above all numbers in the steps.
     """
     if not isinstance(load, msgspec.Struct) or "number" not in load.__struct_fields__:
         return load

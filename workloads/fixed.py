@@ -27,7 +27,9 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def steps_from(raw: Sequence[Any], fs: Sequence[str]) -> tuple[Step, ...]:
-    """Return the steps in a scenario's option. `fs` are the workload's operations. Raises UserMistake."""
+    """Return the steps in a scenario's option. `fs` are the workload's operations. Raises
+    UserMistake.
+    """
     try:
         steps = msgspec.convert(raw, tuple[Step, ...])
     except msgspec.ValidationError as error:
@@ -46,7 +48,9 @@ def fixed_load(steps: Sequence[Step]) -> Generator:
 
 
 class _Fixed(msgspec.Struct, frozen=True):
-    """`position` is the next step, `invoked` whether it was invoked, `not_before_ns` its earliest time."""
+    """`position` is the next step, `invoked` whether it was invoked, `not_before_ns` its earliest
+    time.
+    """
 
     steps: tuple[Step, ...]
     position: int = 0

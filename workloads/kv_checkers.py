@@ -1,5 +1,5 @@
-"""Checkers that all workloads on the reference cluster share: what the cluster guarantees whatever its
-clients do.
+"""Checkers that all workloads on the reference cluster share: what the cluster guarantees whatever
+its clients do.
 
 A workload adds a checker for its own operations. It also says which log request belongs to an
 acknowledged operation, so that the durability checker can look for it.

@@ -1,8 +1,8 @@
 """The client of the key-value store: numbered requests to the leader, linearizable reads at any
 node, both in the Raft group of the key.
 
-Each operation has one request number, so the retries of `LeaderConnection` after a definite refusal are
-the same request. A read changes nothing: if it does not succeed it *failed*, and its process
+Each operation has one request number, so the retries of `LeaderConnection` after a definite refusal
+are the same request. A read changes nothing: if it does not succeed it *failed*, and its process
 continues.
 
 With `insists` a request whose outcome is unknown is repeated a few times with the same number. That
@@ -101,9 +101,9 @@ class KeyValueConnection:
         """Carry out `operation` as a transaction of these micro-operations, or as a read if it only
         reads. `fields` are more fields of a request that writes.
 
-        Its keys must belong to one group. Returns the completion, with the invoked value, and the results, one for each
-        micro-operation. If the operation did not end ``ok``, the results are the value of the
-        response (`KvResponse`), if any.
+        Its keys must belong to one group. Returns the completion, with the invoked value, and the
+        results, one for each micro-operation. If the operation did not end ``ok``, the results are
+        the value of the response (`KvResponse`), if any.
         """
         steps = micro_operations(operations)
         request = self._request("txn", steps[0].key, {"operations": operations, **fields})
@@ -129,8 +129,8 @@ class KeyValueConnection:
     async def read_as_of(
         self, operation: Operation, keys: Sequence[str], at: int, *, alone: bool = False
     ) -> tuple[Operation, tuple[int, Any]]:
-        """Read `keys` as they were at the timestamp `at` (0: now) at this process's node, which asks
-        no other node if `alone`. Return the completion, the timestamp and the values.
+        """Read `keys` as they were at the timestamp `at` (0: now) at this process's node, which
+        asks no other node if `alone`. Return the completion, the timestamp and the values.
         """
         body = {"operations": [["r", key, None] for key in keys], "at": at, "stale": alone}
         completed, values = await self._read(operation, self._request("txn", keys[0], body))

@@ -1,4 +1,5 @@
-"""The connection of a client to the leader of the reference cluster; it finds the leader and retries.
+"""The connection of a client to the leader of the reference cluster; it finds the leader and
+retries.
 
 A request is retried only after a *definite* refusal by a node that is unavailable or not the
 leader: the refusal had no effect, so the retry is still the same operation. After an unknown
@@ -33,8 +34,8 @@ class LeaderConnection:
         """The node that answered last, and its answer."""
 
     async def ask(self, request: Request, timeout_ns: int) -> Reply:
-        """Return the reply of the leader of the request's group, or the last definite refusal if no leader is found within
-        `ATTEMPTS_MAX` retries.
+        """Return the reply of the leader of the request's group, or the last definite refusal if no
+        leader is found within `ATTEMPTS_MAX` retries.
         """
         nodes = self._world.nodes
         self.node = self._leaders.get(request.group, self.node)

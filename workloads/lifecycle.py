@@ -5,8 +5,9 @@ encrypted from then on), rotations, ``enable-raft`` (log entries are), and rotat
 ends. A step whose outcome is unknown is repeated, which is harmless. All other processes read and
 write registers, which must stay linearizable. At the end the life cycle is completed, invalid
 entries are proposed past the leader's checks, which must halt nobody, and every key is written and
-read once more. Checkers compare keys, epochs and stored values with the log. Nodes get each value as
-a text that only the harness can read, so the run folder shows whether one was stored in cleartext.
+read once more. Checkers compare keys, epochs and stored values with the log. Nodes get each value
+as a text that only the harness can read, so the run folder shows whether one was stored in
+cleartext.
 
 On nodes with several Raft groups there is no ``enable-raft``: the cluster refuses it.
 
@@ -312,8 +313,8 @@ def workload(options: Mapping[str, Any]) -> Workload:
     """Return the workload.
 
     Options: `step_ms` between the steps, `early_rotations` before the first cutover, `rotations`
-    between the cutovers, `guessed_epoch` of all writers in the bootstrap; `keys`, `read_percent` and
-    `cas_percent` as for registers.
+    between the cutovers, `guessed_epoch` of all writers in the bootstrap; `keys`, `read_percent`
+    and `cas_percent` as for registers.
     """
     groups = options.get("groups", 1)
     keys = keys_over(groups, "r", options["keys"])

@@ -42,7 +42,9 @@ def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def workload(options: Mapping[str, Any]) -> Workload:
-    """Return the workload. Options: `group_size`, `read_percent`; the other operations are writes."""
+    """Return the workload. Options: `group_size`, `read_percent`; the other operations
+    are writes.
+    """
     from harness.checkers.transactions.judge import Isolation  # noqa: PLC0415 - loads numpy
 
     size: int = options["group_size"]

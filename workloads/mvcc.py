@@ -1,11 +1,11 @@
 """Reads at a timestamp from a store that keeps versions, with deletions and values that expire.
 
-Operations: ``write`` [[[key, value] ...], ttl_ms] in one transaction, every value once; a value of None
-deletes the key, and the others expire after ttl_ms (0: never). ``read`` returns all keys now,
-``read-past`` [steps] returns them at the timestamp of the read so many before; both are completed with
-[timestamp, [[key, value] ...]]. Half of the reads at past timestamps ask a single node, which may lag.
-At the end, with all faults healed, one key is deleted, one expires, and every process reads now and at
-a past timestamp.
+Operations: ``write`` [[[key, value] ...], ttl_ms] in one transaction, every value once; a value of
+None deletes the key, and the others expire after ttl_ms (0: never). ``read`` returns all keys now,
+``read-past`` [steps] returns them at the timestamp of the read so many before; both are completed
+with [timestamp, [[key, value] ...]]. Half of the reads at past timestamps ask a single node, which
+may lag. At the end, with all faults healed, one key is deleted, one expires, and every process
+reads now and at a past timestamp.
 """
 
 from __future__ import annotations

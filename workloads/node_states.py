@@ -1,4 +1,6 @@
-"""The last operation on a system whose client has `local_state`: write, then ask each node what it holds."""
+"""The last operation on a system whose client has `local_state`: write, then ask each node what it
+holds.
+"""
 
 from __future__ import annotations
 
@@ -23,11 +25,12 @@ def given_up(world: World) -> list[str]:
 
 
 async def compare_nodes(world: World, limit_ns: int, *, writes: bool) -> dict[str, Any]:
-    """Ask until all nodes answer and agree, at most for `limit_ns`; return the last `differences`, and the
-    errors of the nodes that were ``silent``.
+    """Ask until all nodes answer and agree, at most for `limit_ns`; return the last `differences`,
+    and the errors of the nodes that were ``silent``.
 
-    Nodes whose disks were broken or that were given up are left out, and so is one that answers None. With `writes` a write
-    comes first: some nodes learn only from the next one what is committed.
+    Nodes whose disks were broken or that were given up are left out, and so is one that answers
+    None. With `writes` a write comes first: some nodes learn only from the next one what is
+    committed.
     """
     left_out = [*broken_nodes(world.trace()), *given_up(world)]
     nodes = [node for node in world.nodes if node not in left_out]

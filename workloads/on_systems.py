@@ -1,8 +1,9 @@
 """The workloads on other systems: which method of a client carries out which operation.
 
-The reference cluster has a client of its own for each workload. Any other system has one client, whose
-methods are called here; `ON_SYSTEMS` lists the methods that each workload needs. Load and checkers
-are those of the workload, except for checkers that need the trace of the reference cluster.
+The reference cluster has a client of its own for each workload. Any other system has one client,
+whose methods are called here; `ON_SYSTEMS` lists the methods that each workload needs. Load and
+checkers are those of the workload, except for checkers that need the trace of the reference
+cluster.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -79,11 +80,14 @@ async def _register(caller: NodeCaller, operation: Operation) -> Any:
 
 
 def _as_written(value: Any, method: str) -> Any:
-    """Return a value that was read. Raises TypeError if the client did not turn it back into a number."""
+    """Return a value that was read. Raises TypeError if the client did not turn it back into a
+    number.
+    """
     if value is None or isinstance(value, int):
         return value
     raise TypeError(
-        f"the client's method {method} returned {value!r}, a {type(value).__name__}; it must return what "
+        f"the client's method {method} returned {value!r}, a {type(value).__name__}; "
+        "it must return what "
         "was written, an int"
     )
 
@@ -193,9 +197,9 @@ class OnSystem(msgspec.Struct, frozen=True, kw_only=True):
     `promise` is what it checks if the system does not say what it promises. `checker` returns the
     checker of a promise, and raises UserMistake for an unknown one; it takes the place of the
     workload's checkers with the same name and of those in `without` (None: the workload has its
-    own). `fixed` are options that take the place of drawn ones, `least` the smallest values to draw.
-    `final` returns final operations that end within a time, in place of the workload's; otherwise those
-    only read. `load` takes the place of the workload's load.
+    own). `fixed` are options that take the place of drawn ones, `least` the smallest values to
+    draw. `final` returns final operations that end within a time, in place of the workload's;
+    otherwise those only read. `load` takes the place of the workload's load.
     """
 
     methods: tuple[str, ...]
@@ -282,7 +286,9 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
 
 
 def variant_for(workload: str, methods: Collection[str]) -> OnSystem:
-    """Return how `workload` runs with a client that has `methods`. Raises UserMistake with the methods that are missing."""
+    """Return how `workload` runs with a client that has `methods`. Raises UserMistake with the
+    methods that are missing.
+    """
     if workload not in ON_SYSTEMS:
         raise UserMistake(
             f"the workload {workload!r} runs on the reference cluster only; on other systems run: "
@@ -322,8 +328,9 @@ def on_system(
     """Return `workload` for a system that promises `promise`, and the names of the checkers that
     step aside because they need the trace of the reference cluster.
 
-    `limits` are the times in which it must recover; by default they follow from `first_start_ns`, the
-    time of its first start. With `clients` the workload gets readers, and what their methods allow.
+    `limits` are the times in which it must recover; by default they follow from `first_start_ns`,
+    the time of its first start. With `clients` the workload gets readers, and what their methods
+    allow.
     """
     limits = limits or recovery_limits(System, first_start_ns)
     timeouts = ClientTimeouts(timeout_ns) if isinstance(timeout_ns, int) else timeout_ns
@@ -371,8 +378,8 @@ def _with_hooks(
     reads: Generatorish,
     nodes: int,
 ) -> Workload:
-    """Return `workload` with a reader at each node if there are `reads`, and with the operations and checkers
-    of revisions and of what nodes hold if the client has their methods.
+    """Return `workload` with a reader at each node if there are `reads`, and with the operations
+    and checkers of revisions and of what nodes hold if the client has their methods.
     """
     load = workload.generator if variant.load is None else variant.load(workload.options)
     compares = "local_state" in clients.methods and nodes > 1

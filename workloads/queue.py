@@ -42,7 +42,9 @@ class QueueClient(KeyValueClient):
     """Enqueues and dequeues."""
 
     repeats = 50
-    """Outlasts an episode without a majority: a dequeue of unknown outcome leaves the run unknown."""
+    """Outlasts an episode without a majority: a dequeue of unknown outcome leaves the
+    run unknown.
+    """
     values: ClassVar[Mapping[str, Any]] = {"dequeue": int | None}
 
     async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:

@@ -204,7 +204,9 @@ def _registration(f: str, dek_id: int, writer: str, epoch: int) -> dict[str, Any
 
 
 CALM_NS = 4 * SECOND_NS
-"""Until then epochs only increase, so that the first crashes cause real replays and nothing similar."""
+"""Until then epochs only increase, so that the first crashes cause real replays and nothing
+similar.
+"""
 
 
 class _Load:
@@ -265,7 +267,9 @@ def _last_write(f: str, key: str) -> Generator:
 
 
 def _poison(poison: str) -> dict[str, Any]:
-    """Return the entry that must halt every replica after n498 has registered under key 9 with epoch 5."""
+    """Return the entry that must halt every replica after n498 has registered under key 9 with
+    epoch 5.
+    """
     first, second = COLLIDING
     if poison == "rollback":
         return _registration("propose_raw", POISONED_DEK, first, POISONED_EPOCH - 1)
@@ -279,8 +283,8 @@ def _poison(poison: str) -> dict[str, Any]:
 
 
 def ending(poison: str, halt_strike: str, groups: int) -> Generatorish:
-    """Return the end of the run: a known row, the poison entry, two restarts of all nodes, and a write
-    to each of the other groups.
+    """Return the end of the run: a known row, the poison entry, two restarts of all nodes, and a
+    write to each of the other groups.
     """
     if poison == "none":
         return NOTHING

@@ -59,7 +59,9 @@ def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def workload(options: Mapping[str, Any]) -> Workload:
-    """Return the workload. Options: `keys` (how many), `read_percent`; the other operations are writes."""
+    """Return the workload. Options: `keys` (how many), `read_percent`; the other operations are
+    writes.
+    """
     from harness.checkers.causal.consistency import CausalConsistency  # noqa: PLC0415 - loads numpy
 
     keys = [f"s{number}" for number in range(options["keys"])]

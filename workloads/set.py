@@ -2,8 +2,9 @@
 
 Operations: ``add`` x, an append to the list that represents the set; ``read``, completed with the
 list. Elements are numbers, each added by one operation only. Reads go to any node; at the end, with
-all faults healed, every process reads twice. With several Raft groups each has a part of the set: an
-element belongs to one, and a read asks all. Source: Jepsen's ``set`` and its ``set-full`` checker.
+all faults healed, every process reads twice. With several Raft groups each has a part of the set:
+an element belongs to one, and a read asks all. Source: Jepsen's ``set`` and its ``set-full``
+checker.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """The client of a process in the run of a system: it calls the methods of the system's own client.
 
-Which calls make up an operation is in `workloads.on_systems`; timeouts, padded keys and revisions are here.
+Which calls make up an operation is in `workloads.on_systems`; timeouts, padded keys and revisions
+are here.
 """
 
 from __future__ import annotations
@@ -29,24 +30,28 @@ of the whole set as for all writes together, times the number of clients.
 READS_EACH = 20
 """With fewer keys for each, another connection is not worth opening."""
 REFUSED_READ = 30
-"""How many of the elements that were refused are read, the newest ones: while a node is down there may be
-thousands.
+"""How many of the elements that were refused are read, the newest ones: while a node is down there
+may be thousands.
 """
 
 KEY_BYTES_MAX = 200
 """Longer keys would be too long for many programs."""
 READER_IMPATIENCE = 4
-"""The reader of a node waits this many times less than other clients, so that it asks again soon."""
+"""The reader of a node waits this many times less than other clients, so that it asks
+again soon.
+"""
 FAILURES_AT_ONCE, BACKOFF_NS = 10, SECOND_NS // 20
 """After so many failures in a row at a node its clients wait, or they would use up the rate."""
 IN_A_ROW = 10
-"""If so many calls in a row succeed at the same node on average, the system serves at one node only."""
+"""If so many calls in a row succeed at the same node on average, the system serves at one node
+only.
+"""
 _WRITES = ("write", "cas", "delete", "add", "increment", "enqueue")
 
 
 class Clients(msgspec.Struct, frozen=True, kw_only=True):
-    """The clients of one run: their `methods`, the `threads` of the load and those of the `readers`, the
-    size to which keys are padded, and how long nodes may take to agree in the end.
+    """The clients of one run: their `methods`, the `threads` of the load and those of the
+    `readers`, the size to which keys are padded, and how long nodes may take to agree in the end.
     """
 
     methods: frozenset[str] = frozenset()
@@ -68,8 +73,8 @@ class Unsuccessful(Exception):
 
 
 class _Tried:
-    """Elements that processes have tried to add, for systems that cannot list them; how many calls in a
-    row have failed at each node; and where they succeed.
+    """Elements that processes have tried to add, for systems that cannot list them; how many calls
+    in a row have failed at each node; and where they succeed.
     """
 
     def __init__(self) -> None:
@@ -85,7 +90,9 @@ class _Tried:
         self._newest, self.failures[node] = node, 0
 
     def only_server(self) -> str:
-        """Return the node that serves, if the others refuse clients as followers may; else ``""``."""
+        """Return the node that serves, if the others refuse clients as followers may;
+        else ``""``.
+        """
         return self._newest if self._successes >= IN_A_ROW * self._changes else ""
 
 
@@ -134,8 +141,9 @@ class NodeCaller:
     def move_on(self) -> None:
         """After a failure, go on at another node if asking this one is in vain.
 
-        Where only one node serves, a refused client tries that one and its own in turn; but under load a
-        writer and a reader stay at each node. After the load all leave nodes that are damaged or given up.
+        Where only one node serves, a refused client tries that one and its own in turn; but under
+        load a writer and a reader stay at each node. After the load all leave nodes that are
+        damaged or given up.
         """
         node, is_final = self.node, self._timeouts.is_final
         server = self.tried.only_server()

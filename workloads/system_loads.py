@@ -1,7 +1,8 @@
-"""What the load on a system has besides that of its workload: a reader at each node, and spare writes.
+"""What the load on a system has besides that of its workload: a reader at each node, and spare
+writes.
 
-Two loads differ from those on the reference cluster: the set's, which must stay cheap in long runs, and
-the counter's, whose repeats no trace reveals.
+Two loads differ from those on the reference cluster: the set's, which must stay cheap in long runs,
+and the counter's, whose repeats no trace reveals.
 """
 
 from __future__ import annotations
@@ -42,7 +43,9 @@ _SCATTER = 6_185
 
 
 class _Reader(msgspec.Struct, frozen=True):
-    """Reads and pauses in turn. The pause grows with the time of a read, so large reads are rare."""
+    """Reads and pauses in turn. The pause grows with the time of a read, so large reads
+    are rare.
+    """
 
     reads: Generator
     pause_ns: int = _PAUSE_MIN_NS
@@ -72,8 +75,8 @@ def readers(reads: Generatorish) -> Generator:
 
 
 class _WithSpares(Wrapper, frozen=True):
-    """`number` counts the spare operations. Each round of `steps` has a key of its own, so that a node
-    which misses a delete keeps the key.
+    """`number` counts the spare operations. Each round of `steps` has a key of its own, so that a
+    node which misses a delete keeps the key.
     """
 
     inner: Generator
@@ -95,8 +98,8 @@ class _WithSpares(Wrapper, frozen=True):
 
 
 def with_spares(load: Generatorish, methods: Collection[str]) -> Generator:
-    """Return `load` with overwrites and deletes of spare keys and reads of the revision, as far as a
-    client with `methods` has them.
+    """Return `load` with overwrites and deletes of spare keys and reads of the revision, as far as
+    a client with `methods` has them.
     """
     steps = _LIFE_OF_A_KEY if {"write", "delete"} <= {*methods} else ()
     reads = (REVISION,) if "newest_revision" in methods else ()
@@ -104,7 +107,9 @@ def with_spares(load: Generatorish, methods: Collection[str]) -> Generator:
 
 
 def set_load(options: Mapping[str, Any]) -> Generator:
-    """Return additions and reads. Reads become rarer as the set grows, or they would take all the time."""
+    """Return additions and reads. Reads become rarer as the set grows, or they would take all the
+    time.
+    """
 
     def make(random: RandomSource, number: int) -> NextOperation:
         if random.below(100 * max(number, _SMALL_SET)) < options["read_percent"] * _SMALL_SET:
@@ -115,8 +120,8 @@ def set_load(options: Mapping[str, Any]) -> Generator:
 
 
 def counter_load(options: Mapping[str, Any]) -> Generator:
-    """Return reads and increments. Of 10,007 amounts in a row no two are equal, and none is the sum of
-    others; 140,000 of them fit into 32 bits.
+    """Return reads and increments. Of 10,007 amounts in a row no two are equal, and none is the sum
+    of others; 140,000 of them fit into 32 bits.
     """
 
     def make(random: RandomSource, number: int) -> NextOperation:

@@ -82,7 +82,9 @@ def test_the_life_cycle_of_data_keys_is_valid_under_five_nemeses(tmp_path, world
 
 
 def test_a_stale_disk_is_refused_in_containers(tmp_path):
-    """An old copy of a whole disk is put back under a follower: the node refuses, the cluster goes on."""
+    """An old copy of a whole disk is put back under a follower: the node refuses, the cluster goes
+    on.
+    """
     scenario, right = fault_model("stale-disk-is-refused")
     finished, _ = run_scenario(scenario, tmp_path, "docker", time_limit_s=TIME_LIMIT_S)
     assert str(finished.results["valid"]).lower() == right, finished.results["evidence"]

@@ -1,4 +1,6 @@
-"""Tests of the simulation with many seeds in place of a few, and those that say something only of many."""
+"""Tests of the simulation with many seeds in place of a few, and those that say something only of
+many.
+"""
 
 from collections import Counter
 
@@ -47,9 +49,11 @@ def thorough():
 
 
 def test_every_crash_point_is_hit(found):
-    """Each of the catalogue, at a rate of five times per thousand seeds at least, the halt's own point included.
+    """Each of the catalogue, at a rate of five times per thousand seeds at least, the halt's own
+    point included.
 
-    Those of changes of membership need such changes; `test_membership_nemesis` and the examples have them.
+    Those of changes of membership need such changes; `test_membership_nemesis` and the examples
+    have them.
     """
     expected = {point for point in CATALOGUE if not point.startswith("join.")}
     assert set(found["crash_points_hit"]) == expected
@@ -58,7 +62,9 @@ def test_every_crash_point_is_hit(found):
 
 @pytest.mark.parametrize("workload", ["registry", "register", "set"])
 def test_deaths_at_any_operation_lose_nothing(workload, monkeypatch):
-    """Sixty seeds: none is invalid, most have proved something, and every kind of operation was a last one."""
+    """Sixty seeds: none is invalid, most have proved something, and every kind of operation was a
+    last one.
+    """
     deaths: Counter[str] = Counter()
     facts: Counter[str] = Counter()
     passed = 0
@@ -72,8 +78,17 @@ def test_deaths_at_any_operation_lose_nothing(workload, monkeypatch):
 
     assert passed > 40
     assert set(deaths) == {
-        "fsync", "fsync_dir", "mkdir", "open", "read", "rename", "rmdir", "truncate", "unlink", "write",
-    }  # fmt: skip
+        "fsync",
+        "fsync_dir",
+        "mkdir",
+        "open",
+        "read",
+        "rename",
+        "rmdir",
+        "truncate",
+        "unlink",
+        "write",
+    }
     assert facts["installs"] > 50
     assert facts["snapshots"] > 500
 

@@ -1,4 +1,6 @@
-"""MySQL and MariaDB for real: a setting that loses or hides writes is found, and the safe one passes."""
+"""MySQL and MariaDB for real: a setting that loses or hides writes is found, and the safe one
+passes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Every system that ships serves clients again after a kill, and a power loss during its recovery."""
+"""Every system that ships serves clients again after a kill, and a power loss during
+its recovery.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +32,9 @@ TIME_LIMITS_S = {"mariadb-galera": 15.0, "mysql-group-replication": 15.0}
 def test_nothing_acknowledged_is_lost(
     tmp_path: Path, system: str, require: Callable[[str, str], str]
 ) -> None:
-    """With the default settings, after a node was killed and lost its power; one that never fsyncs is killed twice."""
+    """With the default settings, after a node was killed and lost its power; one that never fsyncs
+    is killed twice.
+    """
     require("namespaces", "makes the network of the nodes")
     require("fuse", "mounts their disks")
     if load_system(system).version[0] != sys.executable:

@@ -1,4 +1,5 @@
-"""A set on disk in runtimes that no shipped system has: Node.js, tokio and a current Go. ``-o command=...`` starts one.
+"""A set on disk in runtimes that no shipped system has: Node.js, tokio and a current Go.
+``-o command=...`` starts one.
 
 A line with a number adds it, an empty line reads all. Each is 16 bytes of the log, so none is torn.
 """

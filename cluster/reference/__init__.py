@@ -1,1 +1,3 @@
-"""The reference cluster: a key-value store on Raft with a registry of encryption writers, from consensus to disk."""
+"""The reference cluster: a key-value store on Raft with a registry of encryption writers, from
+consensus to disk.
+"""

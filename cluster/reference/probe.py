@@ -44,7 +44,9 @@ class Probe(Protocol):
     """False when nothing reads the trace: then callers need not build events."""
 
     def reach(self, point: str) -> None:
-        """Report that execution passes `point`. May not return (kill, power) or return late (stall)."""
+        """Report that execution passes `point`. May not return (kill, power) or return late
+        (stall).
+        """
 
     def armed(self, point: str) -> bool:
         """Return whether the *next* `reach(point)` would strike, so that the log can write half a

@@ -1,8 +1,9 @@
-"""Command-line client for a running cluster: ``python -m cluster.reference.query_cli put colour blue``.
+"""Command-line client for a running cluster: ``python -m cluster.reference.query_cli put colour
+blue``.
 
-For manual use with docker-compose.yml. A follower refuses the request and names the leader, to which
-the request is then sent. This is safe because a refused request had no effect; a request whose
-outcome is ``unknown`` is not sent again.
+For manual use with docker-compose.yml. A follower refuses the request and names the leader, to
+which the request is then sent. This is safe because a refused request had no effect; a request
+whose outcome is ``unknown`` is not sent again.
 """
 
 import argparse

@@ -1,4 +1,6 @@
-"""The list of systems: those that ship, registered like those of installed packages by entry points."""
+"""The list of systems: those that ship, registered like those of installed packages by entry
+points.
+"""
 
 from importlib.metadata import EntryPoint, entry_points
 

@@ -23,7 +23,9 @@ _VARIABLES = {
     "ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES": "snapshot_count",
     "ETCD_EXPERIMENTAL_COMPACTION_BATCH_LIMIT": "compaction_batch",
 }
-"""Variable -> its option; 0 leaves etcd's default. A release ignores a variable that it lacks, but no flag."""
+"""Variable -> its option; 0 leaves etcd's default. A release ignores a variable that it lacks, but
+no flag.
+"""
 
 _BALLAST = 100
 """With the option ``slow``, each write first compares so many keys so many times."""
@@ -238,7 +240,9 @@ def _below(folder: str) -> dict[str, str]:
 
 
 def _numbers(listing: Any) -> list[int]:
-    """Return the numbers with which keys end, in the order of their writes; those of one transaction rise."""
+    """Return the numbers with which keys end, in the order of their writes; those of one
+    transaction rise.
+    """
     found = listing.get("kvs", [])
     pairs = [(int(one["mod_revision"]), int(b64decode(one["key"]).split(b"/")[1])) for one in found]
     return [number for _, number in sorted(pairs)]

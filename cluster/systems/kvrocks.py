@@ -1,5 +1,5 @@
-"""Apache Kvrocks, one server that speaks the protocol of Redis and keeps its data in RocksDB: ``-o sync=no``, as Kvrocks
-itself does by default.
+"""Apache Kvrocks, one server that speaks the protocol of Redis and keeps its data in RocksDB:
+``-o sync=no``, as Kvrocks itself does by default.
 """
 
 from __future__ import annotations

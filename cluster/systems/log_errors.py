@@ -1,4 +1,5 @@
-"""The lines of a log that count as errors unless a system names its own: panics, failed assertions, crashes.
+"""The lines of a log that count as errors unless a system names its own: panics, failed assertions,
+crashes.
 
 The patterns are not anchored, because timestamps, prefixes and JSON may surround a message. A stack
 trace alone is no error: programs log those of exceptions that they handle.
@@ -9,11 +10,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 _WORD = r"(?:(?<![\w./-])|(?<=\\[nrt]))"
-"""The start of a word that is no part of a name or path; in JSON it may follow an escaped newline."""
+"""The start of a word that is no part of a name or path; in JSON it may follow an
+escaped newline.
+"""
 _NO_SETTING = r"(?!\s*(?:true|false|on|off|yes|no|none|null|0)\s*(?:$|[,;)}\"\\]))"
 """What follows is not the value of a setting or of a counter."""
 _AN_EXCEPTION = r"(?=\\?\"|.{0,2000}?(?:Error|Exception))"
-"""Java's name of a thread follows, or the name of an exception: a kill may have cut the stack short."""
+"""Java's name of a thread follows, or the name of an exception: a kill may have cut the stack
+short.
+"""
 _NO_BROKEN_CONNECTION = (
     r"(?!.{0,2000}?(?:"
     r"(?:IO|OS|EOF|Socket|Connect|BrokenPipe|Time[oO]ut|Interrupted|Closed|NoRoute|Incomplete|JSONDecode)"
@@ -31,8 +36,14 @@ LOG_ERRORS: Mapping[str, str] = {
     rf"{_WORD}panic: {_NO_SETTING}": "panic",
     rf"{_WORD}D?PANIC\b(?![-./])": "panic",
     rf"(?i){_WORD}(?:level|lvl|severity)\\?\"?[=:] ?\\?\"?d?panic\b": "panic",
-    rf"(?i){_WORD}(?:panic (?:serving|recovered|occurred)|recovered (?:from )?(?:a )?panic)\b": "panic",
-    r"fatal error: (?:concurrent map|all goroutines|sync: |unexpected signal|stack overflow)": "fatal ",
+    (
+        rf"(?i){_WORD}(?:panic (?:serving|recovered|occurred)|recovered (?:from )?(?:a "
+        r")?panic)\b"
+    ): "panic",
+    (
+        r"fatal error: (?:concurrent map|all goroutines|sync: "
+        r"|unexpected signal|stack overflow)"
+    ): "fatal ",
     # Rust
     rf"{_WORD}(?:panicked at|task \d+ panicked)\b": "panic",
     r"fatal runtime error: ": "fatal ",

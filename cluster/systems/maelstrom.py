@@ -30,7 +30,9 @@ _NO_KEY = 20
 
 
 class Maelstrom(System):
-    """A cluster of three nodes. They may keep everything in memory, so by default none is killed."""
+    """A cluster of three nodes. They may keep everything in memory, so by default none
+    is killed.
+    """
 
     nodes = 3
     port = PORT
@@ -67,7 +69,9 @@ def _id_of(node: Node) -> str:
 
 
 def _key_of(key: Any) -> Any:
-    """Return the number in a key of our workloads (``r3``, ``e3``, ``k3``): Maelstrom's keys are numbers."""
+    """Return the number in a key of our workloads (``r3``, ``e3``, ``k3``): Maelstrom's keys are
+    numbers.
+    """
     return int(key[1:]) if isinstance(key, str) and re.fullmatch(r"[rek][0-9]+", key) else key
 
 
@@ -147,7 +151,9 @@ class Client:
         await self.ask("write", key=_key_of(key), value=value)
 
     async def cas(self, key: Any, old: Any, new: Any) -> None:
-        """Replace `old` by `new`. Maelstrom never compares with null, which typed nodes cannot parse."""
+        """Replace `old` by `new`. Maelstrom never compares with null, which typed nodes cannot
+        parse.
+        """
         if old is None:
             raise Fail("there is no value to compare with")
         await self.ask("cas", **{"key": _key_of(key), "from": old, "to": new})

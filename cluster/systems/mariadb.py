@@ -1,4 +1,5 @@
-"""MariaDB 10.6 and later, one server: ``-o innodb_flush_log_at_trx_commit=0``, ``-o isolation="repeatable read"``.
+"""MariaDB 10.6 and later, one server: ``-o innodb_flush_log_at_trx_commit=0``,
+``-o isolation="repeatable read"``.
 
 Needs PyMySQL: ``pip install 'reprise-harness[systems]'``.
 """

@@ -1,4 +1,5 @@
-"""MariaDB with Galera, three nodes that all accept writes: ``-o wsrep_sync_wait=0`` for stale reads.
+"""MariaDB with Galera, three nodes that all accept writes: ``-o wsrep_sync_wait=0`` for stale
+reads.
 
 Needs PyMySQL: ``pip install 'reprise-harness[systems]'``.
 """

@@ -119,8 +119,8 @@ class Client:
     def __init__(
         self, acknowledged_by: str | int = "majority", *, member: Node | None = None
     ) -> None:
-        """`acknowledged_by`: how many members must have a write before it is acknowledged. `member` is
-        asked for the new primary when there is one.
+        """`acknowledged_by`: how many members must have a write before it is acknowledged. `member`
+        is asked for the new primary when there is one.
         """
         self._concern = {"w": acknowledged_by, "j": True}
         self._member = member

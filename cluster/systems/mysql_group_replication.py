@@ -1,8 +1,9 @@
 """MySQL with Group Replication, three members: ``-o reads=local`` for stale reads.
 
-One member is the primary. After most members were down, an operator must form the group again; here a task does it.
-By default a primary that is cut off cannot answer reads. Not even ``BEFORE_AND_AFTER`` makes ``reads=local``
-linearizable: another member can show a write before the primary does.
+One member is the primary. After most members were down, an operator must form the group again; here
+a task does it. By default a primary that is cut off cannot answer reads. Not even
+``BEFORE_AND_AFTER`` makes ``reads=local`` linearizable: another member can show a write before the
+primary does.
 """
 
 from __future__ import annotations
@@ -25,11 +26,17 @@ _INSIDE = ("ONLINE", "RECOVERING")
 """States of members of a group."""
 _START_TIMEOUT_S = 60
 _REJOIN_DELAY_S = 6.0
-"""A server that died while it joined is refused for a minute if it tries again before the group notices that."""
-_MEMBERS = "select member_host, member_state, member_role from performance_schema.replication_group_members"
+"""A server that died while it joined is refused for a minute if it tries again before the group
+notices that.
+"""
+_MEMBERS = (
+    "select member_host, member_state, "
+    "member_role from performance_schema.replication_group_members"
+)
 _TRANSACTIONS = (
     "select concat(@@gtid_executed, ',', gtid_subtract(received_transaction_set, @@gtid_executed)) "
-    "from performance_schema.replication_connection_status where channel_name = 'group_replication_applier'"
+    "from performance_schema.replication_connection_status where channel_name = "
+    "'group_replication_applier'"
 )
 """Those that a member has committed, and those that it has received and not applied yet."""
 
@@ -131,7 +138,9 @@ class State(msgspec.Struct, frozen=True):
 
 
 def _state(node: Node, *, counts: bool = False) -> State:
-    """Ask a server about the group, with `counts` about its transactions too. Raises what the library raises."""
+    """Ask a server about the group, with `counts` about its transactions too. Raises what the
+    library raises.
+    """
     with closing(Client(node, database=None)) as client:
         members = {host: (state, role) for host, state, role in client.ask(_MEMBERS)[1]}
         found = str(client.ask(_TRANSACTIONS)[1]) if counts else ""
@@ -156,10 +165,11 @@ def _primary(node: Node) -> Node:
 
 
 def next_step(own: State, others: Sequence[State | None]) -> str:
-    """Return what a server must do: ``join`` the group, ``begin`` a new one, or ``""``: nothing yet.
+    """Return what a server must do: ``join`` the group, ``begin`` a new one, or ``""``: nothing
+    yet.
 
-    None stands for a server that does not answer. A new group begins only if all servers answer and none is in a
-    group, at the one with the most transactions.
+    None stands for a server that does not answer. A new group begins only if all servers answer and
+    none is in a group, at the one with the most transactions.
     """
     if own.own in _INSIDE:
         return ""

@@ -1,7 +1,7 @@
 """NATS with JetStream: the elements of a set are messages of a stream with three replicas.
 
-Before 2.10, and with ``-o sync_interval=2m``, a server acknowledges a message before it is fsynced, so the
-default faults have no power loss. Needs nats-py: ``pip install 'reprise-harness[systems]'``.
+Before 2.10, and with ``-o sync_interval=2m``, a server acknowledges a message before it is fsynced,
+so the default faults have no power loss. Needs nats-py: ``pip install 'reprise-harness[systems]'``.
 """
 
 from __future__ import annotations
@@ -125,9 +125,11 @@ class Client:
         return int((await self.stream.publish(_MARK, stream=_STREAM)).seq)
 
     async def elements(self) -> list[int]:
-        """Return the set as a consumer gets it; -1 for a message with another content than was sent.
+        """Return the set as a consumer gets it; -1 for a message with another content than was
+        sent.
 
-        The consumer's server may have an old copy, so it must get as far as a message that is published first.
+        The consumer's server may have an old copy, so it must get as far as a message that is
+        published first.
         """
         newest, reached, found = await self.newest_revision(), 0, []
         source = await self.stream.subscribe(f"{_STREAM}.*", stream=_STREAM, ordered_consumer=True)

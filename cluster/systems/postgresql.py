@@ -87,7 +87,9 @@ class PostgreSQL(Shipped):
         return ["postgres", *place, "-c", commit, "-c", log]
 
     def launcher(self, node: Node) -> Sequence[str]:
-        """Remove the empty lock file that a crash in a start can leave, as Debian's service does."""
+        """Remove the empty lock file that a crash in a start can leave, as Debian's
+        service does.
+        """
         if self.options.get("empty_lock_file") == "keep":
             return ()
         return ["sh", "-c", _REMOVE_EMPTY, f"{node.data}/pg/postmaster.pid"]

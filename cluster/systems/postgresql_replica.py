@@ -1,8 +1,8 @@
 """PostgreSQL with a replica: ``-o reads=replica`` reads there, ``primary`` does not.
 
-The second node is a copy of the first and follows its log; with ``-o synchronous_standby_names=*`` the
-first waits for it. Nothing fails over by itself: while the primary is down, nobody can write until
-somebody promotes the replica. Clients then use that.
+The second node is a copy of the first and follows its log; with ``-o synchronous_standby_names=*``
+the first waits for it. Nothing fails over by itself: while the primary is down, nobody can write
+until somebody promotes the replica. Clients then use that.
 """
 
 from __future__ import annotations

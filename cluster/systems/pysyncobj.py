@@ -1,7 +1,8 @@
 """A small store on top of the Raft library PySyncObj: ``-o reads=local`` for stale reads.
 
 The library never fsyncs, so the default faults have no power loss.
-The node is `programs.pysyncobj_node`. Needs the library: ``pip install 'reprise-harness[systems]'``.
+The node is `programs.pysyncobj_node`. Needs the library:
+``pip install 'reprise-harness[systems]'``.
 """
 
 from __future__ import annotations

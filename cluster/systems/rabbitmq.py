@@ -21,14 +21,15 @@ _WRAPPER = "/usr/sbin/rabbitmq-server"
 _SERVER = Path("/usr/lib/rabbitmq/bin/rabbitmq-server")
 """What it starts."""
 _VERSION = """
-for plugins in "$(dirname "$(readlink -f "$(command -v rabbitmqctl)")")/../plugins" /usr/lib/rabbitmq/lib/*/plugins; do
+for plugins in "$(dirname "$(readlink -f "$(command -v rabbitmqctl)")")/../plugins" \\
+    /usr/lib/rabbitmq/lib/*/plugins; do
     ls "$plugins" 2> /dev/null | grep '^rabbit-[0-9]' && break
 done
 """
 """``rabbitmqctl version`` needs seconds."""
 _UNTIL_KEPT = 'until grep -q "$1" "$2"; do sleep 0.1; done'
-"""A new quorum queue is registered on disk up to a second later. If all nodes are killed before that, it never has a leader
-again: https://github.com/rabbitmq/rabbitmq-server/issues/15725.
+"""A new quorum queue is registered on disk up to a second later. If all nodes are killed before
+that, it never has a leader again: https://github.com/rabbitmq/rabbitmq-server/issues/15725.
 """
 
 _SCHEDULERS = "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"
@@ -123,7 +124,9 @@ class Client:
         )
 
     async def enqueue(self, element: int) -> None:
-        """Publish a message. It is mandatory, or one that reaches no queue would be confirmed too."""
+        """Publish a message. It is mandatory, or one that reaches no queue would be
+        confirmed too.
+        """
         import aiormq  # noqa: PLC0415 - an extra
 
         persistent = aiormq.spec.Basic.Properties(delivery_mode=2)

@@ -32,7 +32,8 @@ class Redis(Shipped):
 
     def command(self, node: Node) -> Sequence[str]:
         words = (
-            f"redis-server --bind {node.address} --port {node.port} --protected-mode no --appendonly yes "
+            f"redis-server --bind {node.address} --port {node.port} --protected-mode no "
+            "--appendonly yes "
             f"--appendfsync {self.options['appendfsync']} "
             f"--auto-aof-rewrite-min-size {self.options.get('rewrite_at', '64mb')}"
         )

@@ -23,7 +23,9 @@ _REFUSALS = re.compile(
 
 
 class ErrorReply(RuntimeError):
-    """An error after which the command may still take effect, such as a failed fsync or a timeout of Raft."""
+    """An error after which the command may still take effect, such as a failed fsync or a timeout
+    of Raft.
+    """
 
 
 class KeyValueClient:
@@ -54,13 +56,17 @@ class KeyValueClient:
         """Nothing has to be created."""
 
     async def ask(self, *words: Any) -> Any:
-        """Send a command and return its reply. Raises Fail for a refusal, ErrorReply for other errors."""
+        """Send a command and return its reply. Raises Fail for a refusal, ErrorReply for other
+        errors.
+        """
         assert self._writer is not None, "connect first"
         self._writer.write(_encoded(words))
         return await self._reply()
 
     async def ask_at_once(self, commands: Sequence[Sequence[Any]]) -> Any:
-        """Send several commands, read all replies and return the last, or raise it as `ask` does."""
+        """Send several commands, read all replies and return the last, or raise it as
+        `ask` does.
+        """
         assert self._writer is not None, "connect first"
         self._writer.write(b"".join(map(_encoded, commands)))
         replies = [await self._item() for _ in commands]
@@ -104,7 +110,9 @@ class KeyValueClient:
         raise ValueError(f"not a reply of the Redis protocol: {line[:80]!r}")
 
     async def _item(self) -> Any:
-        """Return one element of an array; an error is returned, so that the array is read to its end."""
+        """Return one element of an array; an error is returned, so that the array is read to its
+        end.
+        """
         try:
             return await self._reply()
         except (Fail, ErrorReply) as failure:

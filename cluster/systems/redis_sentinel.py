@@ -1,4 +1,5 @@
-"""Redis with two replicas and three sentinels: a failover may lose acknowledged writes, with ``-o wait=0`` many.
+"""Redis with two replicas and three sentinels: a failover may lose acknowledged writes, with
+``-o wait=0`` many.
 
 Each node runs a server and a sentinel. Clients ask a sentinel which server is the primary.
 """
@@ -95,8 +96,8 @@ class RedisSentinel(Redis):
 
 
 _MARK = ("PUBLISH", "confirm", "")
-"""Since Redis 7.2 ``WAIT`` waits only for what its own connection has sent to replicas, so not for the writes of others that
-it has read. A message is sent to them, and stored nowhere.
+"""Since Redis 7.2 ``WAIT`` waits only for what its own connection has sent to replicas, so not for
+the writes of others that it has read. A message is sent to them, and stored nowhere.
 """
 
 

@@ -1,4 +1,6 @@
-"""`Shipped` is the base of the databases that ship: it says where a run checks more than the vendor promises."""
+"""`Shipped` is the base of the databases that ship: it says where a run checks more than the vendor
+promises.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,9 @@ _ANSWER_S = 0.4
 
 
 class Shipped(System):
-    """A system whose `source`, which the verdict prints, ends with what that page does not promise."""
+    """A system whose `source`, which the verdict prints, ends with what that page does
+    not promise.
+    """
 
     unpromised: ClassVar[str] = ""
     """When the promise does not hold with any options: ``at a power loss``."""

@@ -1,4 +1,5 @@
-"""`System` describes a program under test: how to start it, when it is ready, and how to talk to it.
+"""`System` describes a program under test: how to start it, when it is ready, and how to talk to
+it.
 
 Subclass it for a database of your own, see docs/systems.md. Kills, power losses, partitions, logs
 and cleanup are the same for every program, so a system does not mention them.
@@ -64,7 +65,9 @@ class Node:
         return tuple(node for node in self.nodes if node is not self)
 
     def run(self, command: Sequence[str]) -> None:
-        """Run a command on this node and wait until it ends. A failure ends the run with its output."""
+        """Run a command on this node and wait until it ends. A failure ends the run with its
+        output.
+        """
         self._runs([str(word) for word in command])
 
     def write(self, name: str | Path, text: str) -> Path:
@@ -95,21 +98,25 @@ class System(ABC):
     nodes: ClassVar[int] = 1
     """How many nodes a run has unless ``--nodes`` says otherwise; 1: the program is no cluster."""
     sizes: Sequence[int] = ()
-    """The numbers of nodes with which it keeps its promises, for a search to draw; empty: only `nodes`."""
+    """The numbers of nodes with which it keeps its promises, for a search to draw; empty: only
+    `nodes`.
+    """
     port: int = 0
     """The port on which every node serves clients."""
     user: str = ""
     """The user that runs the program, if that is not the user of the harness."""
     options: Mapping[str, Any] = {}
-    """Options for ``-o`` with their defaults; a tuple or list has the allowed values, the default first.
-    An option with a type such as `str` instead of a default must be given.
+    """Options for ``-o`` with their defaults; a tuple or list has the allowed values, the default
+    first. An option with a type such as `str` instead of a default must be given.
 
     Instances have the values of the run.
     """
     draws: Mapping[str, Sequence[Any]] = {}
     """Option -> safe values that make rare things frequent; a search draws one for each seed."""
     maintenance: Sequence[str] = ()
-    """Methods of the client without arguments that act at its node, such as ``snapshot`` or ``compact``."""
+    """Methods of the client without arguments that act at its node, such as ``snapshot`` or
+    ``compact``.
+    """
     promises: Mapping[str, str] = {}
     """What the program promises, by workload: ``{"append": "snapshot-isolation"}``.
 
@@ -120,7 +127,9 @@ class System(ABC):
     install: str = ""
     """The command that installs the program, for the message when it is missing."""
     image: str = ""
-    """The container image that has the program, for the world docker; ``""``: one with `install`."""
+    """The container image that has the program, for the world docker; ``""``: one
+    with `install`.
+    """
     dockerfile: str = ""
     """Instead of `image`, a Dockerfile that makes it, relative to the system's file."""
     version: Sequence[str] = ()
@@ -139,7 +148,9 @@ class System(ABC):
     may_exit: bool = False
     """Whether the program may end by itself, for instance while it cannot reach its peers."""
     in_order: bool = False
-    """Whether each node is prepared and started when the one before is ready, also after a crash."""
+    """Whether each node is prepared and started when the one before is ready, also after
+    a crash.
+    """
     timeout_s: float = 2.0
     """How long a client waits for an operation; then its outcome is unknown."""
     final_timeout_s: float | None = None
@@ -155,10 +166,14 @@ class System(ABC):
     value_bytes: int = 0
     """The option of this name: the size to which a client should pad what it stores."""
     slow: bool = False
-    """The option of this name: whether a client should make its writes take the server long to apply."""
+    """The option of this name: whether a client should make its writes take the server long to
+    apply.
+    """
 
     def __init_subclass__(cls, **more: Any) -> None:
-        """Make a tuple of each list of allowed values, and inherit nothing about what `cls` replaces."""
+        """Make a tuple of each list of allowed values, and inherit nothing about what `cls`
+        replaces.
+        """
         super().__init_subclass__(**more)
         own = vars(cls)
         if "nodes" in own and "sizes" not in own:
@@ -224,4 +239,6 @@ class System(ABC):
         return ""
 
     def recover(self, nodes: Sequence[Node]) -> Any:
-        """Prepare a restart after all nodes were down, where the program needs more than a start."""
+        """Prepare a restart after all nodes were down, where the program needs more than
+        a start.
+        """

@@ -92,7 +92,9 @@ async def _mode(node: Node) -> str:
 
 
 class Client:
-    """A session with one server. Its methods block; none is tried again. Writes return their zxid."""
+    """A session with one server. Its methods block; none is tried again. Writes return
+    their zxid.
+    """
 
     def __init__(self, node: Node, *, sync: bool = True, value_bytes: int = 0) -> None:
         """Connect. With `sync` the server catches up with a quorum before each read."""
@@ -183,6 +185,8 @@ class Client:
         return int(value), status.version
 
     def _catch_up(self) -> None:
-        """Write something. ZooKeeper's own ``sync`` asks no quorum, so a replaced leader can answer it."""
+        """Write something. ZooKeeper's own ``sync`` asks no quorum, so a replaced leader can answer
+        it.
+        """
         if self._sync:
             self.newest_revision()

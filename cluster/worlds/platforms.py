@@ -28,7 +28,9 @@ def require_linux() -> None:
 
 
 def require_simulator() -> None:
-    """Raise WorldMissing if it shows without a try that this machine cannot simulate other programs."""
+    """Raise WorldMissing if it shows without a try that this machine cannot simulate other
+    programs.
+    """
     if obstacle := linux_obstacle():
         raise no_simulator(obstacle)
     if platform.machine() != "x86_64":

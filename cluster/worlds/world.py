@@ -154,8 +154,8 @@ MomentStrike = Literal["kill", "power", "hold", "cut", "stall"]
 
 
 class Moment(msgspec.Struct, frozen=True):
-    """The `number`-th time that a node has sent to a peer that it reaches, has received from one, has synced
-    or begins to, and what strikes it `then`; see `nemesis.timed`.
+    """The `number`-th time that a node has sent to a peer that it reaches, has received from one,
+    has synced or begins to, and what strikes it `then`; see `nemesis.timed`.
     """
 
     name: MomentName
@@ -324,7 +324,8 @@ class DiskCrashes(Protocol):
 
 @runtime_checkable
 class Programs(Protocol):
-    """Additional methods of a world with the capability ``logs``, which runs other people's programs.
+    """Additional methods of a world with the capability ``logs``, which runs other people's
+    programs.
 
     Those about disks need the capability ``disk-ledger``.
     """
@@ -358,12 +359,15 @@ class Moments(Protocol):
     """Additional methods of a world with the capability ``moments``."""
 
     def hold_message(self, nodes: Sequence[str]) -> None:
-        """Hold each node's next message to a peer that is longer than the one before, as a heartbeat is not,
-        and break that connection for the sender. Without `nodes`, let all held messages arrive.
+        """Hold each node's next message to a peer that is longer than the one before, as a
+        heartbeat is not, and break that connection for the sender. Without `nodes`, let all held
+        messages arrive.
         """
 
     async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
-        """Strike the first of `nodes` that reaches `moment`, and return it; ``""``: none did in time."""
+        """Strike the first of `nodes` that reaches `moment`, and return it; ``""``: none did in
+        time.
+        """
 
 
 class LinkFaults(Protocol):

@@ -2,8 +2,8 @@
 
 They are named by a file (``run ./ids.py``, ``--nemesis ./slow.py``), or registered by an installed
 package as entry points of the groups ``reprise.workloads`` (a module) and ``reprise.nemeses`` (a
-function). Both look like those that ship: a module with a function ``workload(options)``, and a function that
-returns a `nemesis.package.Package`, in a file called ``nemesis``.
+function). Both look like those that ship: a module with a function ``workload(options)``, and a
+function that returns a `nemesis.package.Package`, in a file called ``nemesis``.
 
 ``METHODS`` of a workload lists the methods that it needs of a system's client.
 """
@@ -31,7 +31,9 @@ from workloads.catalogue import WORKLOADS, entry_of
 from workloads.on_systems import ANY_METHODS, ON_SYSTEMS
 
 _FILES: dict[str, str] = {}
-"""Name -> where the file is, if that is not where its name says: beside a scenario, or in a stored run."""
+"""Name -> where the file is, if that is not where its name says: beside a scenario, or in a stored
+run.
+"""
 
 
 _PROJECT: list[str] = []
@@ -39,7 +41,9 @@ _PROJECT_FILE = "python-path.txt"
 
 
 def add_project(folders: Iterable[str]) -> None:
-    """Let the files of the user import from `folders` too; a stored run keeps them for its replays."""
+    """Let the files of the user import from `folders` too; a stored run keeps them for
+    its replays.
+    """
     _PROJECT[:] = folders
     sys.path += [one for one in _PROJECT if one not in sys.path]
 
@@ -77,8 +81,8 @@ def register(workloads: Iterable[str], nemeses: Iterable[str], folder: Path | No
 
 
 def register_stored(run: RunFolder) -> None:
-    """Add the workload and the nemeses that a stored run had from files. Its folder has copies; runs
-    without them need the files where they were. Raises UserMistake.
+    """Add the workload and the nemeses that a stored run had from files. Its folder has copies;
+    runs without them need the files where they were. Raises UserMistake.
     """
     if (run.path / _PROJECT_FILE).is_file():
         add_project((run.path / _PROJECT_FILE).read_text(errors="replace").splitlines())
@@ -98,7 +102,9 @@ def register_stored(run: RunFolder) -> None:
 
 
 def keep_files(run: RunFolder) -> None:
-    """Copy the files that `register_stored` needs to the folder of a run whose scenario is written."""
+    """Copy the files that `register_stored` needs to the folder of a run whose scenario
+    is written.
+    """
     if _PROJECT:
         (run.path / _PROJECT_FILE).write_text("\n".join(_PROJECT), errors="replace")
     for name in _files_of(run):
@@ -108,7 +114,9 @@ def keep_files(run: RunFolder) -> None:
 
 
 def files_in(scenario: Mapping[str, Any]) -> tuple[list[str], list[str]]:
-    """Return the names of the workload and of the nemeses in a scenario that are files, unchecked."""
+    """Return the names of the workload and of the nemeses in a scenario that are
+    files, unchecked.
+    """
     nemeses = scenario.get("nemesis")
     given = ([scenario.get("workload")], nemeses if isinstance(nemeses, list) else [])
     workloads, nemeses = (
@@ -154,7 +162,9 @@ def _add_workload(name: str, module: ModuleType) -> None:
 
 
 def _load(file: Path) -> ModuleType:
-    """Import a file; its functions raise UserMistake if they return something else than they must."""
+    """Import a file; its functions raise UserMistake if they return something else than
+    they must.
+    """
     module = load_module(file)
     for name, kind in (("workload", Workload), ("nemesis", Package)):
         if callable(function := getattr(module, name, None)):
@@ -167,7 +177,8 @@ def _returns(kind: type, function: Callable[[Any], Any], file: Path) -> Callable
         made = function(options)
         if not isinstance(made, kind):
             raise UserMistake(
-                f"{file}: {function.__name__}(options) returned {made!r}, not a reprise.{kind.__name__}"
+                f"{file}: {function.__name__}(options) returned {made!r}, "
+                f"not a reprise.{kind.__name__}"
             )
         return made
 

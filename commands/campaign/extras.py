@@ -1,5 +1,5 @@
-"""Libraries that not every installation has: ``./reprise`` fetches them at their first use, and a package
-names the extra that has them.
+"""Libraries that not every installation has: ``./reprise`` fetches them at their first use, and a
+package names the extra that has them.
 """
 
 import importlib.util

@@ -12,8 +12,9 @@ from pathlib import Path
 
 
 def _interrupt(number: int, _frame: object) -> None:
-    """Raise KeyboardInterrupt; the first time from the event loop, if one runs: a client's library may catch
-    whatever is raised inside it. The signal is repeated if the loop is blocked or ends before that.
+    """Raise KeyboardInterrupt; the first time from the event loop, if one runs: a client's library
+    may catch whatever is raised inside it. The signal is repeated if the loop is blocked or ends
+    before that.
     """
     signal.signal(number, signal.default_int_handler)
     with suppress(KeyError, AttributeError, RuntimeError):

@@ -1,5 +1,5 @@
-"""``reprise check``: its options, and the loop over files. `commands.cli.check_file` checks a single
-file.
+"""``reprise check``: its options, and the loop over files. `commands.cli.check_file` checks a
+single file.
 """
 
 from __future__ import annotations
@@ -45,18 +45,31 @@ PIPED_BYTES_MAX: Final = 1 << 32
     help="Model to check the history against, from the list above.",
 )
 @click.option(
-    "-f", "--format", "format_name", default="auto", show_default=True, metavar="F",
+    "-f",
+    "--format",
+    "format_name",
+    default="auto",
+    show_default=True,
+    metavar="F",
     help="Format of the files: jsonl, edn, json, log, text, elle-json, porcupine-kv, "
     "porcupine-json, plume, awdit, dbcop, cobra.",
-)  # fmt: skip
+)
 @click.option(
-    "-c", "--consistency-models", type=LIST, default=(), metavar="LIST",
+    "-c",
+    "--consistency-models",
+    type=LIST,
+    default=(),
+    metavar="LIST",
     help="Consistency models for transactions (default: strict-serializable).",
-)  # fmt: skip
+)
 @click.option(
-    "-a", "--anomalies", type=LIST, default=(), metavar="LIST",
+    "-a",
+    "--anomalies",
+    type=LIST,
+    default=(),
+    metavar="LIST",
     help="Further anomalies that transactions must not show, such as G2-item.",
-)  # fmt: skip
+)
 @click.option(
     "--independent", is_flag=True, help="Values are [key, value] pairs; check each key separately."
 )
@@ -66,10 +79,11 @@ PIPED_BYTES_MAX: Final = 1 << 32
     help="Initial value of registers (default: nil); any: unknown, as in an excerpt.",
 )
 @click.option(
-    "--nil", type=click.Choice(["absent", "unknown"]),
+    "--nil",
+    type=click.Choice(["absent", "unknown"]),
     help="What a register's read of nil means: no value, or result unknown (default: as in the "
     "tool that owns the format).",
-)  # fmt: skip
+)
 @click.option(
     "-g", "--group-size", type=click.IntRange(0), help="long-fork: number of registers per read."
 )
@@ -83,25 +97,43 @@ PIPED_BYTES_MAX: Final = 1 << 32
     help="set-full: no read may miss an element that was acknowledged or read before.",
 )
 @click.option(
-    "--max-holds", type=click.IntRange(1), metavar="N",
+    "--max-holds",
+    type=click.IntRange(1),
+    metavar="N",
     help="reentrant-mutex, fenced-lock: how often a holder may have the lock at once.",
-)  # fmt: skip
+)
 @click.option(
-    "--budget", "budget_s", type=DURATION, metavar="TIME",
+    "--budget",
+    "budget_s",
+    type=DURATION,
+    metavar="TIME",
     help="Time limit of a search; then the verdict is unknown (default: 60s).",
-)  # fmt: skip
+)
 @click.option(
-    "-s", "--cycle-search-timeout", "budget_ms", type=click.IntRange(1), metavar="MS",
+    "-s",
+    "--cycle-search-timeout",
+    "budget_ms",
+    type=click.IntRange(1),
+    metavar="MS",
     help="The same in milliseconds, as in elle-cli.",
-)  # fmt: skip
+)
 @click.option(
-    "-d", "--out", "--directory", "out", type=click.Path(path_type=Path), metavar="DIR",
+    "-d",
+    "--out",
+    "--directory",
+    "out",
+    type=click.Path(path_type=Path),
+    metavar="DIR",
     help="Folder for the report: DIR, or DIR/NAME for several files.",
-)  # fmt: skip
+)
 @click.option(
-    "--store", type=click.Path(path_type=Path), default=Path("store"), show_default=True, metavar="DIR",
+    "--store",
+    type=click.Path(path_type=Path),
+    default=Path("store"),
+    show_default=True,
+    metavar="DIR",
     help="Without --out, the report of a single file goes to DIR/check-MODEL/TIME.",
-)  # fmt: skip
+)
 @click.option(
     "-p", "--plot-format", type=click.Choice(["svg"]), default="svg", help="Format of pictures."
 )
@@ -113,9 +145,17 @@ PIPED_BYTES_MAX: Final = 1 << 32
 )
 @click.option("--quiet", is_flag=True, help="Print no progress.")
 @click.option(
-    "-t", "--plot-timeout", "-b", "--max-plot-bytes", "--max-transfer", "ignored", type=int,
-    expose_value=False, hidden=True, help="Accepted for elle-cli, without effect.",
-)  # fmt: skip
+    "-t",
+    "--plot-timeout",
+    "-b",
+    "--max-plot-bytes",
+    "--max-transfer",
+    "ignored",
+    type=int,
+    expose_value=False,
+    hidden=True,
+    help="Accepted for elle-cli, without effect.",
+)
 def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> int:
     """Check the histories in FILE..., recorded by Reprise, Jepsen, Knossos, Porcupine, elle-cli,
     Plume, AWDIT, dbcop or Cobra.

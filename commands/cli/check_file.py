@@ -1,8 +1,8 @@
 """Check one file for ``reprise check``: choose the model and format, check, print the result, write
 the report.
 
-`commands.cli.check` defines the options. `check` takes them as a `CheckOptions` and returns the object that
-``--json`` prints.
+`commands.cli.check` defines the options. `check` takes them as a `CheckOptions` and returns the
+object that ``--json`` prints.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """``reprise doctor``: show which worlds work on this machine, and the command that installs what is
 missing.
 
-To add a check, write a function that returns what it found or raises `WorldMissing`, and add it to a
-table below. Checks try the real thing (a container engine, a bound port, a signal) instead of
+To add a check, write a function that returns what it found or raises `WorldMissing`, and add it to
+a table below. Checks try the real thing (a container engine, a bound port, a signal) instead of
 looking for a program's name.
 """
 

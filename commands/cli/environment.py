@@ -1,9 +1,10 @@
 """Build ``.venv``, the environment of ``./reprise``, and add to it.
 
 The script starts this file with the machine's own Python (3.11 or newer) before anything is
-installed, so it may import the standard library only. Packages are installed beside the environment,
-into a copy of it made of hard links, which is renamed when it is complete: a start that is killed at
-any moment leaves the old environment, or none. Nothing is removed, and nothing is installed elsewhere.
+installed, so it may import the standard library only. Packages are installed beside the
+environment, into a copy of it made of hard links, which is renamed when it is complete: a start
+that is killed at any moment leaves the old environment, or none. Nothing is removed, and nothing is
+installed elsewhere.
 """
 
 from __future__ import annotations
@@ -37,7 +38,9 @@ class _Failed(Exception):
 
 
 def make(root: Path, lock: Path, libraries: Sequence[str] = ()) -> None:
-    """Install `lock` and `libraries` into the environment, unless another start has just done so."""
+    """Install `lock` and `libraries` into the environment, unless another start has just
+    done so.
+    """
     place, old, new = root / ".venv", root / ".venv.old", root / ".venv.new"
     with _only_one(root):
         if old.exists() and not place.exists():  # killed between the two renames
@@ -167,7 +170,9 @@ def _complete(new: Path, place: Path, lock: Path) -> None:
 
 
 def _compile(new: Path, *folders: Path) -> None:
-    """Write the bytecode that is missing. Python corrects the paths in it when the folder has moved."""
+    """Write the bytecode that is missing. Python corrects the paths in it when the folder has
+    moved.
+    """
     options = ("-qq", "-j", "0", "-x", r"[/\\]tests?[/\\]", *map(str, folders))
     _run(str(new / "bin" / "python"), "-I", "-m", "compileall", *options, check=False)
 

@@ -28,7 +28,9 @@ from harness.version import VERSION
 COMMANDS: Final[dict[str, str]] = {
     "run": "Run a workload while faults are injected, and check the history.",
     "search": "Run many seeds in simulation to find one that fails.",
-    "explore": "Crash a node at every write of a program, or test every disk that a crash can leave.",
+    "explore": (
+        "Crash a node at every write of a program, or test every disk that a crash can leave."
+    ),
     "replay": "Repeat a recorded run and compare it byte for byte.",
     "shrink": "Reduce a failing run to the smallest one that still fails.",
     "check": "Check a history recorded by this or another tool.",
@@ -80,7 +82,9 @@ class _Commands(click.Group):
 )
 @click.version_option(VERSION, prog_name="reprise", message="%(prog)s %(version)s")
 def _reprise() -> None:
-    """Inject faults into a distributed database, and check from the history whether it keeps its guarantees."""
+    """Inject faults into a distributed database, and check from the history whether it keeps its
+    guarantees.
+    """
 
 
 def run_command(arguments: list[str], values: Callable[[], dict[str, Any]] = dict) -> int:

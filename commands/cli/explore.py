@@ -90,7 +90,10 @@ _number_option: Final = partial(click.option, show_default=True, metavar="N")
     "budget_s",
     type=DURATION,
     metavar="TIME",
-    help="With --system: begin no further crash after this time, such as 10m. In a cluster 5m by default.",
+    help=(
+        "With --system: begin no further crash after this time, such as 10m. "
+        "In a cluster 5m by default."
+    ),
 )
 @key_value_option(help="With --system: set an option of the system; repeatable.")
 @store_option

@@ -1,5 +1,5 @@
-"""``reprise explore --system``: kill a node of a database at every write, fsync and rename, alone or in a
-running cluster.
+"""``reprise explore --system``: kill a node of a database at every write, fsync and rename, alone
+or in a running cluster.
 """
 
 from __future__ import annotations
@@ -113,7 +113,9 @@ def explore_running_cluster(
     json: bool,
     quiet: bool,
 ) -> int:
-    """Explore a running cluster of the system `name`, see `commands.campaign.explore.cluster_crashes`."""
+    """Explore a running cluster of the system `name`, see
+    `commands.campaign.explore.cluster_crashes`.
+    """
     if at is not None:
         raise UserMistake(
             "--at is for a single node; a run of a cluster is repeated by reprise replay RUN"
@@ -196,19 +198,26 @@ def _describe(found: OperationCrashes, name: str, phase: str, *, power: bool) ->
         wrong = f"{len(found.findings)} of them with findings"
     how = "power lost" if power else "killed"
     lines = [
-        f"{verdict_word(found.valid).upper()}  {name}: {how} at {found.struck} points of {phase}, {wrong}",
+        (
+            f"{verdict_word(found.valid).upper()}  {name}: "
+            f"{how} at {found.struck} points of {phase}, {wrong}"
+        ),
         f"  without crashes: {operations}",
     ]
     if found.no_rename_in_s:
         lines.append(
-            f"  never: no file was renamed in {found.no_rename_in_s:g} s of load; make snapshots frequent with -o"
+            f"  never: no file was renamed in {found.no_rename_in_s:g} s of load; "
+            "make snapshots frequent with -o"
         )
     if found.struck < found.crashes:
         lines.append(f"  {found.crashes - found.struck} operations did not come again")
     if found.left_out:
         lines.append(f"  left out: {found.left_out} more; --crashes and --budget set the limits")
     lines += [
-        f"  ! before {finding.crash.operation} {finding.crash.number} ({finding.path}): {finding.what}"
+        (
+            f"  ! before {finding.crash.operation} {finding.crash.number} ({finding.path}): "
+            f"{finding.what}"
+        )
         for finding in found.findings[:_SHOWN]
     ]
     if len(found.findings) > _SHOWN:

@@ -13,8 +13,8 @@ import click
 
 
 def find_run_path(path: Path, store: Path = Path("store")) -> Path:
-    """Return the first that exists of `path`, the same in `store`, and in `store` as the folder of a
-    nightly run; else `path`.
+    """Return the first that exists of `path`, the same in `store`, and in `store` as the folder of
+    a nightly run; else `path`.
     """
     return next((one for one in (path, store / path, store / "runs" / path) if one.exists()), path)
 

@@ -183,10 +183,16 @@ def _sidecar(sidecar: Mapping[str, Any] | None) -> Iterator[str]:
     storage = f"since entry {sidecar['storage_envelope_cutover_index']}"
     raft = sidecar["raft_envelope_cutover_index"]
     yield f"sidecar: version {sidecar['version']}, applied index {sidecar['raft_applied_index']}"
-    yield _line("storage", f"key {active['storage'] or 'none'}, encrypted "
-                + (storage if sidecar["storage_envelope_active"] else "not yet"))  # fmt: skip
-    yield _line("raft", f"key {active['raft'] or 'none'}, encrypted "
-                + (f"after entry {raft}" if raft else "not yet"))  # fmt: skip
+    yield _line(
+        "storage",
+        f"key {active['storage'] or 'none'}, encrypted "
+        + (storage if sidecar["storage_envelope_active"] else "not yet"),
+    )
+    yield _line(
+        "raft",
+        f"key {active['raft'] or 'none'}, encrypted "
+        + (f"after entry {raft}" if raft else "not yet"),
+    )
     yield from _some(
         [
             f"key {number}: {key['purpose']}, created {key['created']}, epoch {key['local_epoch']}"

@@ -9,7 +9,9 @@ from harness.scenario import Scenario
 
 
 def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None:
-    """Make the worlds of `scenarios` ready; see `ensure_isolation` and `commands.campaign.run.jobs.prepare`."""
+    """Make the worlds of `scenarios` ready; see `ensure_isolation` and
+    `commands.campaign.run.jobs.prepare`.
+    """
     from commands.campaign.run.jobs import prepare
     from commands.campaign.subjects.catalogue import subject_of
 

@@ -70,8 +70,8 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
 
 
 def _verdict(found: list[MethodLint]) -> Any:
-    """Return False for a problem, and ``unknown`` if a method fails without any fault or no effect was
-    ever left without a reply.
+    """Return False for a problem, and ``unknown`` if a method fails without any fault or no effect
+    was ever left without a reply.
     """
     if any(one.problem for one in found):
         return False

@@ -134,8 +134,8 @@ def _run_entries(
 def _shrink_failures(
     plan: NightPlan, step: Step, outcome: Outcome, night: NightFolder, bar: Progress
 ) -> None:
-    """Shrink the runs that failed unexpectedly, if they can be replayed, unless that is done. Each has
-    the plan's time for it.
+    """Shrink the runs that failed unexpectedly, if they can be replayed, unless that is done. Each
+    has the plan's time for it.
     """
     from commands.cli.nightly_entry import shrink_run
     from reports.night_page import can_shrink, shrunk_page, write_pages

@@ -102,7 +102,9 @@ def known() -> Known:
 
 
 def known_in(run: RunFolder) -> Known:
-    """Return every name that the scenario of a stored run may contain, those of its files included."""
+    """Return every name that the scenario of a stored run may contain, those of its
+    files included.
+    """
     from commands.campaign.extensions import register_stored
 
     register_stored(run)
@@ -239,7 +241,9 @@ def check_store(store: Path) -> None:
 
 
 def read_text(path: Path) -> str:
-    """Return the text of a TOML file that the user named. Raise UserMistake if it cannot be read."""
+    """Return the text of a TOML file that the user named. Raise UserMistake if it cannot
+    be read.
+    """
     from harness.toml_reader import read_toml_text
 
     return read_toml_text(path)
@@ -249,7 +253,8 @@ scheduler_option: Final = click.option(
     "--scheduler",
     default="",
     metavar="ADDRESS",
-    help="Run seeds on the workers of this dask scheduler, such as tcp://10.0.0.1:8786; or 'local' to "
+    help="Run seeds on the workers of this dask scheduler, such as tcp://10.0.0.1:8786; "
+    "or 'local' to "
     "start one with --jobs workers.",
 )
 """The option ``--scheduler`` (docs/search.md)."""
@@ -266,7 +271,8 @@ store_option: Final = click.option(
 system_option: Final = click.option(
     "--system",
     metavar="NAME|FILE",
-    help="Test this program instead of the reference cluster, such as redis, ./mydb.py or ./mydb.toml "
+    help="Test this program instead of the reference cluster, such as redis, "
+    "./mydb.py or ./mydb.toml "
     "(see docs/systems.md).",
 )
 
@@ -283,7 +289,9 @@ jobs_option: Final = click.option(
     type=click.IntRange(1, 256),
     default=os.cpu_count() or 1,
     metavar="N",
-    help="Runs at the same time (default: one per core; in real time, as many as there is room for).",
+    help=(
+        "Runs at the same time (default: one per core; in real time, as many as there is room for)."
+    ),
 )
 
 _SCENARIO_OPTIONS: Final = (
@@ -292,7 +300,10 @@ _SCENARIO_OPTIONS: Final = (
         "--groups",
         type=click.IntRange(1, 16),
         metavar="N",
-        help="Number of Raft groups of every node of the reference cluster; each has a part of the keys.",
+        help=(
+            "Number of Raft groups of every node of the reference cluster; "
+            "each has a part of the keys."
+        ),
     ),
     click.option(
         "--time-limit",

@@ -108,8 +108,8 @@ def print_finding(results: Mapping[str, Any]) -> None:
 
 
 def print_worlds(summaries: Sequence[Summary], places: Sequence[str]) -> None:
-    """Print what one scenario came to in several worlds: first those where it did not pass, then the
-    others together. `places` say what ran in each.
+    """Print what one scenario came to in several worlds: first those where it did not pass, then
+    the others together. `places` say what ran in each.
     """
     passed = [
         (one, place) for one, place in zip(summaries, places, strict=False) if one.valid is True
@@ -129,8 +129,8 @@ def print_worlds(summaries: Sequence[Summary], places: Sequence[str]) -> None:
 
 
 def guarantee_lines(results: Iterable[Mapping[str, Any]]) -> list[str]:
-    """Return a line for each guarantee that runs or searches proved together, with the sums of their
-    evidence. Those that are unknown count for nothing; if one is invalid there are no lines.
+    """Return a line for each guarantee that runs or searches proved together, with the sums of
+    their evidence. Those that are unknown count for nothing; if one is invalid there are no lines.
     """
     return [f"  {line}" for line in guarantee_table(guarantees(results))]
 
@@ -192,7 +192,10 @@ def _promise(summary: Summary, *, verbose: bool) -> list[str]:
         *([f"  options:   {options}"] if options else []),
         *([f"  promise:   {summary.promise}{source}{program}"] if summary.promise else []),
         *([f"  versions:  {versions}"] if versions else []),
-        f"  disk:      loses at a power loss all or part of what was not fsynced; file names by a model of {summary.disk_rule}",
+        (
+            "  disk:      loses at a power loss all or part of what was not fsynced; "
+            f"file names by a model of {summary.disk_rule}"
+        ),
         *(
             [f"  limit:     {SYNCFS}"]
             if summary.valid is False and lost_power and summary.world != "sim"
@@ -207,7 +210,8 @@ def _promise(summary: Summary, *, verbose: bool) -> list[str]:
 
 
 def cause_lines(groups: Sequence[Mapping[str, Any]]) -> list[str]:
-    """Return a line for each of the frequent causes of a search, and the reason below one that is unknown.
+    """Return a line for each of the frequent causes of a search, and the reason below one that is
+    unknown.
 
     However many seeds are invalid, the causes of those that are unknown are shown too.
     """
@@ -218,7 +222,8 @@ def cause_lines(groups: Sequence[Mapping[str, Any]]) -> list[str]:
         if shown[is_unknown] < CAUSES_SHOWN:
             shown[is_unknown] += 1
             lines.append(
-                f"  {group['runs']:>8,}  not valid: {named_cause(group['cause'])}; first seed {group['seed']}"
+                f"  {group['runs']:>8,}  not valid: {named_cause(group['cause'])}; "
+                f"first seed {group['seed']}"
             )
             if is_unknown and group["run"]:
                 evidence = open_run(Path(group["run"])).read_results().evidence

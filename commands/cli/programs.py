@@ -36,10 +36,11 @@ def run(
 ) -> Result:
     """Run `workload`, or a `scenario`, write its report and return its result.
 
-    `system` is a name or a file, as for ``--system``; without it the reference cluster runs in simulation.
-    `scenario` is the path of a scenario file, or its text. `settings` are those of a scenario, and
-    override it: `nodes`, `concurrency`, `rate`, `time_limit_s`, `seed`, `nemesis`, `options`,
-    `world` ... Raises a `HarnessError` for anything unknown, and if the system does not start.
+    `system` is a name or a file, as for ``--system``; without it the reference cluster runs in
+    simulation. `scenario` is the path of a scenario file, or its text. `settings` are those of a
+    scenario, and override it: `nodes`, `concurrency`, `rate`, `time_limit_s`, `seed`, `nemesis`,
+    `options`, `world` ... Raises a `HarnessError` for anything unknown, and if the system does not
+    start.
     """
     from commands.campaign.run.jobs import prepare, run_seed
     from commands.campaign.subjects.catalogue import subject_of
@@ -56,8 +57,8 @@ def run(
 
 
 def search(workload: str = "", **given: Any) -> Result:
-    """Run `seeds`, or for a `budget` such as ``"10m"``, as ``reprise search`` does; also takes what `run`
-    takes. Return the most interesting run, with the verdict and the totals of all.
+    """Run `seeds`, or for a `budget` such as ``"10m"``, as ``reprise search`` does; also takes what
+    `run` takes. Return the most interesting run, with the verdict and the totals of all.
     """
     found = _in_child("search", workload=workload, **given).data
     result = load(found["run"])
@@ -71,7 +72,9 @@ def replay(run: Result | str | Path, **given: Any) -> Answer:
 
 
 def shrink(run: Result | str | Path, **given: Any) -> Answer:
-    """Reduce a failing run, as ``reprise shrink`` does. The answer is true if the result fails reliably."""
+    """Reduce a failing run, as ``reprise shrink`` does. The answer is true if the result fails
+    reliably.
+    """
     return _in_child("shrink", run=getattr(run, "folder", run), **given)
 
 
@@ -155,8 +158,8 @@ def _check_types(**given: object) -> None:
 
 
 def _scenario_keys(scenario: str | Path, settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the keys of a scenario file or text with `settings` over them, workload and system among
-    them. Files that it names are looked for beside it. Raises UserMistake.
+    """Return the keys of a scenario file or text with `settings` over them, workload and system
+    among them. Files that it names are looked for beside it. Raises UserMistake.
     """
     from commands.campaign.extensions import files_in, register
     from commands.campaign.systems.catalogue import absolute_paths
@@ -179,9 +182,9 @@ def _scenario_keys(scenario: str | Path, settings: Mapping[str, Any]) -> dict[st
 def check(history: str | Path, model: str, **options: Any) -> Verdict:
     """Check a history file, of this or another tool, against a model, as ``reprise check`` does.
 
-    `options` are `format_name`, `independent`, `budget_s`, `consistency_models`, `anomalies`, `initial`,
-    `silent_nil`, and those of single models under the names of the command: `total_amount`,
-    `allow_negative_balances`, `max_holds`, `group_size`, `linearizable`.
+    `options` are `format_name`, `independent`, `budget_s`, `consistency_models`, `anomalies`,
+    `initial`, `silent_nil`, and those of single models under the names of the command:
+    `total_amount`, `allow_negative_balances`, `max_holds`, `group_size`, `linearizable`.
     """
     from commands.cli.check_file import SETTINGS, CheckOptions
     from commands.cli.check_file import check as check_file

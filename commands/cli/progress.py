@@ -29,7 +29,10 @@ class Progress(Protocol):
 
 
 class PlainProgress:
-    """Progress as lines, ``searching 40/100  3 failed``: less and less often, and when the words of the note change."""
+    """Progress as lines, such as ``searching 40/100  3 failed``.
+
+    They come less and less often, and when the words of the note change.
+    """
 
     def __init__(
         self, what: str, total: int, stream: TextIO, now_ns: Callable[[], int] = time.monotonic_ns

@@ -1,4 +1,6 @@
-"""``reprise repair``: make a stopped node of the reference cluster start again (docs/data-keys.md)."""
+"""``reprise repair``: make a stopped node of the reference cluster start
+again (docs/data-keys.md).
+"""
 
 from __future__ import annotations
 
@@ -23,8 +25,8 @@ _YES: Final = click.option("--yes", is_flag=True, help="Do it; without this, onl
 def command() -> None:
     """Repair the data folder DATA_DIR of a stopped node that cannot start.
 
-    Each command says what it would write. With --yes it does so, and keeps a copy of the file that it
-    replaces. A running node is refused.
+    Each command says what it would write. With --yes it does so, and keeps a copy of the file that
+    it replaces. A running node is refused.
     """
 
 

@@ -29,13 +29,19 @@ from harness.errors import UserMistake
     "--times",
     type=click.IntRange(1, 10_000),
     metavar="N",
-    help="How often to repeat the run of a system (default: 10, or 5 if all of them fail; in simulation 1).",
+    help=(
+        "How often to repeat the run of a system (default: 10, or 5 if all of them fail; "
+        "in simulation 1)."
+    ),
 )
 @click.option(
     "--until",
     "until_s",
     type=DURATION,
-    help="Stop a simulated system at this time of its history, and keep its disks and logs as they are.",
+    help=(
+        "Stop a simulated system at this time of its history, "
+        "and keep its disks and logs as they are."
+    ),
 )
 @click.option(
     "--calls",

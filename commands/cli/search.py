@@ -60,13 +60,15 @@ FRESH_SEEDS = 1_000_000
 @click.option(
     "--wide",
     is_flag=True,
-    help="Choose the number of nodes, timeouts, load and bursts of faults at random for every seed, "
+    help="Choose the number of nodes, timeouts, "
+    "load and bursts of faults at random for every seed, "
     "unless an option sets them.",
 )
 @click.option(
     "--mixed",
     is_flag=True,
-    help="Choose one of several profiles of faults at random for every seed, unless an option names "
+    help="Choose one of several profiles of faults at random for every seed, "
+    "unless an option names "
     "the faults (the default).",
 )
 @click.option(
@@ -174,8 +176,8 @@ def _with_first_seed(scenario: Scenario, request: Request, what: str) -> Scenari
 
 
 def _scenario(request: Request, *, wide: bool, mixed: bool) -> tuple[Scenario, tuple[str, ...]]:
-    """Return the scenario to search, and its workloads if the request names none. Raise UserMistake if
-    the options exclude each other.
+    """Return the scenario to search, and its workloads if the request names none. Raise UserMistake
+    if the options exclude each other.
     """
     from commands.cli.scenarios import scenarios_from
 

@@ -1,4 +1,6 @@
-"""What ``replay``, ``shrink`` and ``search --like`` share: the job for a stored run, and how its conclusion is shown."""
+"""What ``replay``, ``shrink`` and ``search --like`` share: the job for a stored run, and how its
+conclusion is shown.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +50,9 @@ def conclude(conclusion: Conclusion, *, json: bool, quiet: bool) -> int:
 
 
 def conclude_reproduction(summary: Summary, *, json: bool, quiet: bool) -> int:
-    """Write the report of a run that should fail like another, print whether it did, and return the exit code."""
+    """Write the report of a run that should fail like another, print whether it did, and return the
+    exit code.
+    """
     finish(summary, quiet=True)
     if not (json and quiet):
         print_reproduction(summary)

@@ -1,7 +1,7 @@
 """Standard output and standard error, with control characters escaped.
 
-Commands print names, values and lines of logs that others wrote. They all pass through here, so none
-of them can move the cursor, clear the screen or set the title of a window.
+Commands print names, values and lines of logs that others wrote. They all pass through here, so
+none of them can move the cursor, clear the screen or set the title of a window.
 """
 
 from __future__ import annotations

@@ -1,1 +1,3 @@
-"""Files that ``reprise new`` writes. They work as they are; ``NewName`` becomes the name of the class."""
+"""Files that ``reprise new`` writes. They work as they are; ``NewName`` becomes the name of the
+class.
+"""

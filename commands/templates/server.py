@@ -1,4 +1,6 @@
-"""A key-value store that speaks JSON lines, to try a system file with. Replace it by your database."""
+"""A key-value store that speaks JSON lines, to try a system file with. Replace it by
+your database.
+"""
 
 import json
 import os

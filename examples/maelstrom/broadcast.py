@@ -1,4 +1,5 @@
-"""A node for Maelstrom's workloads ``broadcast`` and ``g-set``: each node sends what it has to the others.
+"""A node for Maelstrom's workloads ``broadcast`` and ``g-set``: each node sends what it has to the
+others.
 
     ./reprise run set --system maelstrom -o command="python3 ./examples/maelstrom/broadcast.py"
 

@@ -1,7 +1,8 @@
 """Upgrades of the reference cluster: nodes of an older checkout are replaced by nodes of this one.
 
     git worktree add ../older REVISION
-    ./reprise run append --system examples/systems/own_cluster.py -o older=../older --nemesis upgrade
+    ./reprise run append --system examples/systems/own_cluster.py
+        -o older=../older --nemesis upgrade
 
 With ``--nemesis downgrade`` the nodes go back, too.
 """

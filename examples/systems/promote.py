@@ -1,9 +1,12 @@
-"""The primary of PostgreSQL is cut off from its replica for a second and then dies, and the replica is promoted.
+"""The primary of PostgreSQL is cut off from its replica for a second and then dies, and the replica
+is promoted.
 
-Clients reach the primary all the time. What it acknowledged alone is lost, unless it waits for the replica:
+Clients reach the primary all the time. What it acknowledged alone is lost, unless it waits for the
+replica:
 
     reprise run set --system postgresql-replica --nemesis ./examples/systems/promote.py
-    reprise run set --system postgresql-replica --nemesis ./examples/systems/promote.py -o "synchronous_standby_names=*"
+    reprise run set --system postgresql-replica --nemesis ./examples/systems/promote.py
+        -o "synchronous_standby_names=*"
 """
 
 from collections.abc import Mapping

@@ -56,7 +56,8 @@ def calls_of(
     initial: Any = None,
     silent: Column | None = None,
 ) -> EncodedCalls:
-    """Encode `columns`; several registers get keys of their own (`independent_keys`). Raises Misfit.
+    """Encode `columns`; several registers get keys of their own (`independent_keys`). Raises
+    Misfit.
 
     The rows `refused` are compare-and-sets that failed because they saw another value; the rows
     `silent` are left out. `initial` is the value of registers before the first write, or

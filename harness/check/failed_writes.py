@@ -1,7 +1,8 @@
 """Finds out whether a counterexample saw a value whose write was recorded as failed.
 
-Such a write is not part of the counterexample, because it is taken never to have happened. But it is
-the cause: the system applied what it refused, or the client took an unknown outcome for a failure.
+Such a write is not part of the counterexample, because it is taken never to have happened. But it
+is the cause: the system applied what it refused, or the client took an unknown outcome for a
+failure.
 """
 
 from collections.abc import Sequence

@@ -128,8 +128,8 @@ Model = Callable[[Sequence[Call]], Steps]
 class Outcome(msgspec.Struct, frozen=True):
     """The result of a search.
 
-    Unless it is valid, the longest order has all steps below `low` and those in `window` (one bit for
-    each step from `low` on), and the steps `stuck` had to come next.
+    Unless it is valid, the longest order has all steps below `low` and those in `window` (one bit
+    for each step from `low` on), and the steps `stuck` had to come next.
     """
 
     valid: Valid

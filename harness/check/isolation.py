@@ -43,7 +43,8 @@ def isolation(request: Question, kind: str) -> Verdict:
     forbidden = forbidden_by(models)
     if not timed and any(name.endswith("-realtime") for name in forbidden):
         raise UserMistake(
-            f"{', '.join(models)} depends on real time, which the format {request.format_name} does not record"
+            f"{', '.join(models)} depends on real time, "
+            f"which the format {request.format_name} does not record"
         )
     wanted = anomalies_by_name(request.anomalies)
     unseen = [name for name in wanted if not _is_searched(name, forbidden)]
@@ -69,7 +70,10 @@ def isolation(request: Question, kind: str) -> Verdict:
     if any_order(transactions, forbidden):
         verdict = request.idle(verdict)
     request.notes += [
-        f"{name} ({count:,} found) does not make the history invalid, as in Elle; with -a {name} it does"
+        (
+            f"{name} ({count:,} found) does not make the history invalid, as in Elle; "
+            f"with -a {name} it does"
+        )
         for name, count in verdict.facts.get("tolerated", {}).items()
     ]
     found = {*verdict.facts.get("anomalies", {}), *verdict.facts.get("anomalies_implied", ())}

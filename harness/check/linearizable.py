@@ -2,8 +2,8 @@
 
 `linearizable` judges a history in columns, as `reprise check` loads it, and shows a minimal
 counterexample. `RunHistory` judges the few hundred operations of a run, and has a finding for every
-invalid key. If values are not unique it shows where the longest order ends: a minimal counterexample
-takes longer than the run, and shrinking judges hundreds of failing runs.
+invalid key. If values are not unique it shows where the longest order ends: a minimal
+counterexample takes longer than the run, and shrinking judges hundreds of failing runs.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -189,7 +189,10 @@ class RunHistory:
                 rows[list(part)].tolist() for part in (found.order[-_SHOWN_BEFORE:], found.stuck)
             )
             lines = [
-                f"no order explains all {of} operations; the longest one found has {len(found.order)} and ends with",
+                (
+                    f"no order explains all {of} operations; "
+                    f"the longest one found has {len(found.order)} and ends with"
+                ),
                 *_lines(self._columns, last),
                 "and then none of these fits:",
                 *_lines(self._columns, stuck),
@@ -239,7 +242,8 @@ def _contradiction(key: Any, operations: list[dict[str, Any]]) -> dict[str, Any]
         place = max(range(len(operations)), key=lambda at: int(operations[at]["invoked_ns"]))
         last = operations[place]
         return {
-            "summary": f"{last['words']} at {last['node'] or 'an unknown node'} fits no order of the "
+            "summary": f"{last['words']} at {last['node'] or 'an unknown node'} fits no order "
+            "of the "
             f"operations on {key}",
             "time_ns": last["time_ns"],
             "node": last["node"],
@@ -251,7 +255,8 @@ def _contradiction(key: Any, operations: list[dict[str, Any]]) -> dict[str, Any]
     new = write["value"] if write["f"] == "write" else write["value"][1]
     since_ms = (read["invoked_ns"] - stale.known["completed_ns"]) / 1e6
     return {
-        "summary": f"{read['node']} answered a {read['f']} of {key} with {old!r}, although {new!r} had "
+        "summary": f"{read['node']} answered a {read['f']} of {key} with {old!r}, "
+        f"although {new!r} had "
         f"replaced it and was known {since_ms:,.1f} ms before the {read['f']} began",
         "time_ns": read["completed_ns"],
         "node": read["node"],

@@ -41,8 +41,9 @@ class Question:
     """A history to be judged. `consistency_models` is empty if none was named; `anomalies` are
     forbidden in addition.
 
-    `initial` is the value of registers before the first write, or `ANY_INITIAL`. With `silent_nil` reads of nil are
-    left out (None: as the format says). `settings` are arguments of the checker, by name.
+    `initial` is the value of registers before the first write, or `ANY_INITIAL`. With `silent_nil`
+    reads of nil are left out (None: as the format says). `settings` are arguments of the checker,
+    by name.
     """
 
     def __init__(
@@ -120,14 +121,17 @@ class Question:
 
     @cached_property
     def silent(self) -> npt.NDArray[np.int64] | None:
-        """Rows of reads of nil that are left out; None if such a read saw that there is no value."""
+        """Rows of reads of nil that are left out; None if such a read saw that there is
+        no value.
+        """
         if not self._silent_nil:
             return None
         reads = [code for code, name in enumerate(self.columns.fs) if name == "read"]
         rows = np.flatnonzero(np.isin(self.columns.f, reads) & (self.columns.result == NIL))
         if len(rows):
             self.notes.append(
-                f"reads of nil are left out, as in Knossos ({len(rows):,}); with --nil absent they saw that there is no value"
+                f"reads of nil are left out, as in Knossos ({len(rows):,}); "
+                "with --nil absent they saw that there is no value"
             )
         return rows
 

@@ -63,8 +63,8 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
 
     `history` is in index order, `trace` in time order, and `options` are those of the workload.
     `final_state` maps node -> group -> the last inspected state of the node
-    (`cluster.reference.node.inspection`); nodes that did not answer are missing. `ledgers` maps node -> the
-    exported ledger of its disk, for disks that keep one.
+    (`cluster.reference.node.inspection`); nodes that did not answer are missing. `ledgers` maps
+    node -> the exported ledger of its disk, for disks that keep one.
     """
 
     nodes: tuple[str, ...]
@@ -87,7 +87,9 @@ class Checker(Protocol):
 
 
 def merge_valid(valids: Sequence[Valid]) -> Valid:
-    """Return the worst of `valids`; ``"unknown"`` if there are none, because a pass must be earned."""
+    """Return the worst of `valids`; ``"unknown"`` if there are none, because a pass must
+    be earned.
+    """
     if any(valid is False for valid in valids):
         return False
     if not valids or any(valid == "unknown" for valid in valids):

@@ -12,7 +12,9 @@ from harness.checkers.invariant_names import CODES
 from harness.history.shown import short_lines
 
 EVIDENCE_MAX = 100
-"""Findings kept by one checker. A broken run can have thousands, and the first ones show the cause."""
+"""Findings kept by one checker. A broken run can have thousands, and the first ones show
+the cause.
+"""
 
 
 _CRASH_TEXTS = {"kill": "a kill", "power": "a power loss", "error": "a failure", "stall": "a stall"}
@@ -22,7 +24,9 @@ _EXTERNAL_CAUSES = (*_FATAL_ACTIONS, "error")
 
 
 _EXPLAINS_NS = 1_000_000_000
-"""How long after a restart the crash before it is mentioned; what goes wrong later has other causes."""
+"""How long after a restart the crash before it is mentioned; what goes wrong later has other
+causes.
+"""
 
 
 class LastCrash:
@@ -57,12 +61,14 @@ class LastCrash:
             self._texts[node] = f", after {_CRASH_TEXTS[event.cause]}"
 
     def of(self, node: str) -> str:
-        """Return the crash point or cause of the last crash of `node`, or ``""`` if it never crashed."""
+        """Return the crash point or cause of the last crash of `node`, or ``""`` if it never
+        crashed.
+        """
         return self._point.get(node, "")
 
     def words(self, node: str, event: Event | None = None) -> str:
-        """Return the last crash of `node` as the end of a sentence about `event`; ``""`` if the node
-        had run for long since.
+        """Return the last crash of `node` as the end of a sentence about `event`; ``""`` if the
+        node had run for long since.
         """
         if (
             event is not None

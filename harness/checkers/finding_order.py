@@ -32,7 +32,9 @@ _RANKS: Final = {
 
 _NO_VIOLATION: Final = 3
 _DECISIONS: Final = ("one vote per term", "election by quorum", "commit by quorum")
-"""Rules of Raft for single decisions: of two findings at one moment theirs is nearer to the cause."""
+"""Rules of Raft for single decisions: of two findings at one moment theirs is nearer to
+the cause.
+"""
 _WITHOUT_JUDGEMENT: Final = frozenset(
     {"harness", "stimuli", "stats", "crashes", "exact-faults", "named-faults", "clocks"}
 )

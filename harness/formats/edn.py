@@ -65,8 +65,9 @@ _TOKEN: Final = re.compile(
     )""",
     re.VERBOSE | re.DOTALL,
 )
-"""Metadata, ``^``, is one form before the value, and so is dropped like a discarded one. ``<-(1)-<``
-is a queue, and ``#`` alone stands for what was too deep to print."""
+"""Metadata, ``^``, is one form before the value, and so is dropped like a discarded one.
+``<-(1)-<`` is a queue, and ``#`` alone stands for what was too deep to print.
+"""
 
 _INTEGERS: Final = re.compile(r"(?:(?:-?[1-9][0-9]{0,17}|0)[ \n]++){8,100000}+")
 """Many integers in a row, as in the read of a set; they are read at once."""
@@ -190,8 +191,8 @@ def read_form(
     """Return the form that begins at `position`, and the position after it. Raise EdnUnfinished or
     EdnDamaged.
 
-    Clojure prints more than it reads, such as ``:`` or a map with two equal keys. With `flaws`, such
-    a part of a field stays text, and `flaws` gets the error by the field's key or position.
+    Clojure prints more than it reads, such as ``:`` or a map with two equal keys. With `flaws`,
+    such a part of a field stays text, and `flaws` gets the error by the field's key or position.
     """
     stack: _Stack = []
     items: list[Any] = []
@@ -320,7 +321,9 @@ def _string(token: str) -> str | Tagged:
 
 
 def _whole_characters(text: str) -> str:
-    """Return `text` with halves of UTF-16 pairs, which Java's strings may hold, as their escapes."""
+    """Return `text` with halves of UTF-16 pairs, which Java's strings may hold, as
+    their escapes.
+    """
     return text.encode(errors="backslashreplace").decode()
 
 

@@ -1,6 +1,7 @@
 """Histories for elle-cli in JSON: one array of operations with Jepsen's keys.
 
-    [{"index": 0, "type": "invoke", "process": 0, "f": "txn", "value": [["append", 255, 8]], "time": 1},
+    [{"index": 0, "type": "invoke", "process": 0, "f": "txn", "value": [["append", 255, 8]],
+      "time": 1},
      {"index": 1, "type": "ok", "process": 0, "f": "txn", "value": [["append", 255, 8]], "time": 2}]
 
 Strings take the place of keywords, as the checkers expect. Keys of JSON objects are strings even if

@@ -3,7 +3,7 @@
     0<TAB>:invoke<TAB>:write<TAB>3
     INFO  jepsen.util - 0<TAB>:invoke<TAB>:write<TAB>3
     INFO [2017-05-31 12:13:27,021] jepsen worker 1 - jepsen.util 0<TAB>:invoke<TAB>:write<TAB>3
-    2021-01-01 12:00:00,123{GMT}<TAB>INFO<TAB>[jepsen worker 0] jepsen.util: 0<TAB>:invoke<TAB>:write<TAB>3
+    2021-01-01 12:00:00,123{GMT}<TAB>INFO<TAB>[jepsen worker 0] jepsen.util: 0<TAB>:invoke<TAB>...
 
 A file that begins with such a prefix, or with the command that printed it (``lein test ...``), is a
 log; anything may stand before the prefix, such as the time that a CI service adds. Lines of other
@@ -14,8 +14,8 @@ Process, type, f, value and error are EDN forms separated by white space. If the
 (objects printed by Java, values of the nemesis), it is kept as text. A ``:hint`` and its number are
 ignored. The value ``:timed-out`` of a completion is its error: the result is unknown.
 
-An error, or a value of the nemesis, may go on in further lines, as the message of an exception does.
-Where tabs became spaces, only what failed or has an unknown outcome can have an error.
+An error, or a value of the nemesis, may go on in further lines, as the message of an exception
+does. Where tabs became spaces, only what failed or has an unknown outcome can have an error.
 """
 
 import re

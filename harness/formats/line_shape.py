@@ -9,7 +9,9 @@ INDEX, TIME, PROCESS, TYPE, F, VALUE, ERROR, NODE, SKIPPED = range(9)
 
 
 class NotScannable(Exception):
-    """The file does not meet the conditions for scanning; the format's ordinary reader must read it."""
+    """The file does not meet the conditions for scanning; the format's ordinary reader must read
+    it.
+    """
 
 
 class Shape(msgspec.Struct, frozen=True):

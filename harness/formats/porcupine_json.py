@@ -1,6 +1,7 @@
 """Porcupine's operations as JSON: one object after the other, or all in one array.
 
-    {"ClientId": 0, "Input": {"Op": "put", "Key": "x", "Value": "1"}, "Call": 10, "Output": {}, "Return": 30}
+    {"ClientId": 0, "Input": {"Op": "put", "Key": "x", "Value": "1"}, "Call": 10,
+      "Output": {}, "Return": 30}
 
 The content of Input and Output depends on the model. Two kinds are understood and become ``get``,
 ``put`` and ``append`` of [key, value]:
@@ -12,8 +13,8 @@ The content of Input and Output depends on the model. Two kinds are understood a
 
 Operations may be in any order. They are sorted by time, calls before returns at the same time, as
 in Porcupine: intervals are closed, so operations that touch overlap. An Output with an ``Error``
-has an unknown outcome, one with a ``ClientError`` failed. An operation that returns at infinity (the
-largest 64-bit integer or more), or has no ``Return``, has an unknown outcome too.
+has an unknown outcome, one with a ``ClientError`` failed. An operation that returns at infinity
+(the largest 64-bit integer or more), or has no ``Return``, has an unknown outcome too.
 
 Porcupine judges intervals and only draws clients, so ``ClientId`` may be missing. An operation gets
 another process if that of its client is busy, or ended with an unknown outcome.
@@ -73,7 +74,9 @@ def clients_of(folder: Path) -> list[Path]:
 
 
 def report_around(path: Path) -> Path | None:
-    """Return the report to which `path`, the file or folder of one client among several, belongs."""
+    """Return the report to which `path`, the file or folder of one client among
+    several, belongs.
+    """
     folder = (path if path.is_dir() else path.parent).absolute()
     own = folder / "operations.json"
     if not folder.name.startswith("client-") or path.absolute() not in (folder, own):
@@ -173,7 +176,9 @@ def _with_processes(
 
 
 def _parse(request: Any, response: Any) -> tuple[str, Any, Any, Any, Kind] | None:
-    """Return (f, key, argument, result, type of completion), or None for a request that touches no key."""
+    """Return (f, key, argument, result, type of completion), or None for a request that touches no
+    key.
+    """
     if not isinstance(request, dict):
         raise _Unsupported(
             f"has the Input {request!r}, which is not a request to a key-value store"

@@ -1,6 +1,7 @@
 """The data of Porcupine's viewer: one partition per key, one bar per operation.
 
-    {"Partitions": [{"History": [{"ClientId", "Start", "End", ...}], "PartialLinearizations": [], "Largest": {}}],
+    {"Partitions": [{"History": [{"ClientId", "Start", "End", ...}],
+      "PartialLinearizations": [], "Largest": {}}],
      "Annotations": []}
 
 Use this object in place of the data in Porcupine's page. Times are positions of events, as in the

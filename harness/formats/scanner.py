@@ -64,8 +64,8 @@ class _Columns(NamedTuple):
 
 
 class _Texts(NamedTuple):
-    """The distinct values, errors and nodes: their texts, each followed by a newline, and a hash table with open
-    addressing.
+    """The distinct values, errors and nodes: their texts, each followed by a newline, and a hash
+    table with open addressing.
     """
 
     byte: Any

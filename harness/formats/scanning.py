@@ -1,9 +1,9 @@
 """Read a large file with the compiled `scanner` where that is possible.
 
 A format provides the shape of its lines, a reader for a single line, and a function that decodes
-values. If the file does not fit, `scan_events` raises `NotScannable` and the format's ordinary reader
-starts again, so that only that reader reports errors. The compiler is imported only when a file is
-scanned.
+values. If the file does not fit, `scan_events` raises `NotScannable` and the format's ordinary
+reader starts again, so that only that reader reports errors. The compiler is imported only when a
+file is scanned.
 """
 
 from __future__ import annotations

@@ -54,7 +54,9 @@ class Source:
         self.unended = False
         """Whether the last line has no newline."""
         self.goes_on = False
-        """Whether processes that invoke again after ``info`` were renumbered (see `reused_processes`)."""
+        """Whether processes that invoke again after ``info`` were renumbered (see
+        `reused_processes`).
+        """
         self._file = file
 
     def damage(self, what: str) -> HistoryDamaged:
@@ -62,8 +64,8 @@ class Source:
         return HistoryDamaged(f"{self.path}: {self.unit} {self.line} {what}")
 
     def lines(self, *, strict: bool = True) -> Iterator[str]:
-        """Yield the lines without their newlines; blank ones may be left out. Raise HistoryDamaged if
-        one is not UTF-8; unless `strict`, such bytes become escapes.
+        """Yield the lines without their newlines; blank ones may be left out. Raise HistoryDamaged
+        if one is not UTF-8; unless `strict`, such bytes become escapes.
         """
         for block in self.blocks():
             self.unended = not block.endswith((b"\n", b"\r"))
@@ -87,7 +89,9 @@ class Source:
             ) from None
 
     def check_values(self, operation: bytes) -> None:
-        """Raise HistoryDamaged if the JSON of one operation has more values than fit into memory."""
+        """Raise HistoryDamaged if the JSON of one operation has more values than fit
+        into memory.
+        """
         if len(operation) > JSON_VALUES_MAX and sum(map(operation.count, b",[{")) > JSON_VALUES_MAX:
             raise self.damage(f"has more than {JSON_VALUES_MAX:,} values and brackets")
 

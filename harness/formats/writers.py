@@ -23,7 +23,9 @@ Transaction = tuple[int, list[Any], bool]
 
 
 def _transactions(operations: Iterable[Operation]) -> list[Transaction]:
-    """Return committed and failed transactions by session, in order of completion. Raise UserMistake."""
+    """Return committed and failed transactions by session, in order of completion. Raise
+    UserMistake.
+    """
     invoked: dict[int, Any] = {}
     transactions: list[Transaction] = []
     unknown: list[tuple[int, list[Any]]] = []

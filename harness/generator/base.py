@@ -3,10 +3,12 @@
 A generator says which operations a run performs, and when. It is an immutable value with two
 methods:
 
-* `operation(context)` returns None if the generator is exhausted, `PENDING` if it has no operation yet (ask again after the next
-  event), or a pair: the next item, and the generator that remains after the item was dispatched. The call changes nothing, so
-  the caller may drop the answer and ask again later.
-* `update(context, event)` returns the generator after an invocation or completion anywhere in the run.
+* `operation(context)` returns None if the generator is exhausted, `PENDING` if it has no operation
+  yet (ask again after the next event), or a pair: the next item, and the generator that remains
+  after the item was dispatched. The call changes nothing, so the caller may drop the answer and ask
+  again later.
+* `update(context, event)` returns the generator after an invocation or completion anywhere in the
+  run.
 
 A generator whose items no thread of its context can ever take is exhausted, because it would be
 pending for ever.
@@ -14,11 +16,13 @@ pending for ever.
 Plain values can be used wherever a generator is expected (`generator` converts them):
 
 * None: nothing;
-* a dict such as ``{"f": "write", "value": 3}``: that operation once; `process`, `time_ns` and `type` come from the context
-  (``info`` for the nemesis, ``invoke`` for clients) unless they are given;
-* a list or tuple: everything of its first element, then of the second ...; only the current element is updated;
-* a function without arguments or with the context as argument: what it returns is used as a generator until that is exhausted,
-  then the function is called again, until it returns None.
+* a dict such as ``{"f": "write", "value": 3}``: that operation once; `process`, `time_ns` and
+  `type` come from the context (``info`` for the nemesis, ``invoke`` for clients) unless they are
+  given;
+* a list or tuple: everything of its first element, then of the second ...; only the current element
+  is updated;
+* a function without arguments or with the context as argument: what it returns is used as a
+  generator until that is exhausted, then the function is called again, until it returns None.
 
 Semantics and names are those of Jepsen's pure generators, with one simplification: a pending
 generator does not change.
@@ -189,13 +193,16 @@ class _Function(Deaf, frozen=True, gc=True):
                 return item, self if left is NOTHING else _Sequence(left, (self,))
         name = getattr(self.make, "__name__", repr(self.make))
         raise GeneratorFailed(
-            f"the function {name} returned {EMPTY_MAKES_MAX} generators in a row without an operation; "
+            f"the function {name} returned {EMPTY_MAKES_MAX} generators in a row without an "
+            "operation; "
             "it must return None to end"
         )
 
 
 class _Numbered(Deaf, frozen=True, gc=True):
-    """`make(number)`, then `make(number + 1)` ... until one returns None or an exhausted generator."""
+    """`make(number)`, then `make(number + 1)` ... until one returns None or an
+    exhausted generator.
+    """
 
     make: Callable[[int], Generatorish]
     number: int
@@ -227,7 +234,8 @@ def generator(what: Generatorish) -> Generator:
     if callable(what):
         return _function(what)
     raise GeneratorFailed(
-        f"{what!r} cannot be used as a generator: it is a {kind.__name__}, and allowed are None, dict, "
+        f"{what!r} cannot be used as a generator: it is a {kind.__name__}, and allowed are None, "
+        "dict, "
         "list, tuple, a function, or anything with operation(context) and update(context, event)"
     )
 

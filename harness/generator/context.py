@@ -64,7 +64,9 @@ class Context(msgspec.Struct, frozen=True, gc=False):
         return self.processes[thread] == process and bool(self.free >> (thread + 1) & 1)
 
     def has(self, process: int) -> bool:
-        """Return whether `process` is the current process of a thread of this context, free or busy."""
+        """Return whether `process` is the current process of a thread of this context, free or
+        busy.
+        """
         thread = self.thread_of(process)
         return self.processes[thread] == process and bool(self.all >> (thread + 1) & 1)
 

@@ -31,7 +31,8 @@ class _Validate(msgspec.Struct, frozen=True, gc=False):
             raise
         except Exception as error:
             raise GeneratorFailed(
-                f"the generator raised {type(error).__name__}: {error} when asked for an operation, "
+                f"the generator raised {type(error).__name__}: "
+                f"{error} when asked for an operation, "
                 f"{_where(self.inner, context)}"
             ) from error
         if answer is None or answer is PENDING:
@@ -52,7 +53,8 @@ class _Validate(msgspec.Struct, frozen=True, gc=False):
             raise
         except Exception as error:
             raise GeneratorFailed(
-                f"the generator raised {type(error).__name__}: {error} when updated with {event!r}, "
+                f"the generator raised {type(error).__name__}: "
+                f"{error} when updated with {event!r}, "
                 f"{_where(self.inner, context)}"
             ) from error
         return self if inner is self.inner else _Validate(inner)
@@ -95,6 +97,7 @@ def _problems(answer: Any, context: Context) -> list[str]:
 
 def _where(inner: Generator, context: Context) -> str:
     return (
-        f"at {context.time_ns} ns with threads {context.free_threads()} of {context.all_threads()} free; "
+        f"at {context.time_ns} ns with threads {context.free_threads()} of "
+        f"{context.all_threads()} free; "
         f"the generator was {_brief.repr(inner)}"
     )

@@ -93,7 +93,9 @@ class _Aside(Deaf, frozen=True, gc=False):
 
 
 def stagger(interval_ns: int, inner: Generatorish) -> Generator:
-    """Put about `interval_ns` between the items of `inner`: a uniform time of 0 to 2 * `interval_ns`."""
+    """Put about `interval_ns` between the items of `inner`: a uniform time of 0 to 2 *
+    `interval_ns`.
+    """
     return _Stagger(max(1, 2 * interval_ns), generator(inner))
 
 

@@ -78,7 +78,9 @@ Counts = tuple[int, int, int, int]
 
 
 class _InOrder(msgspec.Struct, frozen=True, gc=False):
-    """`missing` is how many events of each kind the run still needs; negative after more than that."""
+    """`missing` is how many events of each kind the run still needs; negative after more
+    than that.
+    """
 
     missing: Counts
     delay_ns: int

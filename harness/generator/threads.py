@@ -156,7 +156,9 @@ def each_thread(inner: Generatorish) -> Generator:
 
 
 def each_process(inner: Generatorish) -> Generator:
-    """Run a separate copy of `inner` for every process; a thread whose process crashed starts again."""
+    """Run a separate copy of `inner` for every process; a thread whose process crashed starts
+    again.
+    """
     return _Each(generator(inner), by_process=True)
 
 

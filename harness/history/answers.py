@@ -50,7 +50,9 @@ def _all_fit(asked: Sequence[Any], answered: Sequence[Any]) -> bool:
 
 
 def problem_with_answer(asked: Any, answered: Any) -> str:
-    """Return why `answered` does not fit `asked`; empty if it does, or if one has no micro-operations."""
+    """Return why `answered` does not fit `asked`; empty if it does, or if one has no
+    micro-operations.
+    """
     if not asked or not isinstance(asked, list) or not isinstance(answered, list):
         return ""
     if len(asked) != len(answered):

@@ -450,8 +450,8 @@ class _Parts:
         self.columns[column][rows] = translation[codes]
 
     def positions_of_keys(self, rows: Integers) -> Integers:
-        """Return the positions of the events that name the keys: the invocations, or the completions
-        of those `rows` whose invocation has no value.
+        """Return the positions of the events that name the keys: the invocations, or the
+        completions of those `rows` whose invocation has no value.
         """
         positions, values = self.called.copy(), self._events.values
         empty = [code for code, value in enumerate(values) if value is None or value == []]
@@ -510,6 +510,9 @@ class _Parts:
                 event = _event_text(self._events, position)
                 value = brief(self._events.values[code])
                 shown = value if len(value) <= _SHOWN_MAX else f"{value[:_SHOWN_MAX]} ..."
-                what = f"has the value {shown}, and a list such as [key, value] or [old, new] is expected"
+                what = (
+                    f"has the value {shown}, and a list such as [key, value] or [old, "
+                    "new] is expected"
+                )
                 return Misfit(position, f"({event}) {what}")
         raise AssertionError("values that have the part one by one have it together")

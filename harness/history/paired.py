@@ -19,7 +19,9 @@ NEVER = 1 << 62
 
 
 class HistoryInvalid(HarnessError):
-    """A history that no run can have produced, such as one of a process doing two things at once."""
+    """A history that no run can have produced, such as one of a process doing two things
+    at once.
+    """
 
 
 def pair(operations: Sequence[Operation]) -> list[int]:
@@ -78,12 +80,15 @@ def other_ends(operations: Sequence[Operation]) -> list[int]:
 
 def place_of(operation: Operation) -> str:
     """Return the words by which an error names `operation`."""
-    return f"operation {operation.index} ({operation.type} {operation.f!r} of process {operation.process})"
+    return (
+        f"operation {operation.index} ({operation.type} {operation.f!r} of process "
+        f"{operation.process})"
+    )
 
 
 class Paired(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One operation. `argument` is the value of its invocation, `result` that of its completion, None if
-    it has none.
+    """One operation. `argument` is the value of its invocation, `result` that of its completion,
+    None if it has none.
 
     `type` is also ``info`` for an operation without completion. `called` and `returned` are
     positions. `index` is the history's own index of the last event of the operation, or that

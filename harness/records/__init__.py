@@ -1,1 +1,3 @@
-"""What searches, shrinking and nightly runs store beside their runs. Commands write it, pages read it."""
+"""What searches, shrinking and nightly runs store beside their runs. Commands write it, pages read
+it.
+"""

@@ -16,7 +16,9 @@ from harness.records.failure_cause import main_cause
 from harness.run_result import RunResult
 
 CAUSES_KEPT_MAX = 20
-"""How many causes of each verdict get a run folder; for further causes only the seeds are reported."""
+"""How many causes of each verdict get a run folder; for further causes only the seeds
+are reported.
+"""
 
 
 class FailedRun(Protocol):
@@ -36,7 +38,9 @@ class FailedRun(Protocol):
 
 
 class Group(msgspec.Struct, frozen=True):
-    """One cause: its number of runs, and the seed and folder of the first (empty if it was not stored)."""
+    """One cause: its number of runs, and the seed and folder of the first (empty if it was not
+    stored).
+    """
 
     cause: str
     runs: int

@@ -4,7 +4,8 @@
         plan.toml  journal.jsonl
         steps/<number>/   log.txt, one JSON file per finished run, the finished seeds of a search
         index.html  junit.xml  summary.txt  results.json
-        runs/<test name>/<start time>/   the runs that the page links, so that the folder can be copied alone
+        runs/<test name>/<start time>/   the runs that the page links, so that the folder can be
+                                         copied alone
 
 A journal line is on disk before anything relies on it. A process killed while writing leaves a line
 without a newline, which the next start removes. A lock on the journal keeps two processes out of
@@ -29,7 +30,9 @@ from harness.records.night_progress import Began, Line, Progress, RunLine, fold
 from harness.store import write_atomically
 
 GOES_ON_FOR_S = 20 * 3600
-"""A killed nightly run continues if it is started again within this time; after that a new one begins."""
+"""A killed nightly run continues if it is started again within this time; after that a new one
+begins.
+"""
 
 _lines: msgspec.json.Decoder[Line] = msgspec.json.Decoder(Line)
 
@@ -141,11 +144,13 @@ def nights_of(store: Path, name: str) -> list[NightFolder]:
     return [NightFolder(journal.parent) for journal in folders]
 
 
-# -- results of an entry: written by its own process, read by the nightly run ---------------------------------------
+# -- results of an entry: written by its own process, read by the nightly run ----------------------
 
 
 def write_run(step: Path, number: int, line: RunLine) -> None:
-    """Store the result of the entry's run `number`. Unless it was interrupted, it is not run again."""
+    """Store the result of the entry's run `number`. Unless it was interrupted, it is not
+    run again.
+    """
     write_atomically(step / f"run-{number}.json", msgspec.json.encode(line))
 
 

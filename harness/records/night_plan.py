@@ -25,7 +25,9 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class NightPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """A checked plan. `text` is the file as read; a nightly run continues only with the same text."""
+    """A checked plan. `text` is the file as read; a nightly run continues only with the
+    same text.
+    """
 
     name: str
     text: str

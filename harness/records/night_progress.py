@@ -46,7 +46,9 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     latency_ms: tuple[float, float] | None = None
     """Median and 99th percentile of their latencies."""
     interrupted: bool = False
-    """Whether a search was stopped before its end. If the nightly run continues, so does the search."""
+    """Whether a search was stopped before its end. If the nightly run continues, so does the
+    search.
+    """
     not_exercised: tuple[str, ...] = ()
     """The guarantees that a valid run says nothing about."""
     system: str = ""

@@ -4,7 +4,8 @@ RUN/shrunk/
     scenario.toml ... report.html    the smallest run, a run folder like any other
     passing/                         the closest run that passes, also a run folder
     test_shrunk.py                   a pytest file that fails until the failure is fixed
-    shrink.json                      the original run and how it was shrunk; shrink.html is rendered from it
+    shrink.json                      the original run and how it was shrunk; shrink.html is rendered
+                                     from it
     answers.txt                      what was tried, so that an interrupted job can continue
 """
 

@@ -49,7 +49,9 @@ PENDING_IDLE_MAX_NS = 60 * SECOND_NS
 """How long a generator may be pending with no operation in progress, after the time limit."""
 
 INSTANT_ITEMS_MAX = 100_000
-"""How many items may be dispatched at one time. Simulated time does not pass while nothing takes time."""
+"""How many items may be dispatched at one time. Simulated time does not pass while nothing takes
+time.
+"""
 
 
 async def run(test: Test, world: World, journal: Journal, random: RandomSource) -> None:
@@ -122,7 +124,8 @@ class _Loop:
                 self._complete(*completed)
                 keeps_answer, until_ns = False, 0
                 continue
-            # The mailbox is empty and stays so until the next await: dispatch everything that is due.
+            # The mailbox is empty and stays so until the next await: dispatch everything that is
+            # due.
             now_ns = self.world.now_ns()
             self.journal.flush_if_due()
             if self.watching.active and self._update_triggers(now_ns):
@@ -209,7 +212,8 @@ class _Loop:
         self.instant_items += 1
         if self.instant_items > INSTANT_ITEMS_MAX:
             raise RunStuck(
-                f"the generator gave {INSTANT_ITEMS_MAX} items at {now_ns} ns, and time stands still: "
+                f"the generator gave {INSTANT_ITEMS_MAX} items at {now_ns} ns, "
+                "and time stands still: "
                 "what takes no time must be paced (stagger, delay)"
             )
 

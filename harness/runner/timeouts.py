@@ -13,11 +13,15 @@ FINAL_TIMEOUT_S = 60.0
 """The least time for a final operation, unless the system states one."""
 
 _GROWTH = 3
-"""A final operation on a node that has not answered yet may take this many times as long as all before it."""
+"""A final operation on a node that has not answered yet may take this many times as long as all
+before it.
+"""
 
 
 class RecoveryLimits(msgspec.Struct, frozen=True):
-    """Time after a fault within which an operation must succeed, and a single node must be ready."""
+    """Time after a fault within which an operation must succeed, and a single node must
+    be ready.
+    """
 
     serve_ns: int
     rejoin_ns: int
@@ -44,8 +48,8 @@ def final_timeout_ns(system: System | type[System], time_limit_s: float) -> int:
 class ClientTimeouts:
     """The timeout of each call of the clients of one run.
 
-    Under load it is `usual_ns`. A final operation may take up to `final_ns`, but not at once: a node
-    that still recovers may drop a request, and then only another attempt helps.
+    Under load it is `usual_ns`. A final operation may take up to `final_ns`, but not at once: a
+    node that still recovers may drop a request, and then only another attempt helps.
     """
 
     def __init__(self, usual_ns: int, final_ns: int = 0) -> None:

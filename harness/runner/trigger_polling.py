@@ -1,5 +1,5 @@
-"""Poll a run for triggers: pass new trace events and recorded operations to a `TriggerMatcher`, in order
-of time.
+"""Poll a run for triggers: pass new trace events and recorded operations to a `TriggerMatcher`, in
+order of time.
 
 A real world collects the trace files of its nodes, so an event may arrive after a later one and the
 trace is sorted again; new events are found by counting. A simulated node carries out a step at once

@@ -1,9 +1,10 @@
-"""Learn the steps of any program from what it does to its disk and writes to its log, and choose one
-at which to crash it. Pure.
+"""Learn the steps of any program from what it does to its disk and writes to its log, and choose
+one at which to crash it. Pure.
 
-A step is a kind of operation on a kind of file, or a kind of log line. It is learned for the *phase* in
-which it happened (under load, at a start, in a maintenance operation), and chosen only for that phase,
-where it can come again. Rare steps are where snapshots are made and logs are cut, so they come first.
+A step is a kind of operation on a kind of file, or a kind of log line. It is learned for the
+*phase* in which it happened (under load, at a start, in a maintenance operation), and chosen only
+for that phase, where it can come again. Rare steps are where snapshots are made and logs are cut,
+so they come first.
 """
 
 import re
@@ -30,7 +31,9 @@ LINE_WORDS: Final = 12
 FREQUENT: Final = 4
 NUMBER_MAX: Final = 6
 SOON_NS: Final = 2_000_000_000
-"""A crash comes at one of the first occurrences of its step; under load, at one that comes so soon."""
+"""A crash comes at one of the first occurrences of its step; under load, at one that comes
+so soon.
+"""
 _OPERATIONS: Final = frozenset(get_args(DiskOperation))
 
 Step = tuple[str, str]
@@ -38,8 +41,8 @@ Step = tuple[str, str]
 
 
 def file_kind(path: str) -> str:
-    """Return a pattern for files of the same kind: numbers and other generated names may differ, and only
-    the last part of the path that says something counts.
+    """Return a pattern for files of the same kind: numbers and other generated names may differ,
+    and only the last part of the path that says something counts.
     """
     parts = [
         re.sub(r"\d+", "*", re.sub(r"(?=\w*\d)[A-Za-z0-9]{10,}", "*", escape(part)))
@@ -76,7 +79,9 @@ class LearnedSteps:
         self._most: dict[tuple[str, Step], int] = {}
         """How often a step happened at most in one look at one node."""
         self._time_ns: Counter[str] = Counter()
-        """How long all nodes together were watched under load; for other phases the longest time of one."""
+        """How long all nodes together were watched under load; for other phases the longest time of
+        one.
+        """
         self._tried: Counter[Step] = Counter()
 
     def see(
@@ -98,9 +103,10 @@ class LearnedSteps:
     def choose(self, phase: str, draw: Stream) -> CrashPoint | None:
         """Draw a crash point for `phase`, None if nothing is known about it.
 
-        Of the steps that were tried least, each is half as likely as the next rarer one; but a third of the
-        crashes on disks go to the most frequent steps, which log and apply every write. Logs have many
-        more kinds than disks, and get a quarter of the crashes. Under load a line must have come again.
+        Of the steps that were tried least, each is half as likely as the next rarer one; but a
+        third of the crashes on disks go to the most frequent steps, which log and apply every
+        write. Logs have many more kinds than disks, and get a quarter of the crashes. Under load a
+        line must have come again.
         """
         seen = self._seen[phase]
         lines = [

@@ -27,7 +27,9 @@ class Crashes:
         self._world = cast("Programs", faults.world)
         self._learns = "disk-ledger" in faults.world.capabilities
         self._places: dict[str, tuple[str, int, int, int]] = {}
-        """Node -> its phase, and the time and the positions in ledger and log at which that began."""
+        """Node -> its phase, and the time and the positions in ledger and log at which
+        that began.
+        """
         self._armed: list[str] = []
         self._how = self._pattern = ""
         self._log_positions: dict[str, int] = {}
@@ -62,8 +64,8 @@ class Crashes:
     async def await_crash(self, limit_ns: int) -> dict[str, str]:
         """Return the armed nodes that crashed within `limit_ns`, each with its step.
 
-        Once a majority is down the cluster stands still and the others cannot reach the step, so they are
-        stopped where they are.
+        Once a majority is down the cluster stands still and the others cannot reach the step, so
+        they are stopped where they are.
         """
         struck: dict[str, str] = {}
 
@@ -84,7 +86,9 @@ class Crashes:
         return struck
 
     async def await_line(self, nodes: Sequence[str], pattern: str, limit_ns: int) -> str:
-        """Return the first of `nodes` that logs a line that matches within `limit_ns`, or ``""``."""
+        """Return the first of `nodes` that logs a line that matches within `limit_ns`,
+        or ``""``.
+        """
         positions = {node: self._world.log_end(node) for node in nodes}
         found: list[str] = []
 

@@ -30,9 +30,13 @@ class Faults:
     def __init__(self, world: World) -> None:
         self.world = world
         self.members: list[str] = []
-        """The members of the cluster, in the order that decides between equal candidates for a role."""
+        """The members of the cluster, in the order that decides between equal candidates for a
+        role.
+        """
         self.out: dict[str, str] = {}
-        """Node -> ``down``, ``paused`` or ``cut``; the one that is out for the longest time comes first."""
+        """Node -> ``down``, ``paused`` or ``cut``; the one that is out for the longest time comes
+        first.
+        """
         self.touched: list[str] = []
         self.damaged: list[str] = []
         """Nodes that need not come back."""
@@ -84,11 +88,11 @@ class Faults:
     async def nodes_in(self, role: str) -> list[str]:
         """Return the nodes that have `role` now; a name stands for its node.
 
-        ``touched`` are the nodes of the episode's first fault, and before that those of the last episode;
-        ``latest`` are those of its latest fault.
-        ``behind`` is the node that is out for the longest time, ``others`` are all that are not out. A
-        ``minority`` includes the leader; a ``majority`` begins with the nodes that are out. Where nobody
-        has a role, it stands for the first member that serves.
+        ``touched`` are the nodes of the episode's first fault, and before that those of the last
+        episode; ``latest`` are those of its latest fault. ``behind`` is the node that is out for
+        the longest time, ``others`` are all that are not out. A ``minority`` includes the leader; a
+        ``majority`` begins with the nodes that are out. Where nobody has a role, it stands for the
+        first member that serves.
         """
         serving = self.serving()
         count = len(self.members)

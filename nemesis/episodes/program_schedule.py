@@ -1,8 +1,9 @@
 """Draw episodes for other people's programs: those of any cluster, and openings of their own.
 
-A second of such a run costs a second, and nothing but its clients' answers is seen. So these openings put
-what was acknowledged on a *bare majority*, where the mistake of one node becomes a loss, and widen the
-moments between two messages or before the end of a sync, so that a fault can fall into them.
+A second of such a run costs a second, and nothing but its clients' answers is seen. So these
+openings put what was acknowledged on a *bare majority*, where the mistake of one node becomes a
+loss, and widen the moments between two messages or before the end of a sync, so that a fault can
+fall into them.
 """
 
 from __future__ import annotations
@@ -25,14 +26,18 @@ TURNS: Final = 3
 
 class _ProgramAuthor(Author):
     def cut_off(self) -> str:
-        """Draw a fault, mostly one that leaves a leader running with writes that it cannot commit."""
+        """Draw a fault, mostly one that leaves a leader running with writes that it
+        cannot commit.
+        """
         return self.pick(self.fault(), self.verb("cut") or self.fault())
 
     def power(self) -> str:
         return self.verb("power") or self.stop()
 
     def in_sync(self, role: str) -> Steps:
-        """Lose power in the middle of a sync. Nobody is asked for a role then: it would answer afterwards."""
+        """Lose power in the middle of a sync. Nobody is asked for a role then: it would answer
+        afterwards.
+        """
         if "slow-disk" not in self.scope.verbs:
             return [f"{self.power()} {role}"]
         return [f"slow-disk {role} {SYNC_DELAY_MS}", "await-writes 3", f"{self.power()} latest"]
@@ -44,8 +49,9 @@ class _ProgramAuthor(Author):
         return self.pick(in_sync, in_sync, at_step, [f"{self.stop()} {role}"])
 
     def elections(self) -> Steps:
-        """Twice: the leader is lost, and so is its successor, before its first message arrives or after its
-        first write. The old leader comes back to the voter, which may have restarted; then the successor does.
+        """Twice: the leader is lost, and so is its successor, before its first message arrives or
+        after its first write. The old leader comes back to the voter, which may have restarted;
+        then the successor does.
         """
         slow = "cut" in self.scope.verbs and self._random.below(4)
         steps = [f"slow-motion {LINK_DELAY_MS}"] if slow else []
@@ -67,8 +73,9 @@ class _ProgramAuthor(Author):
         return steps
 
     def idle_leader(self) -> Steps:
-        """Two leaders in turn are cut off with writes that nobody else has. The first leads again while no
-        client writes, so that it has only old entries to pass on, and is lost once they were read.
+        """Two leaders in turn are cut off with writes that nobody else has. The first leads again
+        while no client writes, so that it has only old entries to pass on, and is lost once they
+        were read.
         """
         steps = [f"slow-motion {LINK_DELAY_MS}", "await-writes 3", "cut minority", *self.failover()]
         steps += ["cut leader", "sleep 300", "hold-writes", "restore behind", *self.failover()]
@@ -76,15 +83,17 @@ class _ProgramAuthor(Author):
         return [*steps, "release", "await-writes 5"]
 
     def late_messages(self) -> Steps:
-        """Messages of the leader arrive after newer ones, when it is gone; a bare majority has those."""
+        """Messages of the leader arrive after newer ones, when it is gone; a bare majority has
+        those.
+        """
         steps = [f"{self.fault()} follower"] * ((len(self.scope.nodes) - 1) // 2)
         steps += ["hold-message leader", "await-writes 3"] * TURNS
         lost = f"{self.verb('kill', 'power', 'pause')} leader"
         return [*steps, lost, "release", "sleep 20", "restore behind", *self.failover()]
 
     def bare_majorities(self) -> Steps:
-        """One node of a bare majority crashes, perhaps twice, or all of it restarts and goes on alone. Then
-        one must go on with those that were out.
+        """One node of a bare majority crashes, perhaps twice, or all of it restarts and goes on
+        alone. Then one must go on with those that were out.
         """
         steps = [f"{self.fault()} follower"] * ((len(self.scope.nodes) - 1) // 2)
         for _ in range(TURNS):
@@ -146,8 +155,8 @@ def program_episodes(scope: Scope) -> Package:
 
 
 def last_episode(scope: Scope) -> Generatorish:
-    """Return the episode that ends a run: all nodes crash under load, so that whatever the run has left
-    on their disks must carry them. Nothing if they cannot crash.
+    """Return the episode that ends a run: all nodes crash under load, so that whatever the run has
+    left on their disks must carry them. Nothing if they cannot crash.
     """
 
     def draw_last(context: Context) -> Generatorish:

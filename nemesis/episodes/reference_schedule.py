@@ -1,6 +1,7 @@
 """Draw episodes for the reference cluster: those of any program, and openings of its own.
 
-Its crash points have names, so they need not be learned. Half of its episodes are two in a row on one node.
+Its crash points have names, so they need not be learned. Half of its episodes are two in a row on
+one node.
 """
 
 from __future__ import annotations
@@ -69,7 +70,9 @@ class _ReferenceAuthor(Author):
         return steps
 
     def crash_in_election(self) -> Steps:
-        """Nodes crash while they store terms and votes, and are back before the election is over."""
+        """Nodes crash while they store terms and votes, and are back before the election
+        is over.
+        """
         steps = [f"{self.fault()} leader"]
         for _ in range(self.pick(1, 2, 3)):
             steps += [self.arm("others", self.stop(), "wal.*"), "await-crash", "restore all"]
@@ -132,7 +135,9 @@ def _openings(scope: Scope, groups: int) -> list[str]:
 
 
 def _points(options: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
-    """Return the families of crash points by phase; those of the workload's own entries count most."""
+    """Return the families of crash points by phase; those of the workload's own entries
+    count most.
+    """
     own: dict[Any, tuple[str, ...]] = {OPCODE_REGISTRATION: ("reg.*",), OPCODE_ROTATION: ("rot.*",)}
     entries = own.get(options.get("opcode"), ())
     entries += ("versions.*",) if options.get("version_retention_ms") else ()
@@ -143,8 +148,8 @@ def _points(options: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
 
 
 def any_episodes(options: Mapping[str, Any]) -> Package:
-    """Return the episodes of a system, which has a ``scope``, or else those of the reference cluster, which
-    are ``made_of`` the faults of some nemeses.
+    """Return the episodes of a system, which has a ``scope``, or else those of the reference
+    cluster, which are ``made_of`` the faults of some nemeses.
     """
     if "scope" in options:
         return program_episodes(options["scope"])

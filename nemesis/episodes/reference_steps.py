@@ -28,7 +28,9 @@ TAIL_BYTES: Final = 512
 
 
 class ReferenceSteps(Crashes):
-    """Has a method for each of these verbs, as the runner has; `saw` notes and counts what happened."""
+    """Has a method for each of these verbs, as the runner has; `saw` notes and counts what
+    happened.
+    """
 
     def __init__(self, faults: Faults, saw: Callable[[str, str], None]) -> None:
         super().__init__(faults)
@@ -58,7 +60,9 @@ class ReferenceSteps(Crashes):
         return "" if self._faults.world.running(node) else f"point {self._point}"
 
     async def change(self, nodes: list[str], kind: str) -> None:
-        """Ask for a change of members as soon as one of `nodes` leads, and until it is not put off."""
+        """Ask for a change of members as soon as one of `nodes` leads, and until it is not
+        put off.
+        """
         world = self._faults.world
 
         async def asked() -> bool:

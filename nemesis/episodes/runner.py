@@ -54,8 +54,8 @@ class EpisodeNemesis(ListedNemesis):
         self.watchers = (self._clients.see,)
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
-        """Carry out the `steps`. The completion has them as they can be repeated, the `nodes` that were
-        hit, what was `seen`, and the `counts` of what happened.
+        """Carry out the `steps`. The completion has them as they can be repeated, the `nodes` that
+        were hit, what was `seen`, and the `counts` of what happened.
         """
         self._runner = self._runner or _Runner(world, self._clients)
         done = await self._runner.run(operation.value)
@@ -160,7 +160,9 @@ class _Runner:
         await self._faults.jump_clocks(nodes, int(offset_ms) * _MS)
 
     async def damage(self, nodes: list[str], bits: str, seed: str) -> None:
-        """Kill the nodes, wait until the others have all that they had, and invert bits in their files."""
+        """Kill the nodes, wait until the others have all that they had, and invert bits in their
+        files.
+        """
         await self._faults.stop(nodes, "kill")
         if not await self.await_writes(str(CALM_WRITES)):
             return
@@ -193,7 +195,9 @@ class _Runner:
         await self._faults.restore(nodes)
 
     async def lead(self, nodes: list[str]) -> None:
-        """Make the first node lead: only it gets the leader's newest entry, and then the leader is cut off."""
+        """Make the first node lead: only it gets the leader's newest entry, and then the leader is
+        cut off.
+        """
         faults, node = self._faults, nodes[0]
         for _ in range(LEAD_TRIES):
             leader = await faults.leader()
@@ -211,7 +215,7 @@ class _Runner:
         if await faults.leader() == node:
             self._done["counts"]["made to lead"] += 1
 
-    # -- maintenance and crash points ----------------------------------------------------------------
+    # -- maintenance and crash points --------------------------------------------------------------
 
     async def maintain(self, nodes: list[str], name: str) -> None:
         """Begin the operation at each of the nodes, and go on."""
@@ -256,7 +260,7 @@ class _Runner:
     async def arm_log(self, nodes: list[str], how: str, pattern: str) -> None:
         await self._crashes.arm_log(nodes, how, pattern)
 
-    # -- waits ---------------------------------------------------------------------------------------
+    # -- waits -------------------------------------------------------------------------------------
 
     async def await_crash(self) -> None:
         limit_ns, self._crash_wait_ns = self._crash_wait_ns or self._work_ns, 0
@@ -290,7 +294,9 @@ class _Runner:
             self._patience.in_vain()
 
     async def await_writes(self, count: str) -> bool:
-        """Wait for a write that begins from now on, and then for the rest; return whether there was one."""
+        """Wait for a write that begins from now on, and then for the rest; return whether there was
+        one.
+        """
         world, clients = self._world, self._clients
         clients.count_from(world.now_ns())
         if "hold-writes" in world.capabilities:

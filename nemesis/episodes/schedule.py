@@ -1,8 +1,10 @@
-"""Draw episodes. Nothing is run here, and nothing is known about a program but what can be done to it.
+"""Draw episodes. Nothing is run here, and nothing is known about a program but what can be done to
+it.
 
-An episode has an *opening*, which is a fault and its effect; sometimes a second fault inside the first; and an
-ending, in which the node that was touched may be hit again while it recovers, and is then made to lead. A
-run deals its openings from a shuffled deck, so that a short one has few repeats.
+An episode has an *opening*, which is a fault and its effect; sometimes a second fault inside the
+first; and an ending, in which the node that was touched may be hit again while it recovers, and is
+then made to lead. A run deals its openings from a shuffled deck, so that a short one has few
+repeats.
 """
 
 from __future__ import annotations
@@ -35,9 +37,9 @@ _PARTIAL: Final = ("one-way", "deaf", "bridge", "majorities-ring", "one-link", "
 class Scope(msgspec.Struct, frozen=True, kw_only=True):
     """What episodes may do to a cluster of `nodes`.
 
-    `verbs` are the faults of `nemesis.episodes.steps.VERBS` that it can have. `tells_leader` says whether
-    its leader is known, `starts_in_parts` whether some nodes can start while all others are down.
-    `end_ns`: see `END`; 0: there is none.
+    `verbs` are the faults of `nemesis.episodes.steps.VERBS` that it can have. `tells_leader` says
+    whether its leader is known, `starts_in_parts` whether some nodes can start while all others are
+    down. `end_ns`: see `END`; 0: there is none.
     """
 
     nodes: tuple[str, ...]
@@ -94,10 +96,12 @@ class Author:
         """Draw whom a crash hits: one node, or enough to lose what the cluster has promised."""
         return self.pick("leader", "follower", "touched", "majority", "all", "all")
 
-    # -- openings ------------------------------------------------------------------------------------
+    # -- openings ----------------------------------------------------------------------------------
 
     def leader_cut_off(self) -> Steps:
-        """The leader still hears its clients while the others go on, and its clock may hide that from it."""
+        """The leader still hears its clients while the others go on, and its clock may hide that
+        from it.
+        """
         clock = self.verb("slow-clock", "jump-clock")
         role = self.pick("leader", "leader", "minority")
         steps = [f"cut {role}", *self.failover(), self.writes()]
@@ -108,7 +112,9 @@ class Author:
         return steps
 
     def leader_frozen(self) -> Steps:
-        """The leader wakes up with requests that have waited, and nobody tells it that it was replaced."""
+        """The leader wakes up with requests that have waited, and nobody tells it that it was
+        replaced.
+        """
         frozen = ["pause leader", "cut touched", *self.failover(), "await-writes 20"]
         return [*frozen, "resume touched", "sleep 300"]
 
@@ -153,13 +159,17 @@ class Author:
         return ["await-writes 100", self.arm(self.victims(), self.stop(), LOAD), "await-crash"]
 
     def crash_at_start(self) -> Steps:
-        """A node that has work to catch up with crashes while it does; its first start shows the steps."""
+        """A node that has work to catch up with crashes while it does; its first start shows the
+        steps.
+        """
         down = [f"{self.stop()} touched", self.writes()]
         first = [f"{self.stop()} follower", self.writes(), "await-calm"]
         return [*first, *down, *self.second_crash(certain=True)]
 
     def crash_in_maintenance(self) -> Steps:
-        """The first operation shows its steps; crashes come in the middle of others, or just after."""
+        """The first operation shows its steps; crashes come in the middle of others, or
+        just after.
+        """
         name, role = self.pick(*self.scope.maintenance), self.pick("leader", "follower", "all")
         steps = [f"maintain {role} {name}", "await-maintenance", "await-writes 20"]
         for _ in range(self.pick(1, 2, 3)):
@@ -173,8 +183,8 @@ class Author:
         return steps[:-2]
 
     def damaged_files(self) -> Steps:
-        """Always the same node is damaged, so that a majority keeps good copies. That comes late, because
-        a log repairs what it still has.
+        """Always the same node is damaged, so that a majority keeps good copies. That comes late,
+        because a log repairs what it still has.
         """
         steps = ["await-writes 1000"] * 3
         if self.scope.maintenance:
@@ -183,10 +193,12 @@ class Author:
         steps += [f"damage {node} {self.pick(1, 4, 16)} {self.seed()}", "await-calm"]
         return [*steps, *self.made_leader(node)]
 
-    # -- what follows --------------------------------------------------------------------------------
+    # -- what follows ------------------------------------------------------------------------------
 
     def inside(self) -> Steps:
-        """A second fault while the first lasts, after which the node that is behind is needed for a majority."""
+        """A second fault while the first lasts, after which the node that is behind is needed for a
+        majority.
+        """
         if self.stop() and self.scope.starts_in_parts and self._random.below(2):
             steps = [f"{self.stop()} others", "restore majority"]
         else:
@@ -252,7 +264,9 @@ Draw = Callable[[str, Scope, RandomSource], Steps]
 
 
 class _Episodes(msgspec.Struct, frozen=True):
-    """One episode after the other, until a node does not come back. `deck` has the openings that are left."""
+    """One episode after the other, until a node does not come back. `deck` has the openings that
+    are left.
+    """
 
     scope: Scope
     kinds: tuple[str, ...]

@@ -1,7 +1,8 @@
-"""The language of episodes. A step is a verb with arguments, such as ``cut leader`` or ``await-writes 20``.
+"""The language of episodes. A step is a verb with arguments, such as ``cut leader`` or
+``await-writes 20``.
 
-Words are separated and quoted as in a shell. To add a verb, add a row to `VERBS` and a method with its
-name to `nemesis.episodes.runner`.
+Words are separated and quoted as in a shell. To add a verb, add a row to `VERBS` and a method with
+its name to `nemesis.episodes.runner`.
 """
 
 import fnmatch
@@ -22,9 +23,17 @@ EPISODE: Final = "episode"
 """The operation of the nemesis."""
 
 ROLES: Final = (
-    "leader", "follower", "former-leader", "touched", "latest", "behind", "others", "minority",
-    "majority", "all",
-)  # fmt: skip
+    "leader",
+    "follower",
+    "former-leader",
+    "touched",
+    "latest",
+    "behind",
+    "others",
+    "minority",
+    "majority",
+    "all",
+)
 """See `nemesis.episodes.faults.Faults.nodes_in`."""
 
 CHANGES: Final = ("add", "promote", "remove", "leave", "replace")
@@ -124,7 +133,9 @@ def _check_argument(where: str, kind: str, word: str, nodes: Sequence[str]) -> N
 
 
 def points_matching(pattern: str) -> list[str]:
-    """Return the reference cluster's points at which a node can crash that match a shell pattern."""
+    """Return the reference cluster's points at which a node can crash that match a
+    shell pattern.
+    """
     return [point for point in fnmatch.filter(ALL_POINTS, pattern) if point not in FAILURE_POINTS]
 
 
@@ -134,8 +145,9 @@ def needs_of(steps: Sequence[str]) -> frozenset[str]:
 
 
 def with_fewer_steps(value: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
-    """Yield the arguments of a fault with some of its steps left out, the shortest first; nothing if it
-    is no episode. Any part of an episode is an episode, because each ends by restoring all nodes.
+    """Yield the arguments of a fault with some of its steps left out, the shortest first; nothing
+    if it is no episode. Any part of an episode is an episode, because each ends by restoring all
+    nodes.
     """
     steps = value.get("steps", ())
     size = len(steps) // 2

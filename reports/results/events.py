@@ -20,7 +20,9 @@ KINDS: tuple[Kind, ...] = ("invoke", "ok", "fail", "info")
 
 
 def read_events(path: Path) -> Events:
-    """Read ``history.jsonl``, without an unfinished last line. Raises OSError and HistoryDamaged."""
+    """Read ``history.jsonl``, without an unfinished last line. Raises OSError
+    and HistoryDamaged.
+    """
     content = path.read_bytes()
     whole = io.BytesIO(content[: content.rfind(b"\n") + 1])
     with events_located(path, "jsonl"):

@@ -1,8 +1,8 @@
 """Write the frames of a run as files for other programs: Parquet or CSV.
 
 Parquet keeps the types; values of several types in one column become JSON. CSV has times in
-seconds, in columns whose names end in ``_s``, and is safe to open: text that a spreadsheet would take
-for a formula gets an apostrophe in front, and control characters are escaped.
+seconds, in columns whose names end in ``_s``, and is safe to open: text that a spreadsheet would
+take for a formula gets an apostrophe in front, and control characters are escaped.
 """
 
 from __future__ import annotations

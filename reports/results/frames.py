@@ -167,7 +167,9 @@ def _names(names: Sequence[str | None]) -> pd.Categorical[Any]:
 
 
 def _categories(codes: npt.NDArray[Any], names: Sequence[Any]) -> pd.Categorical[Any]:
-    """Return positions in `names` as categories in the order of the alphabet; None and "" are missing."""
+    """Return positions in `names` as categories in the order of the alphabet; None and "" are
+    missing.
+    """
     import pandas as pd  # noqa: PLC0415 - takes seconds to import
 
     used = np.flatnonzero(np.bincount(codes, minlength=1)).tolist() if len(codes) else []
@@ -180,7 +182,9 @@ def _categories(codes: npt.NDArray[Any], names: Sequence[Any]) -> pd.Categorical
 
 
 def _field(name: str, values: list[Any]) -> Any:
-    """Return a column of trace fields: numbers as Int64, truth values as boolean, text as category."""
+    """Return a column of trace fields: numbers as Int64, truth values as boolean, text
+    as category.
+    """
     import pandas as pd  # noqa: PLC0415 - takes seconds to import
 
     kinds = {type(value) for value in values} - {type(None)}

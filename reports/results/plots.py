@@ -1,8 +1,8 @@
-"""The pictures of a run that Jepsen's users know: ``latency-raw.png``, ``latency-quantiles.png`` and
-``rate.png``, with a band for every fault.
+"""The pictures of a run that Jepsen's users know: ``latency-raw.png``, ``latency-quantiles.png``
+and ``rate.png``, with a band for every fault.
 
-Each picture has a row per kind of operation. Times are those of the invocation for latencies, and of
-the completion for rates. To add a picture, write a function that draws one row and add it to
+Each picture has a row per kind of operation. Times are those of the invocation for latencies, and
+of the completion for rates. To add a picture, write a function that draws one row and add it to
 `PICTURES`.
 """
 

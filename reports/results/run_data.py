@@ -55,7 +55,9 @@ class Result:
 
     @property
     def valid(self) -> Valid | None:
-        """True, False, or ``"unknown"``, which is no pass and is false; None if the run did not finish."""
+        """True, False, or ``"unknown"``, which is no pass and is false; None if the run did not
+        finish.
+        """
         found: Valid | None = self.data.get("valid")
         return UNKNOWN if found == "unknown" else found
 
@@ -103,7 +105,9 @@ class Result:
 
     @cached_property
     def events(self) -> pd.DataFrame:
-        """One row per trace event: time, event, node, incarnation, group, and the event's fields."""
+        """One row per trace event: time, event, node, incarnation, group, and the
+        event's fields.
+        """
         needs_analysis()
         from reports.results.frames import events_frame  # noqa: PLC0415 - imports pandas
 
@@ -171,5 +175,6 @@ def needs_analysis() -> None:
     missing = [name for name in ("pandas", "matplotlib") if find_spec(name) is None]
     if missing:
         raise UserMistake(
-            f"{', '.join(missing)} is not installed; install the extra: {install_command('reprise-harness[analysis]')}"
+            f"{', '.join(missing)} is not installed; install the extra: "
+            f"{install_command('reprise-harness[analysis]')}"
         )

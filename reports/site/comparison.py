@@ -65,7 +65,9 @@ def _text(value: Any) -> str:
 
 
 def _options(run: Result) -> dict[str, Any]:
-    """Return the keys of the scenario, each of its options as one, and the version of the program."""
+    """Return the keys of the scenario, each of its options as one, and the version of
+    the program.
+    """
     scenario = dict(run.scenario)
     options = {f"-o {name}": value for name, value in scenario.pop("options", {}).items()}
     return {

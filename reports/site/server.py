@@ -183,7 +183,9 @@ class _QuietHandler(WSGIRequestHandler):
 
 
 def make_server(root: Path, host: str, port: int) -> BaseWSGIServer:
-    """Return a server that listens on `host` and `port`. Raise UserMistake if the port is in use."""
+    """Return a server that listens on `host` and `port`. Raise UserMistake if the port is
+    in use.
+    """
     listener = socket.socket()
     listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:

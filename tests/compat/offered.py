@@ -1,7 +1,9 @@
-"""List what a release offers beside Python names: ``python tests/compat/offered.py CHECKOUT > offered.txt``.
+"""List what a release offers beside Python names: ``python tests/compat/offered.py CHECKOUT >
+offered.txt``.
 
-One line each for a command's option, a key of a file, a route of ``serve``, a name that can be chosen, and a
-module. The imports below have their old names, so that the list can be made of an old checkout too.
+One line each for a command's option, a key of a file, a route of ``serve``, a name that can be
+chosen, and a module. The imports below have their old names, so that the list can be made of an old
+checkout too.
 """
 
 from __future__ import annotations

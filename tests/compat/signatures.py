@@ -1,10 +1,11 @@
-"""List public names with their parameters: ``python tests/compat/signatures.py CHECKOUT [MODULE ...] > names.txt``.
+"""List public names with their parameters: ``python tests/compat/signatures.py CHECKOUT [MODULE
+...] > names.txt``.
 
 Without modules, those of all packages are listed.
 
-One line a name: ``module name`` for a value, ``module name(parameters)`` for a function or class, and
-``module Class.method(parameters)``. A parameter is ``name``, ``name=`` with a default, behind ``*`` if it must be
-named; ``**`` takes any.
+One line a name: ``module name`` for a value, ``module name(parameters)`` for a function or class,
+and ``module Class.method(parameters)``. A parameter is ``name``, ``name=`` with a default, behind
+``*`` if it must be named; ``**`` takes any.
 """
 
 from __future__ import annotations

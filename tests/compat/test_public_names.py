@@ -1,6 +1,7 @@
 """What programs import keeps working: from its old place, with its arguments.
 
-That is every public name of commit 543339b, and of commit 0c2c3e5 the API and what its docs and examples import.
+That is every public name of commit 543339b, and of commit 0c2c3e5 the API and what its docs and
+examples import.
 """
 
 from __future__ import annotations
@@ -64,7 +65,9 @@ def problem(old: str, new: str) -> str:
 @pytest.mark.slow
 @pytest.mark.parametrize("package", [*PACKAGES, "reprise"])
 def test_every_promised_name_works_in_its_old_place(package: str) -> None:
-    """Each recorded module can be imported, has its names, and they take the arguments that they took."""
+    """Each recorded module can be imported, has its names, and they take the arguments that they
+    took.
+    """
     broken = []
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", DeprecationWarning)

@@ -1,6 +1,7 @@
 """What commit 0c2c3e5 offered still works, and what it stored still opens.
 
-Its store holds a failing run that was shrunk, a check of it, and a night with a search and a run of Redis.
+Its store holds a failing run that was shrunk, a check of it, and a night with a search and a run of
+Redis.
 """
 
 from __future__ import annotations

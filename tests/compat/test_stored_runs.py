@@ -1,4 +1,6 @@
-"""What a release stored, every later one opens: a small run, a failing one and a night of the first release."""
+"""What a release stored, every later one opens: a small run, a failing one and a night of the first
+release.
+"""
 
 from __future__ import annotations
 

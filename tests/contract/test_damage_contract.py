@@ -150,7 +150,9 @@ def test_a_wipe_takes_everything_below(subject: Subject) -> None:
 
 
 def test_what_is_not_there_is_no_damage(subject: Subject) -> None:
-    """A pattern without match, a copy never kept, more bits than there are: refused, with what there is."""
+    """A pattern without match, a copy never kept, more bits than there are: refused, with what
+    there is.
+    """
     with pytest.raises(DamageImpossible, match=r"existing files: g0/kv/a\.db"):
         subject.damage("flip", "g1/*")
     with pytest.raises(DamageImpossible, match="kept copies: none"):
@@ -163,7 +165,9 @@ def test_what_is_not_there_is_no_damage(subject: Subject) -> None:
 
 
 def test_damage_outlives_a_power_loss_of_a_simulated_disk() -> None:
-    """Damage is done to the medium, even while the node's own accesses fail: nothing un-synced is left to be undone."""
+    """Damage is done to the medium, even while the node's own accesses fail: nothing un-synced is
+    left to be undone.
+    """
     place = NodeSlot("n1", 0, SimDisk(fsync_ns=5), NodeClock(), WallClock(0))
     subject = Subject(lambda: place.disk, SimTree(place))
     place.disk.faults.fail_fsync("")

@@ -82,7 +82,8 @@ DRAWS = [None, *range(40)]
 
 @pytest.fixture(autouse=True)
 def _device_at_rest(monkeypatch):
-    """Real fsyncs cost milliseconds and show nothing here; that they are called, `test_real_disk` shows.
+    """Real fsyncs cost milliseconds and show nothing here; that they are called, `test_real_disk`
+    shows.
 
     Those that reach a mounted disk cost nothing, and without them it would lose everything.
     """
@@ -147,7 +148,7 @@ def put(disk, path, data, *, sync=True, sync_dir=True):
         disk.fsync_dir(path.rpartition("/")[0])
 
 
-# -- what a reader sees -----------------------------------------------------------------------------
+# -- what a reader sees ----------------------------------------------------------------------------
 
 
 def test_a_write_is_visible_at_once(disk):
@@ -307,7 +308,7 @@ def test_a_lock_is_held_once(disk):
     again.release()
 
 
-# -- the ledger ---------------------------------------------------------------------------------------
+# -- the ledger ------------------------------------------------------------------------------------
 
 
 def test_unsynced_names_bytes_and_entries(make_host):
@@ -325,7 +326,9 @@ def test_unsynced_names_bytes_and_entries(make_host):
 
 
 def test_unsynced_counts_the_way_to_a_file(make_host):
-    """A file is safe only if every entry that leads to it is; entries beside the way do not count."""
+    """A file is safe only if every entry that leads to it is; entries beside the way do
+    not count.
+    """
     disk = make_host().disk
     disk.mkdir("n1")
     disk.mkdir("n1/raft")
@@ -385,12 +388,14 @@ def test_a_lock_file_is_no_data(make_host):
     assert disk.unsynced("") == []
 
 
-# -- power losses -------------------------------------------------------------------------------------
+# -- power losses ----------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("seed", DRAWS)
 def test_what_was_synced_stays(make_host, seed):
-    """A file with content and entry synced survives every power loss, un-synced work beside it or not."""
+    """A file with content and entry synced survives every power loss, un-synced work beside it or
+    not.
+    """
     host = make_host()
     put(host.disk, "a", b"safe" * 500)
     put(host.disk, "b", b"lost", sync=False, sync_dir=False)
@@ -411,7 +416,9 @@ def outcomes(make_host, prepare, look):
 
 
 def test_unsynced_bytes_may_go_or_stay_by_sectors(make_host):
-    """Each un-synced sector shows old or new bytes, nothing between; dropping everything shows the old."""
+    """Each un-synced sector shows old or new bytes, nothing between; dropping everything shows the
+    old.
+    """
 
     def prepare(disk):
         put(disk, "a", b"o" * 3 * SECTOR_BYTES)
@@ -443,7 +450,9 @@ def test_an_append_may_be_torn(make_host):
 
 
 def test_an_unsynced_truncate_may_come_back(make_host):
-    """After an un-synced truncate the old length or the new one is there, and its bytes are right."""
+    """After an un-synced truncate the old length or the new one is there, and its bytes
+    are right.
+    """
 
     def prepare(disk):
         put(disk, "a", b"x" * 2000)
@@ -456,7 +465,9 @@ def test_an_unsynced_truncate_may_come_back(make_host):
 
 
 def test_a_file_cut_and_written_again_shows_no_third_state(make_host):
-    """Un-synced truncate and append behind it: each may have happened or not, the append in its place."""
+    """Un-synced truncate and append behind it: each may have happened or not, the append in its
+    place.
+    """
 
     def prepare(disk):
         put(disk, "a", b"x" * 2000)
@@ -511,7 +522,9 @@ def test_a_removed_file_may_come_back(make_host):
 
 
 def test_a_swap_of_directories_keeps_a_whole_one(make_host):
-    """Two un-synced renames of directories: one of old and new is always reachable, with its files."""
+    """Two un-synced renames of directories: one of old and new is always reachable, with
+    its files.
+    """
 
     def prepare(disk):
         for name in ("live", "live.tmp"):
@@ -610,13 +623,17 @@ def stages_of(host, seed):
 
 @pytest.mark.parametrize("seed", range(15))
 def test_all_disks_agree(make_host, tmp_path, seed):
-    """Random work, a kill in between, then a power loss: every disk shows the simulated one's tree at every stage."""
+    """Random work, a kill in between, then a power loss: every disk shows the simulated one's tree
+    at every stage.
+    """
     assert stages_of(make_host(), seed) == stages_of(SimHost(tmp_path / "other"), seed)
 
 
 @pytest.mark.parametrize("seed", range(12))
 def test_what_a_draw_leaves_is_allowed(make_host, seed):
-    """Random work, then a power loss that keeps a drawn part: the simulated disk, after the same work, could have left it."""
+    """Random work, then a power loss that keeps a drawn part: the simulated disk, after the same
+    work, could have left it.
+    """
     host, model = make_host(), SimDisk()
     for life in range(3):
         for disk in (host.disk, model):
@@ -639,7 +656,9 @@ def copy_of(image):
 
 
 def test_the_judge_of_images_can_say_no():
-    """An image that no power loss explains is refused: half a sector, a name from nowhere, a lost durable file."""
+    """An image that no power loss explains is refused: half a sector, a name from nowhere, a lost
+    durable file.
+    """
     disk = SimDisk()
     put(disk, "a", b"o" * 1024)
     disk.open("a").write(0, b"n" * 1024)

@@ -120,7 +120,9 @@ def open_below(root: Path) -> list[str]:
     ids=["a fresh directory", "a used one", "a store that is rebuilt"],
 )
 def test_nothing_stays_open_whatever_operation_fails(tmp_path, monkeypatch, prepare, changes):
-    """Two groups, every operation of opening them in turn: no file, no lock; and then the node opens after all."""
+    """Two groups, every operation of opening them in turn: no file, no lock; and then the node
+    opens after all.
+    """
     for sync in ("fsync", "fdatasync"):  # waiting for the device shows nothing here
         monkeypatch.setattr(f"os.{sync}", lambda _: None)
     prepare(tmp_path / "prepared")
@@ -142,7 +144,9 @@ def test_nothing_stays_open_whatever_operation_fails(tmp_path, monkeypatch, prep
 
 
 def test_a_log_that_cannot_be_understood_is_closed(tmp_path):
-    """A record of a kind that this version does not know: refused in words, and nothing stays open."""
+    """A record of a kind that this version does not know: refused in words, and nothing
+    stays open.
+    """
     used(tmp_path)
     log, _ = WriteAheadLog.open(RealDisk(tmp_path), "g1/wal", SilentProbe(), 1 << 20)
     log.append([(9, b"")], sync=True)
@@ -155,7 +159,9 @@ def test_a_log_that_cannot_be_understood_is_closed(tmp_path):
 
 
 def test_a_snapshot_in_progress_is_closed_with_its_node(tmp_path):
-    """A node that is abandoned in the middle of a snapshot leaves no file open; the next start removes the rest."""
+    """A node that is abandoned in the middle of a snapshot leaves no file open; the next start
+    removes the rest.
+    """
     node = open_node(RealDisk(tmp_path), 1, snapshot_threshold=1)
     node.wake(LATER_NS)
     for _ in range(2):  # the store is read, then the first piece is written

@@ -1,4 +1,6 @@
-"""The same program runs on the mounted and on the simulated disk; a power loss leaves the same files."""
+"""The same program runs on the mounted and on the simulated disk; a power loss leaves the same
+files.
+"""
 
 from __future__ import annotations
 
@@ -90,7 +92,10 @@ def work() -> list[tuple[str, int | None]]:
 
 
 RESET = python(
-    "import shutil, os\n[shutil.rmtree(n) if os.path.isdir(n) and not os.path.islink(n) else os.unlink(n) for n in os.listdir()]"
+    (
+        "import shutil, os\n[shutil.rmtree(n) if os.path.isdir(n) and not os.path.islink(n) else "
+        "os.unlink(n) for n in os.listdir()]"
+    )
     + BEFORE
 )
 
@@ -157,7 +162,10 @@ async def crashed(hosts, crash):
     host.write("data/log", "")
     await host.settle()
     host.arm(crash)
-    code = "import os\nfile = os.open('log', os.O_WRONLY)\nfor n in b'123': os.write(file, bytes([n])), os.fsync(file)"
+    code = (
+        "import os\nfile = os.open('log', os.O_WRONLY)\nfor n in b'123': os.write(file, "
+        "bytes([n])), os.fsync(file)"
+    )
     await host.launch(python(code), user="", environment={}, ended=lambda *_: None)
     return await host.wait(5), (host.data / "log").read_text()
 
@@ -200,5 +208,7 @@ async def struck_in_a_synchronous_write(hosts, crash):
 def test_a_kill_does_not_part_a_synchronous_write_from_its_sync(
     crash: DiskCrash, left: str
 ) -> None:
-    """What the next program reads of it survives a power loss. One in the middle of the write takes it."""
+    """What the next program reads of it survives a power loss. One in the middle of the write takes
+    it.
+    """
     assert simulated(struck_in_a_synchronous_write, crash) == (left, left)

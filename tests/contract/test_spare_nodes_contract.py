@@ -47,7 +47,9 @@ def test_a_node_that_the_world_does_not_have_cannot_join(check):
 
 
 def test_a_spare_waits_joins_and_comes_back(check):
-    """It is down until `start_spare`, joins by a membership change, leads, and has its data after a kill."""
+    """It is down until `start_spare`, joins by a membership change, leads, and has its data after a
+    kill.
+    """
 
     async def statement(world):
         assert world.members == MEMBERS

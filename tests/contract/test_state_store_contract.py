@@ -75,7 +75,9 @@ class RealHost:
 
 @pytest.fixture(autouse=True)
 def _device_at_rest(monkeypatch):
-    """Real fsyncs cost milliseconds and show nothing here; that they are called, `test_real_disk` shows."""
+    """Real fsyncs cost milliseconds and show nothing here; that they are called, `test_real_disk`
+    shows.
+    """
     monkeypatch.setattr(os, "fsync", lambda _: None)
     monkeypatch.setattr(os, "fdatasync", lambda _: None)
 
@@ -133,7 +135,9 @@ def test_scan_returns_the_keys_with_the_prefix_in_order(store):
 
 
 def test_the_applied_index_only_moves_forward(store):
-    """A value that is not above the present one leaves it alone; the other writes of the batch count."""
+    """A value that is not above the present one leaves it alone; the other writes of the batch
+    count.
+    """
     store.batch([], applied_index=7, sync=False)
     store.batch([(b"k", b"v")], applied_index=5, sync=False)
 
@@ -196,7 +200,7 @@ def test_a_closed_store_refuses(host):
             call()
 
 
-# -- durability -----------------------------------------------------------------------------------------
+# -- durability ------------------------------------------------------------------------------------
 
 
 def test_a_reopened_store_is_the_same(durable):
@@ -215,7 +219,9 @@ def test_a_reopened_store_is_the_same(durable):
 
 @pytest.mark.parametrize("seed", [None, *range(12)])
 def test_synced_batches_survive_a_power_loss(durable, seed):
-    """A synced batch and every one before it are there; of the un-synced ones behind it a prefix is."""
+    """A synced batch and every one before it are there; of the un-synced ones behind it a prefix
+    is.
+    """
     below = None if seed is None else random.Random(seed).randrange
     store = durable.open()
     for n in range(1, 80):
@@ -231,7 +237,9 @@ def test_synced_batches_survive_a_power_loss(durable, seed):
 
 
 def test_what_a_kill_left_is_durable_after_opening(durable):
-    """Opening syncs what an earlier life left in the page cache: what it shows cannot be lost any more."""
+    """Opening syncs what an earlier life left in the page cache: what it shows cannot be lost any
+    more.
+    """
     store = durable.open()
     store.batch([(b"a", b"1")], applied_index=3, sync=False)
     if isinstance(durable.disk, SimDisk):

@@ -67,7 +67,9 @@ def test_a_power_loss_of_all_nodes_loses_no_acknowledged_write(check: Check) -> 
 
 
 def test_acting_on_a_node_in_the_wrong_state_does_nothing(check: Check) -> None:
-    """Killing a dead node, starting a running one, resuming one that is not paused: all harmless."""
+    """Killing a dead node, starting a running one, resuming one that is not paused:
+    all harmless.
+    """
 
     async def statement(world: Any) -> None:
         await world.start("n1")
@@ -127,7 +129,9 @@ def test_a_paused_node_answers_nothing_until_it_is_resumed(check: Check) -> None
 
 
 def test_a_cut_leader_is_replaced_and_heals(check: Check) -> None:
-    """Cutting every link of the leader makes the others elect one; healing brings it back as a follower."""
+    """Cutting every link of the leader makes the others elect one; healing brings it back as a
+    follower.
+    """
 
     async def statement(world: Any) -> None:
         old = await leader(world)
@@ -210,7 +214,9 @@ def test_a_stall_holds_a_node_and_lets_it_go_on(check: Check) -> None:
 
 
 def test_a_stopped_disk_can_be_read_without_recovery(check: Check) -> None:
-    """The dump of a dead node's disk shows its log and its applied index, and reading changes nothing."""
+    """The dump of a dead node's disk shows its log and its applied index, and reading changes
+    nothing.
+    """
 
     async def statement(world: Any) -> None:
         value = await put(world)

@@ -58,13 +58,17 @@ def faults(world: Any, since_ns: int) -> list[tuple[str, str]]:
 
 
 def test_the_table_of_capabilities_agrees_with_the_worlds(tmp_path: Path) -> None:
-    """The table that scenarios are checked against names exactly what the worlds say of themselves."""
+    """The table that scenarios are checked against names exactly what the worlds say
+    of themselves.
+    """
     assert local(tmp_path / "run", wall_clocks=True).capabilities == CAPABILITIES["local"]
     assert simulated().capabilities - {"simulated-time"} == CAPABILITIES["sim"]
 
 
 def test_a_wall_clock_jumps_and_stamps_go_on(check: Check) -> None:
-    """The node reads another time at once, forward and back; its timestamps only grow; zeros put the clock right."""
+    """The node reads another time at once, forward and back; its timestamps only grow; zeros put
+    the clock right.
+    """
 
     async def statement(world: Any) -> None:
         readings, began_ns = [], world.now_ns()
@@ -79,14 +83,19 @@ def test_a_wall_clock_jumps_and_stamps_go_on(check: Check) -> None:
         assert offsets == [0, 1, -1, 0]
         assert stamps == sorted(set(stamps))
         assert faults(world, began_ns) == [
-            ("clock-right", "n1"), ("clock-set", "n1"), ("clock-set", "n1"), ("clock-right", "n1")
-        ]  # fmt: skip
+            ("clock-right", "n1"),
+            ("clock-set", "n1"),
+            ("clock-set", "n1"),
+            ("clock-right", "n1"),
+        ]
 
     check(statement)
 
 
 def test_a_clock_that_runs_fast_calls_elections(check: Check) -> None:
-    """A follower whose monotonic clock runs forty times too fast times out between heartbeats, again and again."""
+    """A follower whose monotonic clock runs forty times too fast times out between heartbeats,
+    again and again.
+    """
 
     async def statement(world: Any) -> None:
         name, began_ns = await leader(world), world.now_ns()
@@ -131,7 +140,9 @@ def test_a_damaged_log_stops_its_node_alone(check: Check) -> None:
 
 
 def test_a_stale_disk_is_what_was_kept(check: Check) -> None:
-    """A copy put aside while the node was down comes back as it was, whatever the node has written since."""
+    """A copy put aside while the node was down comes back as it was, whatever the node has written
+    since.
+    """
 
     async def statement(world: Any) -> None:
         name = await leader(world)
@@ -169,7 +180,9 @@ def test_two_disks_change_places(check: Check) -> None:
 
 
 def test_clients_are_cut_off_and_nodes_are_not() -> None:
-    """A leader that clients cannot reach still leads; what clients ask is unknown, and what was dropped is counted."""
+    """A leader that clients cannot reach still leads; what clients ask is unknown, and what was
+    dropped is counted.
+    """
 
     async def statement(world: Any) -> None:
         name = await leader(world)
@@ -193,7 +206,9 @@ def test_clients_are_cut_off_and_nodes_are_not() -> None:
 @pytest.mark.real
 @pytest.mark.slow
 def test_open_files_are_limited_also_after_a_restart(tmp_path: Path) -> None:
-    """A local node has as many files as it was given, after a restart too, until the limit is lifted."""
+    """A local node has as many files as it was given, after a restart too, until the limit is
+    lifted.
+    """
 
     def soft(world: Any) -> str:
         limits = Path(f"/proc/{world._nodes['n1'].process.pid}/limits").read_text()

@@ -1,4 +1,6 @@
-"""Small histories with known verdicts, in every format: read, judged, and their anomalies named (index.toml)."""
+"""Small histories with known verdicts, in every format: read, judged, and their anomalies named
+(index.toml).
+"""
 
 from __future__ import annotations
 

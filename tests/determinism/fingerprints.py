@@ -1,10 +1,12 @@
-"""Write what identifies the runs of the first N seeds: one line for each workload and seed, run twice in this process.
+"""Write what identifies the runs of the first N seeds: one line for each workload and seed, run
+twice in this process.
 
     PYTHONHASHSEED=1 python tests/determinism/fingerprints.py N [WORKLOAD ...]
 
-A line holds workload, seed, fingerprint, and a hash of history, trace and tape as they would be kept. Equal programs
-print equal lines, whatever the hash seed: `test_fingerprints` compares them. With workloads, each of them runs
-every seed, once: compare the output before and after a change that must not alter any run.
+A line holds workload, seed, fingerprint, and a hash of history, trace and tape as they would be
+kept. Equal programs print equal lines, whatever the hash seed: `test_fingerprints` compares them.
+With workloads, each of them runs every seed, once: compare the output before and after a change
+that must not alter any run.
 """
 
 import io

@@ -1,8 +1,10 @@
-"""A seed stands for one exact run: in another process, under another hash seed, and for the second time in one process.
+"""A seed stands for one exact run: in another process, under another hash seed, and for the second
+time in one process.
 
-Goal: no order of a set or a dictionary, no clock, no address and nothing left over from an earlier run decides anything.
-Method: `fingerprints` prints what identifies each run (fingerprint, history, trace, tape), each seed run twice;
-three processes with different PYTHONHASHSEED must print the same.
+Goal: no order of a set or a dictionary, no clock, no address and nothing left over from an earlier
+run decides anything.
+Method: `fingerprints` prints what identifies each run (fingerprint, history, trace, tape), each
+seed run twice; three processes with different PYTHONHASHSEED must print the same.
 """
 
 import os
@@ -20,7 +22,9 @@ HASH_SEEDS = ("0", "1", "4294967295")
 
 
 def printed(seeds, hash_seed):
-    """What the program prints under this hash seed; a difference between two runs of one process ends it with a message."""
+    """What the program prints under this hash seed; a difference between two runs of one process
+    ends it with a message.
+    """
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed}
     command = [sys.executable, str(PROGRAM), str(seeds)]
     done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)

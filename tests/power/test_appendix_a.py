@@ -1,9 +1,10 @@
 """The scenarios of registrations in ``examples/`` (A1 to A5), in all their variants.
 
-Goal: what the seed promises holds wherever a node is struck between the effect of a registration and its applied index:
-the replay changes nothing, a rollback and an identity collision halt every replica for good, and no race lets either
-through the leader's check. Method: the files in ``examples/`` with their faults varied; beside the verdict, every
-promise is read off trace, history and disks here once more.
+Goal: what the seed promises holds wherever a node is struck between the effect of a registration
+and its applied index: the replay changes nothing, a rollback and an identity collision halt every
+replica for good, and no race lets either through the leader's check. Method: the files in
+``examples/`` with their faults varied; beside the verdict, every promise is read off trace, history
+and disks here once more.
 """
 
 import re
@@ -33,7 +34,9 @@ def run(scenario, seed):
 @pytest.mark.slow
 @pytest.mark.parametrize("variant", VARIANTS, ids=str)
 def test_equal_epoch_replays_change_nothing(variant, thorough):
-    """A1': struck after the effect and before the applied index, a node replays the registration as a no-op."""
+    """A1': struck after the effect and before the applied index, a node replays the registration as
+    a no-op.
+    """
     scenario = equal_epoch_replay(*variant)
     for seed in range(100 if thorough else 2):
         check_equal_epoch_replay(run(scenario, seed), variant)
@@ -67,7 +70,9 @@ def text_of(name):
 
 
 def check_halts(finished, error_class):
-    """Every replica halts at one index with exit code 78, at each of three starts, and leaves the row as it was."""
+    """Every replica halts at one index with exit code 78, at each of three starts, and leaves the
+    row as it was.
+    """
     halts = events(finished, Halted)
     (index,) = {event.index for event in halts}
     assert {event.error_class for event in halts} == {error_class}
@@ -84,7 +89,9 @@ def check_halts(finished, error_class):
 
 
 def check_refusals(finished, count):
-    """The leader's check refused what would have halted: definitely, and nothing of it was committed."""
+    """The leader's check refused what would have halted: definitely, and nothing of it was
+    committed.
+    """
     asked = [op for op in finished.history if op.f == "register" and op.type != "invoke"]
     refused = [op for op in asked if "FailedPrecondition" in op.error]
     assert [op.type for op in refused] == ["fail"] * count
@@ -108,7 +115,9 @@ HALTING = {
 
 @pytest.mark.parametrize("name", HALTING)
 def test_rollbacks_and_collisions_halt_every_replica(name, thorough):
-    """A2', A3': the entry past the check halts each replica, at every start; the check itself lets none through."""
+    """A2', A3': the entry past the check halts each replica, at every start; the check itself lets
+    none through.
+    """
     error_class, refusals = HALTING[name]
     for seed in range(100 if thorough else 2):
         finished = run(example(name), seed)
@@ -141,7 +150,9 @@ def test_the_example_files_are_valid_runs(name):
 
 @pytest.mark.slow
 def test_the_snapshot_window_is_crossed_at_every_point():
-    """A5: power lost at each point of a snapshot, on a follower and on the leader; all replicas agree, snapshots included."""
+    """A5: power lost at each point of a snapshot, on a follower and on the leader; all replicas
+    agree, snapshots included.
+    """
     finished = run(example("a5-snapshot-window"), 1)
     registered = sum(op.f == "register" and op.type == "ok" for op in finished.history)
     written = sum(op.f == "write" and op.type == "ok" for op in finished.history)

@@ -1,4 +1,6 @@
-"""The scenarios A9 and A10 in ``examples/``: equal timestamps and torn entries, repaired and not."""
+"""The scenarios A9 and A10 in ``examples/``: equal timestamps and torn entries, repaired
+and not.
+"""
 
 import msgspec
 import pytest
@@ -24,7 +26,9 @@ def test_every_acknowledged_write_is_there(name, bug):
 @pytest.mark.slow
 @pytest.mark.parametrize(("name", "bug"), SCENARIOS)
 def test_the_hazard_loses_acknowledged_writes(name, bug, thorough):
-    """A read returns an earlier value than the log says, in several of ten seeds; without the bug in none."""
+    """A read returns an earlier value than the log says, in several of ten seeds; without the bug
+    in none.
+    """
     lost = 0
     for seed in range(10):
         assert run(name, seed)["valid"] is True

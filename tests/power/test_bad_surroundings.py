@@ -1,4 +1,6 @@
-"""Bad surroundings, at power: failing disks, bad links and wrong clocks cost time and nodes, and lose nothing."""
+"""Bad surroundings, at power: failing disks, bad links and wrong clocks cost time and nodes, and
+lose nothing.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +11,9 @@ from harness.scenario import Scenario
 
 
 def _run(workload: str, nemesis: list[str], seeds: int) -> tuple[int, dict[str, int]]:
-    """Run all seeds; return how many nodes ended by an error and what was done to the cluster, by action."""
+    """Run all seeds; return how many nodes ended by an error and what was done to the cluster, by
+    action.
+    """
     ended = 0
     actions: dict[str, int] = {}
     for seed in range(seeds):
@@ -25,7 +29,9 @@ def _run(workload: str, nemesis: list[str], seeds: int) -> tuple[int, dict[str, 
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["registry", "register", "set"])
 def test_failing_disks_of_a_minority_lose_nothing(workload: str, thorough: bool) -> None:
-    """Runs with EIO, ENOSPC and slow fsyncs under partitions are valid, and nodes did end because of them."""
+    """Runs with EIO, ENOSPC and slow fsyncs under partitions are valid, and nodes did end because
+    of them.
+    """
     ended, actions = _run(workload, ["disk", "partition"], 30 if thorough else 3)
 
     assert ended > 0
@@ -35,7 +41,9 @@ def test_failing_disks_of_a_minority_lose_nothing(workload: str, thorough: bool)
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["registry", "register", "set"])
 def test_bad_links_and_wrong_clocks_change_nothing(workload: str, thorough: bool) -> None:
-    """Late, lost and doubled messages and clocks at half speed leave every run valid, crashes included."""
+    """Late, lost and doubled messages and clocks at half speed leave every run valid, crashes
+    included.
+    """
     _, actions = _run(workload, ["packet", "clock", "crash-replay"], 30 if thorough else 2)
 
     assert min(actions["degrade"], actions["clock-rate"]) > 0

@@ -1,4 +1,6 @@
-"""The benchmark of the simulation measures valid runs of what its head says: partitions, a kill, losses, all checks on."""
+"""The benchmark of the simulation measures valid runs of what its head says: partitions, a kill,
+losses, all checks on.
+"""
 
 import importlib.util
 from pathlib import Path
@@ -24,7 +26,9 @@ def test_a_seed_of_the_benchmark_is_a_whole_run():
 
 @pytest.mark.slow
 def test_a_core_with_fixed_members_makes_the_same_run():
-    """What membership costs is measured on equal runs: the core without it decides the same, message for message."""
+    """What membership costs is measured on equal runs: the core without it decides the same,
+    message for message.
+    """
     spec = importlib.util.spec_from_file_location(
         "membership_benchmark", BENCHMARK.with_name("membership.py")
     )

@@ -1,6 +1,8 @@
-"""What the first seeds of the default scenario come to when nothing is wrong: all valid, and nearly all of them for a reason.
+"""What the first seeds of the default scenario come to when nothing is wrong: all valid, and nearly
+all of them for a reason.
 
-Goal: the planted bugs are found by schedules that a correct cluster passes, and these schedules go where it hurts.
+Goal: the planted bugs are found by schedules that a correct cluster passes, and these schedules go
+where it hurts.
 Method: `benchmarks/default_scenario.py` counts; here stand the limits.
 """
 

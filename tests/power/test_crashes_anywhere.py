@@ -1,8 +1,9 @@
-"""Nodes die before any operation of their disk, in recovery and installation too, and nothing is lost.
+"""Nodes die before any operation of their disk, in recovery and installation too, and nothing is
+lost.
 
-Goal: no crash window hides between the named points. Method: disks under which a process dies, or its machine loses power, every
-so many operations; what is down is started five times a second, with small snapshots so that followers need them; judged as
-ever.
+Goal: no crash window hides between the named points. Method: disks under which a process dies, or
+its machine loses power, every so many operations; what is down is started five times a second, with
+small snapshots so that followers need them; judged as ever.
 """
 
 from __future__ import annotations

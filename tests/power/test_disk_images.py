@@ -1,4 +1,6 @@
-"""The disk-image oracle: a correct node comes back from every legal disk, and a missing sync or a wrong order does not stay hidden."""
+"""The disk-image oracle: a correct node comes back from every legal disk, and a missing sync or a
+wrong order does not stay hidden.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,9 @@ def test_every_image_of_a_short_run_starts():
 @pytest.mark.parametrize("durability", ["data", "every", "snapshot"])
 @pytest.mark.parametrize("workload", ["registry", "set"])
 def test_every_image_starts(workload, durability, thorough):
-    """In each mode no image is refused or has lost anything, and almost every crash point was photographed."""
+    """In each mode no image is refused or has lost anything, and almost every crash point was
+    photographed.
+    """
     points: dict[str, int] = {}
     size = {} if thorough else {"bound": 4, "passes": 1}
     for seed in range(4 if thorough else 1):
@@ -65,7 +69,9 @@ BUGS = {
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", BUGS)
 def test_a_bug_of_the_disk_is_found_without_luck(bug):
-    """Two seeds are enough, where a search draws power losses until one strikes in the right moment."""
+    """Two seeds are enough, where a search draws power losses until one strikes in the right
+    moment.
+    """
     workload, invariant, _ = BUGS[bug]
     replay = CATALOGUE[bug].replay
     options = {} if replay == "any" else {"durability": replay.split()[0]}
@@ -81,7 +87,9 @@ def test_a_bug_of_the_disk_is_found_without_luck(bug):
 
 
 def life_cycle(durability: str, rotations: int, seed: int = 0, bug: str = "") -> ImageCoverage:
-    """Nodes with data keys that are killed now and then, with so many rotations before both cutovers."""
+    """Nodes with data keys that are killed now and then, with so many rotations before both
+    cutovers.
+    """
     scenario = Scenario(workload="lifecycle", seed=seed, bug=bug, nemesis=["kill"])
     options = {"step_ms": 100, "interval_s": 0.4, "read_percent": 95, "early_rotations": rotations}
     often = {"snapshot_threshold": 16 if durability == "snapshot" else 1000}
@@ -91,7 +99,9 @@ def life_cycle(durability: str, rotations: int, seed: int = 0, bug: str = "") ->
 @pytest.mark.slow
 @pytest.mark.parametrize("durability", ["data", "snapshot"])
 def test_every_image_of_a_life_cycle_of_data_keys_starts(durability, thorough):
-    """Also those between a change of keys and its applied index; the crash points of both cutovers are among them."""
+    """Also those between a change of keys and its applied index; the crash points of both cutovers
+    are among them.
+    """
     for seed in range(3) if thorough else [1]:
         covered = life_cycle(durability, rotations=seed, seed=seed)
         assert covered.valid is True, (seed, covered.findings[:2])
@@ -103,7 +113,9 @@ HAZARDS = {
     "HZ-4": ("snapshot", 2, "I5", "a row is missing after a restore"),
     "HZ-11": ("snapshot", 0, "L1", "a store that is being replaced is missed"),
 }
-"""Hazard -> what is durable, the rotations before the cutovers, the invariant that its images break, and what is wrong."""
+"""Hazard -> what is durable, the rotations before the cutovers, the invariant that its images
+break, and what is wrong.
+"""
 
 
 @pytest.mark.slow

@@ -1,4 +1,6 @@
-"""A run of the registry passes only with a replay, and says which guarantees it did not exercise."""
+"""A run of the registry passes only with a replay, and says which guarantees it did
+not exercise.
+"""
 
 from __future__ import annotations
 

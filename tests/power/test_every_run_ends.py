@@ -1,4 +1,6 @@
-"""Runs end, and say what happened: livelocks, faults that never struck, answers without a meaning."""
+"""Runs end, and say what happened: livelocks, faults that never struck, answers without
+a meaning.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +49,9 @@ def test_messages_that_multiply_end_the_run() -> None:
     ids=["clients", "heartbeats"],
 )
 def test_a_busy_cluster_is_no_livelock(size: dict[str, Any]) -> None:
-    """Requests cause events after they were counted, and heartbeats cause them without any request."""
+    """Requests cause events after they were counted, and heartbeats cause them without
+    any request.
+    """
     results = simulate(Scenario(workload="register", nemesis=["none"], **size)).results
 
     assert results["valid"] is True, results["evidence"]
@@ -106,7 +110,9 @@ def test_a_named_fault_strikes_or_the_run_is_unknown() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 2, 3])
 def test_named_faults_all_strike_in_a_short_run_with_frequent_faults(seed: int) -> None:
-    """Each has its turn before the random schedule, in which long faults could leave no time for another."""
+    """Each has its turn before the random schedule, in which long faults could leave no time for
+    another.
+    """
     scenario = Scenario(
         workload="set",
         nodes=3,

@@ -1,8 +1,10 @@
-"""The rows of the fault model whose answer is not "survives": each has a scenario file, and each file its right verdict.
+"""The rows of the fault model whose answer is not "survives": each has a scenario file, and each
+file its right verdict.
 
-Goal: where the right answer is to refuse or to halt, exactly that happens, the rest of the cluster goes on, and what cannot be
-seen from inside is said to be outside the model rather than passed. Method: the files in ``examples/fault-model/`` in
-simulation, each for several seeds; those of real nodes and containers run in ``tests/real/test_fault_model_on_real_nodes.py``.
+Goal: where the right answer is to refuse or to halt, exactly that happens, the rest of the cluster
+goes on, and what cannot be seen from inside is said to be outside the model rather than passed.
+Method: the files in ``examples/fault-model/`` in simulation, each for several seeds; those of real
+nodes and containers run in ``tests/real/test_fault_model_on_real_nodes.py``.
 """
 
 from __future__ import annotations
@@ -33,7 +35,9 @@ def check(name: str, seed: int) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", FAULT_MODEL)
 def test_every_row_of_the_fault_model_has_its_right_answer(name, thorough):
-    """The verdict is the one that the file names, nothing acknowledged is lost, and only a node that was hit ends."""
+    """The verdict is the one that the file names, nothing acknowledged is lost, and only a node
+    that was hit ends.
+    """
     for seed in range(100 if thorough else 2):
         check(name, seed)
 

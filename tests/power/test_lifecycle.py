@@ -1,4 +1,6 @@
-"""The life cycle of data keys under load and faults: valid on every seed, and nothing secret stays readable."""
+"""The life cycle of data keys under load and faults: valid on every seed, and nothing secret stays
+readable.
+"""
 
 import msgspec
 import pytest
@@ -54,7 +56,9 @@ class NeverEncrypts(NodeKeys):
 
 
 def finished_run(tmp_path, keys=NodeKeys):
-    """A stored run of the whole life cycle: its verdict, its last values, and all files of the run and of its nodes."""
+    """A stored run of the whole life cycle: its verdict, its last values, and all files of the run
+    and of its nodes.
+    """
     nodes = []
 
     class WorldWithDisks(SimWorld):
@@ -77,7 +81,9 @@ def finished_run(tmp_path, keys=NodeKeys):
 
 @pytest.mark.slow
 def test_no_file_of_a_run_has_a_key_or_a_value_written_after_the_cutovers(tmp_path):
-    """Neither a disk of a node nor history, trace, tape, results or report; the same values are found if nothing is encrypted."""
+    """Neither a disk of a node nor history, trace, tape, results or report; the same values are
+    found if nothing is encrypted.
+    """
     valid, late, files = finished_run(tmp_path / "encrypted")
     assert valid is True
     assert {"history.jsonl", "trace.jsonl", "report.html", "disk 3"} <= {name for name, _ in files}
@@ -91,7 +97,9 @@ def test_no_file_of_a_run_has_a_key_or_a_value_written_after_the_cutovers(tmp_pa
 
 
 def test_a_member_that_is_lost_for_ever_excuses_refused_cutovers():
-    """Every member must agree to a cutover; without one nothing was encrypted, which proves nothing."""
+    """Every member must agree to a cutover; without one nothing was encrypted, which proves
+    nothing.
+    """
 
     def fault(time_s, f, **value):
         return FaultEntry(f=f, targets=["n1"], value=value, when=At(time_s=time_s))

@@ -1,8 +1,10 @@
-"""Planted bugs are found: each within twenty seeds of the default scenario, with evidence one can act on.
+"""Planted bugs are found: each within twenty seeds of the default scenario, with evidence one can
+act on.
 
-Goal: the harness is worth what it finds. Method: the same seeds with a bug's parts in the nodes; the verdict must
-become invalid, by the invariant that the bug breaks, and one finding must name node, entry, crash point and both epochs.
-That a bug changes nothing but the nodes is shown by its trace: equal to the clean run's until the bug first matters.
+Goal: the harness is worth what it finds. Method: the same seeds with a bug's parts in the nodes;
+the verdict must become invalid, by the invariant that the bug breaks, and one finding must name
+node, entry, crash point and both epochs. That a bug changes nothing but the nodes is shown by its
+trace: equal to the clean run's until the bug first matters.
 """
 
 import functools
@@ -35,7 +37,9 @@ ABOUT_NO_ROW = {"B-S8": {"I8"}, "B-S11": {"I11"}}
 """Bugs about entries or keys that have no one row, so their findings have no epochs."""
 
 UNSEEN = {"B-S2"}
-"""Bugs that no scenario shows: the store of a node is no part of one (a unit test constructs the node)."""
+"""Bugs that no scenario shows: the store of a node is no part of one (a unit test constructs the
+node).
+"""
 
 
 @functools.cache
@@ -63,7 +67,9 @@ def complete_findings(results, invariants):
 
 
 def test_every_bug_of_the_catalogue_is_placed():
-    """A new bug of the registry must be put into one of the tables above; those of raft have a test of their own."""
+    """A new bug of the registry must be put into one of the tables above; those of raft have a test
+    of their own.
+    """
     of_the_registry = {bug for bug in CATALOGUE if bug.startswith("B-")}
     assert {*BROKEN, *ABOUT_NO_ROW} | UNSEEN == of_the_registry
 
@@ -92,7 +98,9 @@ def test_bugs_without_a_row_are_found(bug):
 
 @pytest.mark.slow
 def test_the_original_behaviour_is_invalid():
-    """HZ-1: without the index guard the replay of an older registration halts its replica, though nobody rolled back."""
+    """HZ-1: without the index guard the replay of an older registration halts its replica, though
+    nobody rolled back.
+    """
     _, results = first_failure(compat="original")
     (first, *_) = complete_findings(results, {"I9"})
     assert first["epoch_entry"] < first["epoch_row"]
@@ -101,7 +109,9 @@ def test_the_original_behaviour_is_invalid():
 
 @pytest.mark.slow
 def test_the_original_behaviour_ends_in_a_restart_loop():
-    """HZ-1 is no single halt: in one of twenty seeds at least a replica fails at the same entry three times in a row."""
+    """HZ-1 is no single halt: in one of twenty seeds at least a replica fails at the same entry
+    three times in a row.
+    """
     scenarios = [Scenario(workload="registry", seed=seed, compat="original") for seed in SEEDS]
     assert any(
         finding["invariant"] == "L4"
@@ -112,7 +122,9 @@ def test_the_original_behaviour_ends_in_a_restart_loop():
 
 @pytest.mark.slow
 def test_a_missing_fsync_is_named_with_what_preceded_it():
-    """B-S10: of a node that was struck before, the false claim is told once more, with the crash point."""
+    """B-S10: of a node that was struck before, the false claim is told once more, with the crash
+    point.
+    """
     _, results = first_failure("B-S10")
     findings = complete_findings(results, {"I12"})
     assert any(finding["crash_point"] for finding in findings)
@@ -136,7 +148,9 @@ def test_a_bug_reaches_the_parts_of_a_node_and_nothing_else(bug):
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", [bug for bug in CATALOGUE if bug.startswith("B-")])
 def test_a_run_with_a_bug_is_the_clean_run_until_the_bug_matters(bug):
-    """The traces are equal up to the first divergence, and that is a node's doing: an entry applied or a claim made."""
+    """The traces are equal up to the first divergence, and that is a node's doing: an entry applied
+    or a claim made.
+    """
     seed = 0 if bug in UNSEEN else first_failure(bug)[0]
     planted = simulate(Scenario(workload="registry", seed=seed, bug=bug))
     pairs = zip(clean(seed).trace, planted.trace, strict=False)

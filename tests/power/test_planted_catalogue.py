@@ -1,7 +1,9 @@
-"""The whole catalogue of seeded bugs, at power: each is found within its own budget of seeds, by a checker that must catch it.
+"""The whole catalogue of seeded bugs, at power: each is found within its own budget of seeds, by a
+checker that must catch it.
 
-Goal: a bug that is not found any more is a regression of the harness. Method: the search of ``reprise bugs score``, bug by bug; and
-the same scenarios with nothing planted, which must not be invalid.
+Goal: a bug that is not found any more is a regression of the harness. Method: the search of
+``reprise bugs score``, bug by bug; and the same scenarios with nothing planted, which must not be
+invalid.
 """
 
 from __future__ import annotations
@@ -21,12 +23,16 @@ from harness.scenario import Scenario, check_names, check_values
 SCORED = {bug_id: bug for bug_id, bug in CATALOGUE.items() if bug.scenario is not None}
 
 LONG = ("R-C4",)
-"""Bugs that need so many seeds that ``benchmarks/proofs`` searches for them. Crash schedules find them sooner."""
+"""Bugs that need so many seeds that ``benchmarks/proofs`` searches for them. Crash schedules find
+them sooner.
+"""
 FOUND = [bug_id for bug_id in SCORED if bug_id not in LONG]
 
 
 def test_the_catalogue_is_as_large_as_it_says():
-    """At least 55 bugs have a scenario, no id is both planted and pending, and every text is there."""
+    """At least 55 bugs have a scenario, no id is both planted and pending, and every text
+    is there.
+    """
     assert len(SCORED) >= 55
     assert not {one.id for one in PENDING} & set(CATALOGUE)
     for bug in CATALOGUE.values():
@@ -36,7 +42,9 @@ def test_the_catalogue_is_as_large_as_it_says():
 
 @pytest.mark.parametrize("bug_id", SCORED)
 def test_every_scenario_can_be_run(bug_id):
-    """Names, values, options and faults of each way are right, and the checkers that must catch the bug judge that run."""
+    """Names, values, options and faults of each way are right, and the checkers that must catch the
+    bug judge that run.
+    """
     bug = SCORED[bug_id]
     scenario = scenario_of(bug, bug.scenario, 0)
     check_values(scenario)

@@ -1,7 +1,9 @@
-"""Mistakes of the key-value store, at power: each is found by its workload, and the checker says which mistake it is.
+"""Mistakes of the key-value store, at power: each is found by its workload, and the checker says
+which mistake it is.
 
-Goal: the workloads on the reference cluster are worth what they find. Method: twenty seeds of a short scenario with the bug's parts in the
-nodes; among the findings of the checker that the workload is about must be one with the name of what such a bug does.
+Goal: the workloads on the reference cluster are worth what they find. Method: twenty seeds of a
+short scenario with the bug's parts in the nodes; among the findings of the checker that the
+workload is about must be one with the name of what such a bug does.
 """
 
 from __future__ import annotations
@@ -48,7 +50,9 @@ FOUND = [
 
 
 def names_found(bug, workload, seed, checker, **scenario):
-    """What `checker` calls its findings in one run with the bug; nothing where it finds no violation."""
+    """What `checker` calls its findings in one run with the bug; nothing where it finds no
+    violation.
+    """
     results = simulate(Scenario(workload=workload, seed=seed, bug=bug, **scenario)).results
     if results["checkers"][checker]["valid"] is not False:
         return set()

@@ -1,6 +1,8 @@
-"""Failures that a majority hides are found: a cluster that is dead in the end, a node that fails just once.
+"""Failures that a majority hides are found: a cluster that is dead in the end, a node that fails
+just once.
 
-Goal: no run passes because the checkers looked elsewhere. Method: raft cores that stop playing, in the default scenarios.
+Goal: no run passes because the checkers looked elsewhere. Method: raft cores that stop playing, in
+the default scenarios.
 """
 
 from __future__ import annotations

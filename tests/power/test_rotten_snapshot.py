@@ -1,4 +1,6 @@
-"""A snapshot that rots on the leader's disk: nobody installs it, and the next one helps who needs it (R-C10)."""
+"""A snapshot that rots on the leader's disk: nobody installs it, and the next one helps who needs
+it (R-C10).
+"""
 
 from __future__ import annotations
 
@@ -58,7 +60,9 @@ async def events(world: SimWorld, reported: dict[str, Any]) -> None:
 
 
 def test_a_rotten_snapshot_is_not_sent_for_ever() -> None:
-    """The follower refuses it and stays as it was; a newer snapshot is sent in its place as soon as there is one."""
+    """The follower refuses it and stays as it was; a newer snapshot is sent in its place as soon as
+    there is one.
+    """
     config = NodeConfig(
         name="",
         peers=NODES,

@@ -1,7 +1,9 @@
 """Shrinking real failures of seeded bugs, from the run folder to the files that a person gets.
 
-Goal: what is left fails for the same cause, every time, is small, and can be explained; whatever ends shrinking, the next call goes on.
-Method: a short run with a seeded bug, shrunk in one go, and with an interrupt or a kill in the middle.
+Goal: what is left fails for the same cause, every time, is small, and can be explained; whatever
+ends shrinking, the next call goes on.
+Method: a short run with a seeded bug, shrunk in one go, and with an interrupt or a kill in the
+middle.
 """
 
 from __future__ import annotations
@@ -88,7 +90,9 @@ def whole(failed: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def test_a_lost_update_needs_three_transactions(whole: Path) -> None:
-    """Or fewer, on two nodes without any fault; it is the same bug, it is the bug's, and it is always the same run."""
+    """Or fewer, on two nodes without any fault; it is the same bug, it is the bug's, and it is
+    always the same run.
+    """
     folder = ShrunkFolder(open_run(whole))
     cause = main_cause(open_run(whole).read_results())
     about, scenario = folder.read(), load_scenario(folder.run.read_scenario(), known())
@@ -103,7 +107,9 @@ def test_a_lost_update_needs_three_transactions(whole: Path) -> None:
 
 
 def test_interrupted_shrinking_continues_to_the_same_result(run: Path, whole: Path) -> None:
-    """The second call asks nothing again that the first one knew, and both ways lead to one scenario."""
+    """The second call asks nothing again that the first one knew, and both ways lead to one
+    scenario.
+    """
     first = shrunk(run, stopping_at(25))
     made: list[int] = []
     second = shrunk(run, lambda tried, _words: made.append(tried))
@@ -116,7 +122,9 @@ def test_interrupted_shrinking_continues_to_the_same_result(run: Path, whole: Pa
 
 
 def test_shrinking_leaves_a_run_that_replays_and_a_page(whole: Path) -> None:
-    """A run folder that replays, and a page with all events and the difference from a passing run."""
+    """A run folder that replays, and a page with all events and the difference from a
+    passing run.
+    """
     folder = ShrunkFolder(open_run(whole))
     page, sibling = folder.page.read_text(), folder.read().sibling
 
@@ -140,7 +148,9 @@ def run_test(text: str, store: Path) -> None:
 def test_the_written_test_is_red_with_the_bug_and_green_without(
     whole: Path, tmp_path: Path
 ) -> None:
-    """It needs a valid run, so another bug makes it red too, and it imports the public API alone."""
+    """It needs a valid run, so another bug makes it red too, and it imports the public
+    API alone.
+    """
     text = ShrunkFolder(open_run(whole)).test.read_text()
 
     assert re.findall(r"^(?:import|from) .*", text, re.MULTILINE) == ["import reprise"]

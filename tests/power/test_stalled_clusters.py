@@ -1,4 +1,6 @@
-"""Clusters that stop: one in which a follower stays behind for ever, and one whose election never ends."""
+"""Clusters that stop: one in which a follower stays behind for ever, and one whose election never
+ends.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,9 @@ class HearsNoCommit(Raft):
 
 
 class NeverAgrees(Raft):
-    """A node that has seen ten entries gives its vote to nobody but itself, so the second election never ends."""
+    """A node that has seen ten entries gives its vote to nobody but itself, so the second election
+    never ends.
+    """
 
     __slots__ = ()
 

@@ -1,4 +1,6 @@
-"""Every schedule of two crashes in a small scope is survived, and a bug that needs a crash is met without a search."""
+"""Every schedule of two crashes in a small scope is survived, and a bug that needs a crash is met
+without a search.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,9 @@ def test_all_schedules_of_a_small_scope_are_survived(workload, thorough):
 
 @pytest.mark.slow
 def test_a_wrong_order_of_a_snapshot_is_met():
-    """R-C4 shows at the crash points of a snapshot, and the schedule that met it is kept as a scenario."""
+    """R-C4 shows at the crash points of a snapshot, and the schedule that met it is kept as a
+    scenario.
+    """
     found = explore_crashes(
         Scenario(workload="set", bug="R-C4"), steps=30, occurrences=1, progress=lambda *_: None
     )

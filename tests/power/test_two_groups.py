@@ -1,4 +1,6 @@
-"""Two Raft groups in every node: clients use both, and what happens in one says nothing of the other."""
+"""Two Raft groups in every node: clients use both, and what happens in one says nothing of the
+other.
+"""
 
 from __future__ import annotations
 
@@ -34,8 +36,13 @@ def test_members_join_and_leave_both_groups() -> None:
     """With data keys too, where a joiner needs those of group 0 for the snapshots of group 1."""
     options = {"snapshot_threshold": 8, "log_entries_kept": 0, "interval_s": 0.5}
     scenario = Scenario(
-        workload="lifecycle", seed=3, groups=2, time_limit_s=4.0, nemesis=["membership"], options=options
-    )  # fmt: skip
+        workload="lifecycle",
+        seed=3,
+        groups=2,
+        time_limit_s=4.0,
+        nemesis=["membership"],
+        options=options,
+    )
     done = simulate(scenario)
 
     assert done.results["valid"] is True, done.results["evidence"][:2]

@@ -1,4 +1,6 @@
-"""Disks that return too little or write to the wrong place: the node refuses, and nothing is lost."""
+"""Disks that return too little or write to the wrong place: the node refuses, and nothing
+is lost.
+"""
 
 from __future__ import annotations
 

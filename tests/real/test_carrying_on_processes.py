@@ -1,4 +1,6 @@
-"""A failure goes from simulation to real processes and back: the same cause, by the order of events alone."""
+"""A failure goes from simulation to real processes and back: the same cause, by the order of events
+alone.
+"""
 
 from __future__ import annotations
 

@@ -57,7 +57,9 @@ def project(tmp_path, require) -> Path:
 
 
 def test_a_project_keeps_its_packages_and_its_system_imports_them(project) -> None:
-    """Without root, with the packages in the working directory and on PYTHONPATH; the run keeps their folders."""
+    """Without root, with the packages in the working directory and on PYTHONPATH; the run keeps
+    their folders.
+    """
     for name in ("cluster", "commands", "harness", "reports"):
         (project / name).mkdir()
         (project / name / "__init__.py").touch()

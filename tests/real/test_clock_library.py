@@ -142,7 +142,9 @@ def test_a_clock_that_drifts_runs_at_another_rate(program: Program) -> None:
     "wait", ["event", "semaphore", "condition", "mutex", "sleep_until"], ids=str
 )
 def test_waits_keep_their_length(program: Program, wait: str) -> None:
-    """Relative waits, and deadlines that the program took from its wrong clock, end after their 50 ms."""
+    """Relative waits, and deadlines that the program took from its wrong clock, end after their 50
+    ms.
+    """
     for offset_ns in (HOUR, -HOUR):
         program.clock.set(offset_ns, 0)
         assert SECOND // 25 < program.ask(f"took({wait})") < 10 * SECOND

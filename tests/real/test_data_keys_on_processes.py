@@ -1,4 +1,6 @@
-"""Data keys on real processes: the life cycle under crashes, and the command that administers them."""
+"""Data keys on real processes: the life cycle under crashes, and the command that
+administers them.
+"""
 
 import os
 import socket
@@ -23,7 +25,9 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 
 def test_a_life_cycle_on_processes_leaves_no_secret(tmp_path):
-    """Both cutovers under kills and power losses; then no file of the run has a key or one of the last values."""
+    """Both cutovers under kills and power losses; then no file of the run has a key or one of the
+    last values.
+    """
     folder = Store(tmp_path).create("lifecycle", "20260101T000000.000Z")
     scenario = Scenario(
         workload="lifecycle", world="local", nodes=3, seed=3, time_limit_s=6, keep_disks=True
@@ -52,7 +56,9 @@ def keys(*arguments):
 
 
 def test_an_administrator_encrypts_a_cluster(tmp_path, capsys):
-    """A key file that others can read is refused; then each step takes effect, and may be repeated; a start can replace both keys."""
+    """A key file that others can read is refused; then each step takes effect, and may be repeated;
+    a start can replace both keys.
+    """
     key = tmp_path / "node.key"
     key.write_bytes(os.urandom(32))
     key.chmod(0o644)

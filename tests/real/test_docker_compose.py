@@ -1,4 +1,6 @@
-"""The cluster of docker-compose.yml, as docs/containers-and-ssh.md describes it: up, put, get, a node killed, down."""
+"""The cluster of docker-compose.yml, as docs/containers-and-ssh.md describes it: up, put, get, a
+node killed, down.
+"""
 
 from __future__ import annotations
 

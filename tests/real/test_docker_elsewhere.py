@@ -18,7 +18,9 @@ NO_PROCESS = 2**22 + 1
 
 
 class Container:
-    """Its process id does not exist here; the daemon says that it runs, or learns that it does not."""
+    """Its process id does not exist here; the daemon says that it runs, or learns that it
+    does not.
+    """
 
     id = "c0ffee"
 

@@ -94,7 +94,9 @@ async def links(world: Any) -> None:
 
 
 def test_every_fault_takes_effect_in_containers(tmp_path: Path) -> None:
-    """Clocks jump, damaged logs are refused, limits hold after a restart too, and dropped packets are counted."""
+    """Clocks jump, damaged logs are refused, limits hold after a restart too, and dropped packets
+    are counted.
+    """
     config = NodeConfig(
         name="",
         peers=NODES,

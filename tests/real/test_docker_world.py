@@ -84,7 +84,9 @@ print(encrypt(bytes(32), bytes(12), b"").hex())
 
 
 def test_a_node_may_do_nothing_but_write_its_folder(tmp_path, client):
-    """It is not root, has no capability and gains none; its image has the cipher but not the harness."""
+    """It is not root, has no capability and gains none; its image has the cipher but not the
+    harness.
+    """
     world = docker_lab.world(tmp_path / "run", config("n1"))
     seen = {}
 
@@ -120,7 +122,9 @@ def test_a_node_may_do_nothing_but_write_its_folder(tmp_path, client):
 
 @pytest.mark.parametrize(("kernel_says", "code"), [(None, 78), (-9, -9)])
 def test_a_signal_to_a_process_that_has_just_ended_is_no_failure(monkeypatch, kernel_says, code):
-    """A signal may come before the exit is noticed; the exit code still comes from the kernel or the daemon."""
+    """A signal may come before the exit is noticed; the exit code still comes from the kernel or
+    the daemon.
+    """
     monkeypatch.setattr(container, "exit_code_of", lambda _descriptor: kernel_says)
 
     class Ended:
@@ -146,7 +150,9 @@ def test_a_signal_to_a_process_that_has_just_ended_is_no_failure(monkeypatch, ke
 
 @pytest.mark.parametrize(("script", "code"), [("exit 78", 78), ("kill -9 $$", -9), ("true", 0)])
 def test_the_kernel_reports_the_exit_code_of_another_process(script, code):
-    """There is none before its parent has waited for it; then the code or the signal, if the kernel supports that."""
+    """There is none before its parent has waited for it; then the code or the signal, if the kernel
+    supports that.
+    """
     process = subprocess.Popen(["sh", "-c", script])
     descriptor = os.pidfd_open(process.pid)
     before = exit_code_of(descriptor)
@@ -160,7 +166,9 @@ def test_the_kernel_reports_the_exit_code_of_another_process(script, code):
 
 
 def test_clients_are_cut_off_and_peers_are_not(tmp_path):
-    """A node that clients cannot reach keeps its place among its peers; packets were dropped; healed, it answers."""
+    """A node that clients cannot reach keeps its place among its peers; packets were dropped;
+    healed, it answers.
+    """
     nodes = ("n1", "n2", "n3")
     world = docker_lab.world(tmp_path / "run", config(*nodes))
 
@@ -189,7 +197,9 @@ def test_clients_are_cut_off_and_peers_are_not(tmp_path):
 
 
 def test_a_mounted_disk_loses_power_under_a_container(tmp_path, require):
-    """A node that is not root works on the mount; power losses there and at a crash point lose nothing acknowledged; EIO ends it."""
+    """A node that is not root works on the mount; power losses there and at a crash point lose
+    nothing acknowledged; EIO ends it.
+    """
     require("fuse", "mounts disks that lose power")
     world = docker_lab.world(tmp_path / "run", config("n1"), power_disk=True)
 
@@ -229,7 +239,9 @@ def test_a_mounted_disk_loses_power_under_a_container(tmp_path, require):
 
 
 def test_two_worlds_run_side_by_side(tmp_path, client):
-    """A world that starts leaves another one of a living harness alone: subnets, names and cuts are its own."""
+    """A world that starts leaves another one of a living harness alone: subnets, names and cuts are
+    its own.
+    """
     first = docker_lab.world(tmp_path / "first", config("n1"))
     second = docker_lab.world(tmp_path / "second", config("n1"))
 

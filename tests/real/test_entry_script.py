@@ -1,6 +1,8 @@
-"""The entry script makes its environment once, from anywhere, also when several start at the same moment.
+"""The entry script makes its environment once, from anywhere, also when several start at the same
+moment.
 
-Tried on a small checkout with a small command line and an installer that only writes down what it was asked for.
+Tried on a small checkout with a small command line and an installer that only writes down what it
+was asked for.
 """
 
 from __future__ import annotations
@@ -160,7 +162,9 @@ def test_help_installs_nothing_more(checkout: Checkout) -> None:
 
 
 def test_an_environment_is_added_to_and_its_copies_stay_as_they_are(checkout: Checkout) -> None:
-    """A library of the user survives, and no file that a copy shares by a hard link is written to."""
+    """A library of the user survives, and no file that a copy shares by a hard link is
+    written to.
+    """
     checkout.run()
     environment, copy = checkout.root / ".venv", checkout.root.parent / "copy"
     (environment / "library.py").write_text("of the user")
@@ -237,7 +241,9 @@ def test_a_library_is_fetched_when_it_is_first_needed(checkout: Checkout) -> Non
 
 
 def test_link_from_elsewhere_finds_its_checkout(checkout: Checkout, tmp_path: Path) -> None:
-    """Through a chain of links, in a folder that has a `harness` of its own, the checkout's code runs."""
+    """Through a chain of links, in a folder that has a `harness` of its own, the checkout's code
+    runs.
+    """
     elsewhere = tmp_path / "elsewhere"
     (elsewhere / "harness").mkdir(parents=True)
     (elsewhere / "harness" / "__init__.py").write_text("raise SystemExit('a stranger')")
@@ -245,8 +251,12 @@ def test_link_from_elsewhere_finds_its_checkout(checkout: Checkout, tmp_path: Pa
     (elsewhere / "second").symlink_to("first")
     run = subprocess.run(
         checkout.command("doctor", script=elsewhere / "second"),
-        cwd=elsewhere, env=checkout.environment(), capture_output=True, text=True, check=False,
-    )  # fmt: skip
+        cwd=elsewhere,
+        env=checkout.environment(),
+        capture_output=True,
+        text=True,
+        check=False,
+    )
 
     assert (run.returncode, run.stdout) == (0, f"{elsewhere} ['doctor']\n")
 
@@ -272,9 +282,15 @@ def test_moved_checkout_takes_its_environment_along(checkout: Checkout, tmp_path
 def test_concurrent_first_starts_install_once(checkout: Checkout) -> None:
     """Later starts wait for the first and install nothing."""
     running = [
-        subprocess.Popen(checkout.command(str(number)), env=checkout.environment(), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        subprocess.Popen(
+            checkout.command(str(number)),
+            env=checkout.environment(),
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+        )
         for number in range(4)
-    ]  # fmt: skip
+    ]
     outputs = [process.communicate()[0] for process in running]
 
     assert [process.returncode for process in running] == [0, 0, 0, 0]
@@ -283,16 +299,21 @@ def test_concurrent_first_starts_install_once(checkout: Checkout) -> None:
 
 
 def test_a_start_that_was_killed_at_any_moment_leaves_nothing_behind(checkout: Checkout) -> None:
-    """The next start works, and only .venv holds packages: the machine's own Python is as it was."""
+    """The next start works, and only .venv holds packages: the machine's own Python is as
+    it was.
+    """
     site = Path(subprocess.check_output([PYTHON, "-c", PURELIB], text=True).strip())
     before = sorted(path.name for path in site.iterdir())
     moments = random.Random(7)
     for _ in range(int(os.environ.get("REPRISE_KILLED_STARTS", "4"))):
         shutil.rmtree(checkout.root / ".venv", ignore_errors=True)
         start = subprocess.Popen(
-            checkout.command("run"), env=checkout.environment(INSTALLER_SLEEPS="0.1"),
-            stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, process_group=0,
-        )  # fmt: skip
+            checkout.command("run"),
+            env=checkout.environment(INSTALLER_SLEEPS="0.1"),
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            process_group=0,
+        )
         time.sleep(moments.uniform(0, 1))
         with suppress(ProcessLookupError):
             os.killpg(start.pid, signal.SIGKILL)
@@ -352,7 +373,10 @@ def test_failed_installation_is_reported_and_tried_again(checkout: Checkout) -> 
     [
         (
             None,
-            "needs Python 3.11 or newer (found: none); install it (Debian, Ubuntu: apt install python3 python3-venv)",
+            (
+                "needs Python 3.11 or newer (found: none); install it (Debian, Ubuntu: "
+                "apt install python3 python3-venv)"
+            ),
         ),
         (OLD_PYTHON, "needs Python 3.11 or newer (found: 3.10);"),
         (

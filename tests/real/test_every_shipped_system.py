@@ -22,7 +22,9 @@ SYSTEMS = [entry.name for entry in SHIPPED if load_system(entry.name).version]
 ALONE = ("mysql-group-replication", "rabbitmq")
 """Those that run with one node here, because three take a minute to start."""
 LOSING = ("nats", "pysyncobj", "redis-sentinel", "zookeeper")
-"""Clusters that lose writes with safe settings if the timing is bad; docs/shipped-systems.md has how."""
+"""Clusters that lose writes with safe settings if the timing is bad; docs/shipped-systems.md has
+how.
+"""
 
 
 @pytest.mark.parametrize(
@@ -31,7 +33,8 @@ LOSING = ("nats", "pysyncobj", "redis-sentinel", "zookeeper")
 def test_nothing_acknowledged_is_lost(
     tmp_path: Path, system: str, world: str, require: Callable[[str, str], str]
 ) -> None:
-    """With the default settings, after a node lost its power; a system that never fsyncs is killed instead.
+    """With the default settings, after a node lost its power; a system that never fsyncs is killed
+    instead.
 
     What those in `LOSING` keep is judged in simulation, where the seed decides the timing.
     """

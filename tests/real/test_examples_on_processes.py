@@ -13,7 +13,9 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 
 def test_an_equal_epoch_replay_on_processes_changes_nothing(tmp_path):
-    """A process exits between effect and applied index, its files show that, and its replay is a no-op."""
+    """A process exits between effect and applied index, its files show that, and its replay is a
+    no-op.
+    """
     finished = run_example("a1-equal-epoch-replay", tmp_path)
     (hit,) = events(finished, HitPoint)
     (dump,) = [op for op in finished.history if op.f == "dump" and op.value.get("disks")]
@@ -22,7 +24,9 @@ def test_an_equal_epoch_replay_on_processes_changes_nothing(tmp_path):
 
 
 def test_a_collision_on_processes_halts_every_replica_again(tmp_path):
-    """Three processes halt at one entry, three times each; the identity decides before any epoch."""
+    """Three processes halt at one entry, three times each; the identity decides before
+    any epoch.
+    """
     halts = events(run_example("a3-collision-less", tmp_path), Halted)
     assert len(halts) >= 9
     assert {event.error_class for event in halts} == {"WriterUint16Collision"}

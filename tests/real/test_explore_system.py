@@ -1,5 +1,5 @@
-"""Databases of a user, killed at operations on their disks: by ``explore --system``, alone and in a cluster, and by a fault of a
-scenario.
+"""Databases of a user, killed at operations on their disks: by ``explore --system``, alone and in a
+cluster, and by a fault of a scenario.
 """
 
 from __future__ import annotations
@@ -108,7 +108,9 @@ def reprise(*words: str) -> subprocess.CompletedProcess[str]:
 def test_the_unfinished_file_of_a_first_start_is_found(
     tmp_path: Path, careful: str, wrong: list[list[object]]
 ) -> None:
-    """Killed between two writes of a file that it never repairs, the database does not start again; written aside, it does."""
+    """Killed between two writes of a file that it never repairs, the database does not start again;
+    written aside, it does.
+    """
     file = tmp_path / "mydb.py"
     file.write_text(DATABASE)
     words = ["explore", "--system", str(file), "-o", f"careful={careful}", "--store", str(tmp_path)]
@@ -224,7 +226,9 @@ if __name__ == "__main__":
 
 @pytest.mark.parametrize("careful", [True, False])
 def test_a_node_that_cannot_rejoin_its_cluster_is_found(tmp_path: Path, careful: bool) -> None:
-    """Killed after it removed its log and before it renamed the new one, the node never starts again, while the others serve."""
+    """Killed after it removed its log and before it renamed the new one, the node never starts
+    again, while the others serve.
+    """
     file = tmp_path / "quorum.py"
     file.write_text(CLUSTER)
     option = f"careful={str(careful).lower()}"
@@ -262,7 +266,9 @@ when = {{ kind = "at", time_s = 0.5 }}
 
 
 def test_a_scenario_cuts_the_power_at_an_fsync(tmp_path: Path) -> None:
-    """The node loses its power at the 20th fsync of its log, starts again, and has every acknowledged element."""
+    """The node loses its power at the 20th fsync of its log, starts again, and has every
+    acknowledged element.
+    """
     file = tmp_path / "mydb.py"
     file.write_text(DATABASE)
     scenario = tmp_path / "scenario.toml"

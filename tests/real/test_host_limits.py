@@ -53,7 +53,9 @@ def make_group(root: Path, *, version: int) -> dict[str, Path]:
 
 @pytest.mark.parametrize("version", [1, 2])
 def test_a_limit_is_written_and_put_back(tmp_path: Path, changes: ChangeLog, version: int) -> None:
-    """What a group had comes back with `Limits()`, file by file; another limit in between does not become what was."""
+    """What a group had comes back with `Limits()`, file by file; another limit in between does not
+    become what was.
+    """
     files = make_group(tmp_path / "groups", version=version)
     before = {name: path.read_text().strip() for name, path in files.items()}
     group = GroupLimits("g", changes, root=tmp_path / "groups")
@@ -87,7 +89,9 @@ def sleeper() -> Iterator[subprocess.Popen[bytes]]:
 @pytest.mark.real
 @pytest.mark.slow
 def test_open_files_of_another_process_are_limited(sleeper: subprocess.Popen[bytes]) -> None:
-    """The soft limit is what was asked, never more than the hard one; zero lifts it; a process that is gone is left alone."""
+    """The soft limit is what was asked, never more than the hard one; zero lifts it; a process that
+    is gone is left alone.
+    """
 
     def limits() -> list[str]:
         text = Path(f"/proc/{sleeper.pid}/limits").read_text()

@@ -73,7 +73,9 @@ def rules_of(lab: NamespaceLab) -> str:
 
 
 def test_a_cut_drops_one_direction_and_counts(lab: NamespaceLab, network: HostNetwork) -> None:
-    """Only the cut direction is silent, the packets it swallowed are counted, and healing brings it back."""
+    """Only the cut direction is silent, the packets it swallowed are counted, and healing brings it
+    back.
+    """
     everybody = set(permutations(lab.addresses, 2))
     before = network.drops().cut.get(("n1", "n2"), 0)
     network.cut([("n1", "n2")])
@@ -134,7 +136,9 @@ def test_delay_holds_each_packet_as_long(lab: NamespaceLab, network: HostNetwork
 
 
 def test_packets_are_lost_doubled_and_reordered(lab: NamespaceLab, network: HostNetwork) -> None:
-    """Of 500 packets about a tenth is lost, a tenth comes twice, many overtake; the daemon counted the same."""
+    """Of 500 packets about a tenth is lost, a tenth comes twice, many overtake; the daemon counted
+    the same.
+    """
     before = network.packets()
     fault = LinkFault(delay_ns=5 * MS, jitter_ns=20 * MS, loss=0.1, duplication=0.1)
     network.degrade([("n1", "n2")], fault)
@@ -211,7 +215,9 @@ os.kill(os.getpid(), signal.SIGKILL)
 
 
 def test_what_a_killed_harness_left_is_repaired(lab: NamespaceLab, tmp_path: Path) -> None:
-    """After a kill -9 the daemon is gone and traffic flows past it; the next start undoes the rest, and says so."""
+    """After a kill -9 the daemon is gone and traffic flows past it; the next start undoes the rest,
+    and says so.
+    """
     before = rules_of(lab)
     words = [f"{name},{place.address},{place.namespace}" for name, place in lab.places.items()]
     killed = subprocess.run(
@@ -240,7 +246,9 @@ def test_what_a_killed_harness_left_is_repaired(lab: NamespaceLab, tmp_path: Pat
 def test_a_daemon_that_exited_is_reported_and_still_cleaned_up(
     lab: NamespaceLab, tmp_path: Path
 ) -> None:
-    """Traffic flows past a dead daemon, so the fault did not happen: the world fails, and everything is undone all the same."""
+    """Traffic flows past a dead daemon, so the fault did not happen: the world fails, and
+    everything is undone all the same.
+    """
     before = rules_of(lab)
     changes = ChangeLog(tmp_path, "run")
     network = HostNetwork(lab.places, label="died", namespace=lab.hub, changes=changes, seed=1)
@@ -258,7 +266,9 @@ def test_a_daemon_that_exited_is_reported_and_still_cleaned_up(
 
 
 def test_no_device_of_the_machine_is_ever_shaped(lab: NamespaceLab, tmp_path: Path) -> None:
-    """A node that is down has no namespace: bandwidth waits until it comes back, and the machine's own device is left alone."""
+    """A node that is down has no namespace: bandwidth waits until it comes back, and the machine's
+    own device is left alone.
+    """
     changes = ChangeLog(tmp_path, "run")
     places = {
         **lab.places,

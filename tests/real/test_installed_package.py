@@ -40,7 +40,9 @@ def run(*command: object, folder: Path) -> str:
 
 @pytest.fixture(scope="module")
 def installation(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A virtual environment with the wheel, another package named `cluster`, and the dependencies of the tests."""
+    """A virtual environment with the wheel, another package named `cluster`, and the dependencies
+    of the tests.
+    """
     folder = tmp_path_factory.mktemp("installation")
     run(*PIP, "wheel", "--no-deps", "--wheel-dir", folder, ROOT, folder=folder)
     venv.create(folder / "venv", with_pip=False)
@@ -90,7 +92,9 @@ def test_a_new_system_runs_from_any_folder(
 def test_an_ordinary_user_finds_lost_writes_outside_a_checkout(
     installation: Path, tmp_path: Path, require: Callable[[str, str], str]
 ) -> None:
-    """Without root, a power loss takes acknowledged elements of redis; the output names the installed command."""
+    """Without root, a power loss takes acknowledged elements of redis; the output names the
+    installed command.
+    """
     require("namespaces", "makes the network of the nodes")
     require("fuse", "mounts their disks")
     require("redis", "is tested")
@@ -124,7 +128,8 @@ import harness
 
 def test_passes(chaos):
     assert chaos.run("set", seed=1)
-    assert [name for name in sys.modules if name.startswith(("cluster", "commands", "harness."))] == []
+    ours = ("cluster", "commands", "harness.")
+    assert [name for name in sys.modules if name.startswith(ours)] == []
 
 def test_fails(chaos):
     chaos.search("registry", compat="original", seeds=20, jobs=1)

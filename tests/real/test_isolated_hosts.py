@@ -1,4 +1,6 @@
-"""Hosts in their own namespaces, with real programs: network, kills and pauses, disks, clocks, limits and cleanup."""
+"""Hosts in their own namespaces, with real programs: network, kills and pauses, disks, clocks,
+limits and cleanup.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,9 @@ while True:
     connection.sendall(os.uname().nodename.encode())
     connection.close()
 """
-"""Sends its host name to every client; a second process, in its own session, writes the time to a file."""
+"""Sends its host name to every client; a second process, in its own session, writes the time to a
+file.
+"""
 
 
 @asynccontextmanager
@@ -76,7 +80,9 @@ def _needs(require: Callable[[str, str], str]) -> None:
 
 
 def test_nodes_are_reached_cut_off_stopped_and_killed(tmp_path: Path) -> None:
-    """Clients reach each node; a cut, a pause and a kill strike all processes of one node and of no other."""
+    """Clients reach each node; a cut, a pause and a kill strike all processes of one node and of no
+    other.
+    """
 
     async def run() -> None:
         async with opened(tmp_path, "n1", "n2") as hosts:
@@ -125,7 +131,9 @@ def test_tcp_of_a_host_sends_again_soon_where_the_kernel_can(tmp_path: Path) -> 
 
 
 def test_a_step_of_preparation_that_fails_shows_its_output(tmp_path: Path) -> None:
-    """The error names host, command and exit code, and ends with the program's output; missing programs and slow ones too."""
+    """The error names host, command and exit code, and ends with the program's output; missing
+    programs and slow ones too.
+    """
 
     async def run() -> None:
         async with opened(tmp_path, "n1") as hosts:
@@ -147,7 +155,9 @@ def test_a_step_of_preparation_that_fails_shows_its_output(tmp_path: Path) -> No
 
 
 def test_a_user_runs_programs_from_a_folder_that_is_closed_to_it(tmp_path: Path) -> None:
-    """A program in somebody's home directory is found, with what was installed beside it and with nothing else."""
+    """A program in somebody's home directory is found, with what was installed beside it and with
+    nothing else.
+    """
     home = tmp_path / "home"
     for folder in ("db/bin", "db/share", "letters"):
         (home / folder).mkdir(parents=True)
@@ -231,7 +241,9 @@ time.sleep(100)
 def test_a_program_is_killed_at_an_operation(
     tmp_path: Path, crash: DiskCrash, files: dict[str, str], acknowledged: int
 ) -> None:
-    """Nothing that follows the operation happens, and a power loss there takes exactly what was not synced."""
+    """Nothing that follows the operation happens, and a power loss there takes exactly what was not
+    synced.
+    """
 
     async def run() -> None:
         async with opened(tmp_path, "n1") as hosts:
@@ -251,7 +263,8 @@ def test_a_program_is_killed_at_an_operation(
 CLOCKS = """
 import os, time
 if os.fork() == 0:
-    os.execlp("python3", "python3", "-c", "import time\\nwhile True: open('later', 'w').write(str(time.time())); time.sleep(.01)")
+    loop = "while True: open('later', 'w').write(str(time.time())); time.sleep(.01)"
+    os.execlp("python3", "python3", "-c", "import time\\n" + loop)
 while True:
     with open("new", "w") as file:
         file.write(f"{time.time()} {time.monotonic()}")
@@ -261,7 +274,9 @@ while True:
 
 
 def test_wall_clocks_of_all_processes_jump_and_come_back(tmp_path: Path) -> None:
-    """An hour ahead, for the program and for one that it has executed; monotonic time goes on as ever."""
+    """An hour ahead, for the program and for one that it has executed; monotonic time goes on as
+    ever.
+    """
 
     def error_s(file: Path) -> float:
         return float((file.read_text() or "0").split()[0]) - time.time()
@@ -322,7 +337,9 @@ UNPRIVILEGED = ["unshare", "--user", "--map-root-user", "--net", "--mount"]
 
 @pytest.mark.parametrize("prefix", [[], UNPRIVILEGED], ids=["root", "user-namespace"])
 def test_nothing_outlives_a_killed_harness(tmp_path: Path, prefix: list[str]) -> None:
-    """After ``kill -9`` of the harness no process, mount or network namespace of it is left, with root and without."""
+    """After ``kill -9`` of the harness no process, mount or network namespace of it is left, with
+    root and without.
+    """
     killed = subprocess.run(
         [*prefix, sys.executable, "-c", KILLED, str(tmp_path)],
         env={**os.environ, "PYTHONPATH": ROOT},
@@ -355,12 +372,14 @@ def leftovers(folder: Path, network: str) -> list[str]:
 
 FORBIDDEN = """
 echo 0 > /proc/sys/user/max_user_namespaces
-exec "$0" -c 'from cluster.worlds.isolated.unprivileged import enter_user_namespace; enter_user_namespace()'
+exec "$0" -c 'from cluster.worlds.isolated.unprivileged import enter_user_namespace
+enter_user_namespace()'
 """
 
 
 def test_a_setting_that_forbids_user_namespaces_is_named() -> None:
-    """Without root and without user namespaces the error says which setting to change, and what else would work.
+    """Without root and without user namespaces the error says which setting to change, and what
+    else would work.
 
     The setting is made in a user namespace of the test's own, where it holds for that alone.
     """

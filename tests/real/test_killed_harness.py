@@ -1,7 +1,9 @@
-"""``kill -9`` of the harness while every fault is active: the next command repairs the machine, and says so.
+"""``kill -9`` of the harness while every fault is active: the next command repairs the machine, and
+says so.
 
-A harness in a process of its own injects all faults into two containers and is killed; then another run starts in
-containers. Both keep their journals in a folder of the test, so that no other run repairs them first.
+A harness in a process of its own injects all faults into two containers and is killed; then another
+run starts in containers. Both keep their journals in a folder of the test, so that no other run
+repairs them first.
 """
 
 from __future__ import annotations
@@ -54,7 +56,9 @@ world.run(main())
 
 
 def test_the_next_command_undoes_what_a_killed_harness_left_and_says_it(tmp_path, require):
-    """No container, network, rule, mount, process or file is left; a container of somebody else is."""
+    """No container, network, rule, mount, process or file is left; a container of somebody
+    else is.
+    """
     require("fuse", "mounts disks that lose power")
     image = docker_lab.image()
     environment = {
@@ -80,7 +84,10 @@ def test_the_next_command_undoes_what_a_killed_harness_left_and_says_it(tmp_path
         return [*ours, *[f"file {path}" for path in files]]
 
     assert {thing.split(" ")[0] for thing in left()} >= {"container", "file", "network", "nft"}
-    words = "run set --world docker --nodes 1 --time-limit 3 -o election_timeout_ms=300 --nemesis none --store"
+    words = (
+        "run set --world docker --nodes 1 --time-limit 3 -o election_timeout_ms=300 --nemesis "
+        "none --store"
+    )
     with closing(connect()) as client:
         other = client.containers.create(image, labels={"somebody": "else"})
         try:

@@ -1,4 +1,6 @@
-"""Without numba the same searches run as plain Python: another process, in which it cannot be imported, checks and compares."""
+"""Without numba the same searches run as plain Python: another process, in which it cannot be
+imported, checks and compares.
+"""
 
 import os
 import subprocess
@@ -22,15 +24,21 @@ histories = [drawn(random_, "cas-register", 6, False) for _ in range(20)]
 histories = [rows for rows in histories if rows]
 truth = [brute_force(rows, "cas-register") for rows in histories]
 found = search_each_key(joined(histories), "cas-register", Budget())
-swept = [linearize_just_in_time(joined([rows]), "cas-register", Budget(), (JitSettings(64, 64),)).valid for rows in histories]
-print(COMPILED, found.valid.tolist() == [int(one) for one in truth], swept == truth, len(set(truth)))
+swept = [
+    linearize_just_in_time(joined([rows]), "cas-register", Budget(), (JitSettings(64, 64),)).valid
+    for rows in histories
+]
+agrees = found.valid.tolist() == [int(one) for one in truth]
+print(COMPILED, agrees, swept == truth, len(set(truth)))
 """
 
 
 @pytest.mark.real
 @pytest.mark.slow
 def test_without_numba_verdicts_are_the_same():
-    """Where numba is missing, search and sweep agree with brute force, on valid and invalid histories."""
+    """Where numba is missing, search and sweep agree with brute force, on valid and invalid
+    histories.
+    """
     paths = os.pathsep.join([str(ROOT), str(ROOT / "tests" / "support")])
     ended = subprocess.run(
         [sys.executable, "-c", PROGRAM],

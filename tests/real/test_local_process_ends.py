@@ -107,7 +107,9 @@ def test_asked_to_stop_it_ends_with_0(place):
 
 
 def test_a_port_in_use_is_one_clear_line(place):
-    """A taken port ends the node with 1 and says so; the lock is free again, so a retry gets the same answer."""
+    """A taken port ends the node with 1 and says so; the lock is free again, so a retry gets the
+    same answer.
+    """
     node = place()
     node.ports.release()
     with socket.create_server(node.ports.addresses["n1"]):
@@ -132,7 +134,9 @@ def test_a_data_directory_in_use_is_one_clear_line(place):
 
 
 def test_a_failure_of_the_second_group_leaves_nothing_of_the_first(place, capfd):
-    """With a damaged second group no port, lock or file stays taken, so a retry in the same process meets the same damage."""
+    """With a damaged second group no port, lock or file stays taken, so a retry in the same process
+    meets the same damage.
+    """
     node = place(groups=2)
     assert node.stop_after_start() == 0
     segment = next((node.data / "g1" / "wal").iterdir())
@@ -255,7 +259,9 @@ def test_a_killed_harness_leaves_no_process(tmp_path, harness):
 
 
 def test_ctrl_c_takes_everything_down(tmp_path, harness):
-    """Ctrl-C, which hits a whole process group, reaches the harness only; it stops its nodes cleanly."""
+    """Ctrl-C, which hits a whole process group, reaches the harness only; it stops its nodes
+    cleanly.
+    """
     process, pids = harness
     os.killpg(process.pid, signal.SIGINT)
     process.wait(60)

@@ -1,4 +1,6 @@
-"""A cluster of real processes: crash points, halts and cuts. What all worlds share is in tests/contract."""
+"""A cluster of real processes: crash points, halts and cuts. What all worlds share is in
+tests/contract.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +44,9 @@ def test_three_nodes_elect_and_serve(tmp_path):
 
 @pytest.mark.parametrize("action", ["kill", "power"])
 def test_an_armed_crash_point_ends_the_node_there(tmp_path, action):
-    """The point strikes where it is named: the row is durable, the outcome is unknown, the replay is a no-op."""
+    """The point strikes where it is named: the row is durable, the outcome is unknown, the replay
+    is a no-op.
+    """
 
     async def scenario(lab: Lab) -> None:
         leader = await lab.leader()
@@ -77,7 +81,9 @@ def test_an_armed_crash_point_ends_the_node_there(tmp_path, action):
 
 @pytest.mark.parametrize(("action", "survives"), [("kill", True), ("power", False)])
 def test_a_power_loss_takes_what_was_not_fsynced_and_a_kill_does_not(tmp_path, action, survives):
-    """At a point between write and fsync of the log, the new entry survives a kill and not a power loss."""
+    """At a point between write and fsync of the log, the new entry survives a kill and not a power
+    loss.
+    """
 
     async def scenario(lab: Lab) -> None:
         assert (await lab.put(await lab.leader(), "a", 1)).status == "ok"
@@ -108,7 +114,9 @@ def test_a_reply_before_a_crash_point_reaches_the_client(tmp_path):
 
 
 def test_a_crash_point_armed_on_a_dead_node_strikes_at_its_next_start(tmp_path):
-    """Orders for a node that is down hold from its next start on, recovery included, and only for that process."""
+    """Orders for a node that is down hold from its next start on, recovery included, and only for
+    that process.
+    """
 
     async def scenario(lab: Lab) -> None:
         leader = await lab.leader()
@@ -134,7 +142,9 @@ def test_a_crash_point_armed_on_a_dead_node_strikes_at_its_next_start(tmp_path):
 
 
 def test_a_rollback_halts_twice_with_the_same_message(tmp_path):
-    """A committed rollback ends every node with 78 and one JSON line, and again at the next start."""
+    """A committed rollback ends every node with 78 and one JSON line, and again at the
+    next start.
+    """
 
     async def scenario(lab: Lab) -> None:
         leader = await lab.leader()
@@ -184,7 +194,9 @@ def test_a_cut_holds_for_a_node_that_starts_in_it(tmp_path):
 
 
 def test_a_paused_node_answers_after_it_was_resumed(tmp_path):
-    """A paused node exists and is silent; faults can be given to it meanwhile; resumed, it serves again."""
+    """A paused node exists and is silent; faults can be given to it meanwhile; resumed, it serves
+    again.
+    """
 
     async def scenario(lab: Lab) -> None:
         leader = await lab.leader()

@@ -1,4 +1,6 @@
-"""Nodes of Maelstrom's protocol for real: a partition loses messages, which a careless node needs."""
+"""Nodes of Maelstrom's protocol for real: a partition loses messages, which a careless
+node needs.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Searches on the workers of a dask scheduler: the same results as on one machine, whatever happens to workers."""
+"""Searches on the workers of a dask scheduler: the same results as on one machine, whatever happens
+to workers.
+"""
 
 from __future__ import annotations
 
@@ -82,7 +84,9 @@ def _scheduler(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
 
 @pytest.fixture
 def machines(_scheduler: Machines) -> Iterator[Machines]:
-    """A scheduler with one worker, in whose code a comment differs. Further workers end with the test."""
+    """A scheduler with one worker, in whose code a comment differs. Further workers end with the
+    test.
+    """
     with ExitStack() as stack:
         own = copy(_scheduler)
         own._stack = stack
@@ -136,7 +140,9 @@ def test_a_night_uses_the_workers_and_is_refused_by_other_code(
 def test_a_killed_worker_loses_no_seed_and_other_code_gets_none(
     tmp_path: Path, machines: Machines
 ) -> None:
-    """The totals over all seeds are those of one process; the worker with other code is named once."""
+    """The totals over all seeds are those of one process; the worker with other code is
+    named once.
+    """
     killed = machines.worker()
     machines.worker()
     search = ("search", "set", "--nodes", "3", "--time-limit", "1", "--seeds", "24", "--keep-going")

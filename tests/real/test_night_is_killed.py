@@ -62,7 +62,7 @@ def night(folder: Path) -> subprocess.Popen[bytes]:
         env={**os.environ, "PYTHONPATH": str(EXAMPLES.parent)},
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
-    )  # fmt: skip
+    )
 
 
 def wait_until(happened: Callable[[], bool], what: str) -> None:
@@ -74,7 +74,9 @@ def wait_until(happened: Callable[[], bool], what: str) -> None:
 
 
 def test_a_night_killed_twice_and_interrupted_once_goes_on_where_it_stopped(tmp_path: Path) -> None:
-    """Seeds and runs that were done are not done again; the index names the one entry that was made to fail."""
+    """Seeds and runs that were done are not done again; the index names the one entry that was made
+    to fail.
+    """
     steps = tmp_path / "store" / "nights" / "short"
 
     def seeds() -> int:
@@ -83,8 +85,12 @@ def test_a_night_killed_twice_and_interrupted_once_goes_on_where_it_stopped(tmp_
     for happened, what, number in (
         (lambda: seeds() > 0, "a seed", signal.SIGKILL),
         (lambda: any(steps.glob("*/steps/1/run-0.json")), "a simulated run", signal.SIGKILL),
-        (lambda: any((tmp_path / "store").glob("set/*/nodes/n3/trace.jsonl")), "nodes", signal.SIGTERM),
-    ):  # fmt: skip
+        (
+            lambda: any((tmp_path / "store").glob("set/*/nodes/n3/trace.jsonl")),
+            "nodes",
+            signal.SIGTERM,
+        ),
+    ):
         with night(tmp_path) as killed:
             try:
                 wait_until(happened, what)

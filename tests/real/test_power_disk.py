@@ -39,7 +39,9 @@ def _shared(require, tmp_path_factory):
 
 @pytest.fixture
 def disk(_shared):
-    """A started disk, empty and without faults; a mistake of the daemon fails the test that it happened in."""
+    """A started disk, empty and without faults; a mistake of the daemon fails the test that it
+    happened in.
+    """
     for path in _shared.mount.iterdir():
         shutil.rmtree(path) if path.is_dir() else path.unlink()
     sync_directory(_shared.mount)
@@ -63,11 +65,13 @@ def run(*words, **options):
     return subprocess.run(words, check=True, capture_output=True, text=True, **options).stdout
 
 
-# -- what programs see --------------------------------------------------------------------------------
+# -- what programs see -----------------------------------------------------------------------------
 
 
 def test_an_unlinked_file_stays_usable(disk):
-    """An unlinked open file is read, written, cut and asked about; it has no links, and no trace is left of it."""
+    """An unlinked open file is read, written, cut and asked about; it has no links, and no trace is
+    left of it.
+    """
     write(disk.mount / "a", b"hello")
     descriptor = os.open(disk.mount / "a", os.O_RDWR)
     (disk.mount / "a").unlink()
@@ -83,7 +87,9 @@ def test_an_unlinked_file_stays_usable(disk):
 
 
 def test_a_rename_over_an_open_file_is_one_step(disk):
-    """The open file goes on under no name; the ledger has one rename, and a power loss shows old or new."""
+    """The open file goes on under no name; the ledger has one rename, and a power loss shows old or
+    new.
+    """
     seen = []
     for seed in (None, *range(8)):
         write(disk.mount / "a", b"old")
@@ -114,7 +120,9 @@ def test_appends_of_two_writers_do_not_overwrite_each_other(disk):
 
 
 def test_shared_memory_reaches_the_file_and_is_lost_unless_synced(disk):
-    """Pages of a shared mapping are written back by msync and at the end; only a synced one survives."""
+    """Pages of a shared mapping are written back by msync and at the end; only a synced one
+    survives.
+    """
     write(disk.mount / "m", bytes(2 * mmap.PAGESIZE))
     descriptor = os.open(disk.mount / "m", os.O_RDWR)
     pages = mmap.mmap(descriptor, 2 * mmap.PAGESIZE)
@@ -132,7 +140,9 @@ def test_shared_memory_reaches_the_file_and_is_lost_unless_synced(disk):
 
 
 def test_locks_exclude_other_processes(disk):
-    """Locks of both kinds, flock and fcntl, are held against another process and die with their holder."""
+    """Locks of both kinds, flock and fcntl, are held against another process and die with their
+    holder.
+    """
     write(disk.mount / "l", b"")
     tries = (
         "import fcntl, sys; f = open(sys.argv[1], 'r+')\n"
@@ -151,7 +161,9 @@ def test_locks_exclude_other_processes(disk):
 
 
 def test_synchronous_handles_need_no_fsync(disk):
-    """What was written through O_DSYNC survives at once; an fsync through a read-only handle counts for the file."""
+    """What was written through O_DSYNC survives at once; an fsync through a read-only handle counts
+    for the file.
+    """
     descriptor = os.open(disk.mount / "d", os.O_WRONLY | os.O_CREAT | os.O_DSYNC)
     sync_directory(disk.mount)
     os.write(descriptor, b"safe")
@@ -188,7 +200,9 @@ def test_a_file_cut_by_opening_it_comes_back(disk):
 
 
 def test_hard_links_and_moves_between_directories(disk):
-    """A second name and a move to another directory: durable by the sync of a directory, gone without."""
+    """A second name and a move to another directory: durable by the sync of a directory, gone
+    without.
+    """
     mount = disk.mount
     (mount / "d").mkdir()
     write(mount / "a", b"1")
@@ -227,7 +241,9 @@ def test_odd_names_and_kinds_of_files(disk):
 
 
 def test_another_user_works_here(require, tmp_path):
-    """A process that is not root owns what it makes, loses what it did not sync, and may not touch what is root's."""
+    """A process that is not root owns what it makes, loses what it did not sync, and may not touch
+    what is root's.
+    """
     require("fuse", "lets any program lose its power")
     if os.geteuid() != 0:
         pytest.skip("only root can start processes of another user")
@@ -252,16 +268,20 @@ def test_another_user_works_here(require, tmp_path):
     assert left == {"mine": b"safe", "roots": b""}
 
 
-# -- real programs --------------------------------------------------------------------------------------
+# -- real programs ---------------------------------------------------------------------------------
 
 
 def commits(disk, journal, synchronous, seed, count=10**6):
-    """Let sqlite3 commit `count` times or until it is killed, cut the power; return the last commit acknowledged and the last one left."""
+    """Let sqlite3 commit `count` times or until it is killed, cut the power; return the last commit
+    acknowledged and the last one left.
+    """
     code = (
         "import sqlite3, sys; db = sqlite3.connect(sys.argv[1], isolation_level=None)\n"
-        f"db.execute('pragma journal_mode={journal}'); db.execute('pragma synchronous={synchronous}')\n"
+        f"db.execute('pragma journal_mode={journal}'); "
+        f"db.execute('pragma synchronous={synchronous}')\n"
         "db.execute('create table if not exists t(x)')\n"
-        f"for n in range({count}): db.execute('insert into t values(?)', (n,)); print(n, flush=True)\n"
+        f"for n in range({count}): db.execute('insert into t values(?)', (n,)); print(n, "
+        "flush=True)\n"
         "sys.stdin.read()\n"
     )
     words = [sys.executable, "-c", code, str(disk.mount / "db")]
@@ -280,14 +300,18 @@ def commits(disk, journal, synchronous, seed, count=10**6):
 @pytest.mark.parametrize(("journal", "synchronous"), [("delete", "extra"), ("wal", "full")])
 @pytest.mark.parametrize("seed", [None, 1, 2])
 def test_sqlite_keeps_what_it_committed(disk, journal, synchronous, seed):
-    """After a kill and a power loss, partial or full, a database is intact and holds every acknowledged commit."""
+    """After a kill and a power loss, partial or full, a database is intact and holds every
+    acknowledged commit.
+    """
     reported, left = commits(disk, journal, synchronous, seed)
 
     assert left >= reported
 
 
 def test_a_missing_sync_of_a_directory_is_found(disk):
-    """SQLite in journal mode DELETE with synchronous=FULL does not sync the removal of its journal: an acknowledged commit is undone."""
+    """SQLite in journal mode DELETE with synchronous=FULL does not sync the removal of its journal:
+    an acknowledged commit is undone.
+    """
     reported, left = commits(disk, "delete", "full", None, count=40)
 
     assert left == reported - 1
@@ -312,11 +336,13 @@ def test_git_works_here(disk):
     assert run(*git, "status", "--porcelain") == ""
 
 
-# -- faults and orders -----------------------------------------------------------------------------------
+# -- faults and orders -----------------------------------------------------------------------------
 
 
 def test_what_a_failed_fsync_dropped_stays_dropped(disk):
-    """EIO once: the next fsync answers success, and the bytes are gone after the power loss all the same."""
+    """EIO once: the next fsync answers success, and the bytes are gone after the power loss all the
+    same.
+    """
     write(disk.mount / "a", b"old")
     write(disk.mount / "b", b"old")
     descriptors = [os.open(disk.mount / name, os.O_RDWR) for name in "ab"]
@@ -354,7 +380,9 @@ def test_full_disks_and_short_writes(disk):
 
 
 def test_a_slow_fsync_waits_until_it_is_healed(disk):
-    """An fsync slowed by an hour hangs, the disk takes commands meanwhile, and heal lets it go on."""
+    """An fsync slowed by an hour hangs, the disk takes commands meanwhile, and heal lets it
+    go on.
+    """
     disk.fault(DeviceFault("slow", "", 3600 * 10**9))
     done = threading.Event()
 
@@ -377,7 +405,9 @@ def test_a_slow_fsync_waits_until_it_is_healed(disk):
 
 
 def test_crash_points_are_in_the_ledger_between_writes(disk):
-    """A program that marks a crash point through the mount finds it in the ledger, between what came before and after."""
+    """A program that marks a crash point through the mount finds it in the ledger, between what
+    came before and after.
+    """
     write(disk.mount / "a", b"x", sync=False)
     os.setxattr(disk.mount, "user.reprise.point", b"snap.renamed")
     (disk.mount / "a").rename(disk.mount / "b")
@@ -387,7 +417,9 @@ def test_crash_points_are_in_the_ledger_between_writes(disk):
 
 
 def test_the_power_goes_at_the_mark(disk):
-    """A program that cuts the power at a point loses exactly what was un-synced there; what it does next is lost too."""
+    """A program that cuts the power at a point loses exactly what was un-synced there; what it does
+    next is lost too.
+    """
     write(disk.mount / "a", b"safe")
     descriptor = os.open(disk.mount / "a", os.O_RDWR)
     os.pwrite(descriptor, b"lost", 0)
@@ -427,7 +459,7 @@ def test_draws_are_repeatable(disk):
     assert len(set(seen)) > 1
 
 
-# -- start and end of the daemon ----------------------------------------------------------------------
+# -- start and end of the daemon -------------------------------------------------------------------
 
 
 def mounts():
@@ -443,7 +475,9 @@ def folder(require, tmp_path):
 
 
 def test_files_outlive_the_daemon(folder):
-    """After a clean end the files lie in the source, and the next daemon shows them again; closing twice is nothing."""
+    """After a clean end the files lie in the source, and the next daemon shows them again; closing
+    twice is nothing.
+    """
     disk = PowerDisk(folder / "source", folder / "mount")
     for number in range(2):
         disk.start()
@@ -478,7 +512,9 @@ def test_the_daemon_ends_with_its_harness(folder):
 
 
 def test_a_killed_daemon_is_repaired_at_the_next_start(folder):
-    """Its mount answers nothing; the next start of any disk takes it away, and the same disk can be started again."""
+    """Its mount answers nothing; the next start of any disk takes it away, and the same disk can be
+    started again.
+    """
     disk = PowerDisk(folder / "source", folder / "mount")
     disk.start()
     (disk.mount / "a").write_bytes(b"x")

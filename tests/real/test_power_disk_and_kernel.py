@@ -65,7 +65,9 @@ def disk(request, require, tmp_path):
 
 
 def acknowledged(disk, program, lines):
-    """Run `program` until it has acknowledged `lines` steps, kill it, cut the power; the last step acknowledged."""
+    """Run `program` until it has acknowledged `lines` steps, kill it, cut the power; the last step
+    acknowledged.
+    """
     words = [sys.executable, "-c", program, str(disk.mount)]
     with subprocess.Popen(words, stdout=subprocess.PIPE) as child:
         reported = [child.stdout.readline() for _ in range(lines)]
@@ -80,7 +82,9 @@ def acknowledged(disk, program, lines):
 
 
 def test_what_was_synced_survives(disk):
-    """A log and a file replaced by rename hold every step that was acknowledged, and no torn line inside."""
+    """A log and a file replaced by rename hold every step that was acknowledged, and no torn line
+    inside.
+    """
     last = acknowledged(disk, LOG, 60)
     lines = (disk.mount / "log").read_bytes().split(b"\n")
 

@@ -1,4 +1,5 @@
-"""The same system calls on a mounted disk and on ext4 whose power the kernel cuts: both keep the same.
+"""The same system calls on a mounted disk and on ext4 whose power the kernel cuts: both keep the
+same.
 
 Each case begins with durable files, renames ``old`` to ``new``, and makes its calls. Where the two
 differ, docs/power-loss.md lists a limit.
@@ -34,7 +35,9 @@ LIMITS = Path(__file__).parents[2] / "docs" / "power-loss.md"
 
 
 class Files:
-    """A folder with ``data`` (written at 0 and at `FAR`, a hole between), ``reserved`` and ``old``."""
+    """A folder with ``data`` (written at 0 and at `FAR`, a hole between), ``reserved``
+    and ``old``.
+    """
 
     def __init__(self, folder: Path, closing: ExitStack) -> None:
         self.folder = folder
@@ -154,7 +157,8 @@ def append(files: Files) -> None:
 
 DIRECT = os.O_DIRECT
 CASES = {
-    # name: (calls, the name that is left, the first byte of each of the pages 0, FAR and SIZE of data)
+    # name: (calls, the name that is left, the first byte of each of the pages 0, FAR and SIZE of
+    # data)
     "no sync": (far, "old", b"--"),
     "fsync of a clean file": (fsync, "old", b"--"),
     "fdatasync of a clean file": (fdatasync, "old", b"--"),
@@ -174,23 +178,47 @@ CASES = {
     "fsync of an overwrite before a commit": (in_turn(after_a_commit(far), fsync), "old", b"-x"),
     "fsync of an append before a commit": (in_turn(after_a_commit(append), fsync), "new", b"--x"),
     "a commit after an append": (in_turn(append, commit), "new", b"--"),
-    "a commit after O_TRUNC": (in_turn(lambda f: put(f.open("data", os.O_TRUNC)), commit), "new", b""),
-    "a commit after growth": (in_turn(lambda f: os.ftruncate(f.data, SIZE + 1), commit), "new", b"--\0"),
+    "a commit after O_TRUNC": (
+        in_turn(lambda f: put(f.open("data", os.O_TRUNC)), commit),
+        "new",
+        b"",
+    ),
+    "a commit after growth": (
+        in_turn(lambda f: os.ftruncate(f.data, SIZE + 1), commit),
+        "new",
+        b"--\0",
+    ),
     "O_SYNC overwrite": (lambda f: put(f.open("data", os.O_SYNC)), "new", b"x-"),
     "O_DSYNC overwrite": (lambda f: put(f.open("data", os.O_DSYNC)), "old", b"x-"),
     "O_DSYNC append": (lambda f: put(f.open("data", os.O_DSYNC), SIZE), "new", b"--x"),
     "RWF_DSYNC": (lambda f: put(f.data, 0, os.RWF_DSYNC), "old", b"x-"),
-    "libaio RWF_DSYNC": (lambda f: put_with_aio(f.open("data", DIRECT), os.RWF_DSYNC), "old", b"x-"),
+    "libaio RWF_DSYNC": (
+        lambda f: put_with_aio(f.open("data", DIRECT), os.RWF_DSYNC),
+        "old",
+        b"x-",
+    ),
     "libaio RWF_SYNC": (lambda f: put_with_aio(f.open("data", DIRECT), os.RWF_SYNC), "new", b"x-"),
     "O_DSYNC header": (in_turn(far, lambda f: put(f.open("data", os.O_DSYNC))), "old", b"x-"),
     "O_SYNC header": (in_turn(far, lambda f: put(f.open("data", os.O_SYNC))), "new", b"x-"),
-    "O_DSYNC header, append": (in_turn(append, lambda f: put(f.data, 0, os.RWF_DSYNC)), "old", b"x-"),
-    "O_DSYNC header, fdatasync": (in_turn(far, lambda f: put(f.data, 0, os.RWF_DSYNC), fdatasync), "old", b"xx"),
+    "O_DSYNC header, append": (
+        in_turn(append, lambda f: put(f.data, 0, os.RWF_DSYNC)),
+        "old",
+        b"x-",
+    ),
+    "O_DSYNC header, fdatasync": (
+        in_turn(far, lambda f: put(f.data, 0, os.RWF_DSYNC), fdatasync),
+        "old",
+        b"xx",
+    ),
     "msync of the header": (msync_header, "old", b"x-"),
     "msync at an offset": (msync_at_an_offset, "old", b"-x"),
-    "msync of a written header": (in_turn(far, lambda f: put(f.data), lambda f: f.mapped().flush(0, PAGE)), "old", b"x-"),
+    "msync of a written header": (
+        in_turn(far, lambda f: put(f.data), lambda f: f.mapped().flush(0, PAGE)),
+        "old",
+        b"x-",
+    ),
     "msync of all": (msync_all, "old", b"xx"),
-}  # fmt: skip
+}
 
 
 @pytest.fixture(scope="module")

@@ -1,4 +1,6 @@
-"""Nodes of the reference cluster on mounted disks, which lose what was not synced whatever a node claims."""
+"""Nodes of the reference cluster on mounted disks, which lose what was not synced whatever a node
+claims.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +40,9 @@ def _fuse(require):
 
 
 def test_nodes_keep_what_they_acknowledged(tmp_path):
-    """After all nodes lost power, every acknowledged put is there; the run folder holds the disks like any other."""
+    """After all nodes lost power, every acknowledged put is there; the run folder holds the disks
+    like any other.
+    """
 
     async def scenario(lab: Lab) -> None:
         leader = await lab.leader()
@@ -61,8 +65,12 @@ def test_nodes_keep_what_they_acknowledged(tmp_path):
     for node in NODES:
         folder = tmp_path / "run" / "nodes" / node
         assert sorted(path.name for path in folder.iterdir()) == [
-            "config.json", "data", "ledger.jsonl", "node.log", "trace.jsonl",
-        ]  # fmt: skip
+            "config.json",
+            "data",
+            "ledger.jsonl",
+            "node.log",
+            "trace.jsonl",
+        ]
         assert (folder / "data" / "LOCK").exists()
 
 
@@ -71,7 +79,9 @@ def test_nodes_keep_what_they_acknowledged(tmp_path):
     [("wal.after_write_before_fsync", False), ("wal.after_fsync", True)],
 )
 def test_power_goes_exactly_at_the_crash_point(tmp_path, point, survives):
-    """The entry in hand is lost one step before its fsync and kept one step behind it; nothing follows in the ledger."""
+    """The entry in hand is lost one step before its fsync and kept one step behind it; nothing
+    follows in the ledger.
+    """
     found = {}
 
     async def scenario(lab: Lab) -> None:
@@ -116,7 +126,9 @@ def test_a_claim_over_unsynced_bytes_is_seen_through_the_mount(tmp_path):
 
 
 def test_a_failed_fsync_ends_the_node(tmp_path):
-    """EIO on command: the node stops serving; after heal and power loss it comes back with what was acknowledged."""
+    """EIO on command: the node stops serving; after heal and power loss it comes back with what was
+    acknowledged.
+    """
 
     async def scenario(lab: Lab) -> None:
         assert (await lab.put(await lab.leader(), "a", 1)).status == "ok"

@@ -45,7 +45,9 @@ while True:
 
 
 def run_and_kill(root, lines):
-    """Let the child run until it has acknowledged `lines` steps; return the last one it reported."""
+    """Let the child run until it has acknowledged `lines` steps; return the last one
+    it reported.
+    """
     child = subprocess.Popen([sys.executable, "-c", CHILD, str(root)], stdout=subprocess.PIPE)
     assert child.stdout is not None
     reported = [int(child.stdout.readline()) for _ in range(lines)]
@@ -79,7 +81,9 @@ def test_acknowledged_steps_survive_sigkill_and_power_loss(tmp_path):
 
 @pytest.mark.real
 def test_a_process_may_lose_its_own_power(tmp_path):
-    """At a crash point the node rolls its own disk back: what was not fsynced is gone for its successor."""
+    """At a crash point the node rolls its own disk back: what was not fsynced is gone for its
+    successor.
+    """
     disk = RealDisk(tmp_path / "disk", undo_log=True)
     make_directories(disk, "raft")
     log, _ = WriteAheadLog.open(disk, "raft", SilentProbe(), 1 << 20)

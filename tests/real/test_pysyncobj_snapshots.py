@@ -17,7 +17,8 @@ def test_elements_in_a_snapshot_survive_a_kill_of_all_nodes(
 ) -> None:
     """The log before a snapshot is deleted.
 
-    Clients are cut off first, because the library loses what it acknowledges during a snapshot that a kill follows.
+    Clients are cut off first, because the library loses what it acknowledges during a snapshot that
+    a kill follows.
     """
     require("namespaces", "makes the network of the nodes")
     require("fuse", "mounts their disks")

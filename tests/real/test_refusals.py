@@ -27,7 +27,9 @@ NO_FUSE = (
 
 
 def refusal(tmp_path: Path, *words: str, front: tuple[str, ...] = (), **changes: str) -> str:
-    """The one line with which a run of `words` is refused; `front` stands before the command, `changes` in its environment."""
+    """The one line with which a run of `words` is refused; `front` stands before the command,
+    `changes` in its environment.
+    """
     store = tmp_path / "store"
     command = [sys.executable, "-m", "commands.cli", "run", "register", "--store", str(store)]
     done = subprocess.run(
@@ -59,7 +61,9 @@ def needs_root(require: Callable[[str, str], str]) -> None:
 def test_a_daemon_that_cannot_be_used_is_refused(
     tmp_path: Path, closed_port: str, require: Callable[[str, str], str]
 ) -> None:
-    """It does not run, it is reached over TCP, or the user may not connect: each has its own message."""
+    """It does not run, it is reached over TCP, or the user may not connect: each has its own
+    message.
+    """
     needs_root(require)
     nowhere = f"unix://{tmp_path}/none.sock"
     closed = tmp_path / "closed.sock"
@@ -98,7 +102,9 @@ def test_faults_in_containers_need_root(tmp_path: Path, require: Callable[[str, 
 def test_a_program_that_is_missing_is_named(
     tmp_path: Path, require: Callable[[str, str], str]
 ) -> None:
-    """Without nft no link can be cut, without fusermount3 no disk be mounted: the package is named."""
+    """Without nft no link can be cut, without fusermount3 no disk be mounted: the package
+    is named.
+    """
     needs_root(require)
 
     hidden = 'mount --bind /dev/null "$(command -v nft)"; exec "$@"'

@@ -1,4 +1,6 @@
-"""Repairs of real nodes by the command: each halts or refuses first, and serves again afterwards."""
+"""Repairs of real nodes by the command: each halts or refuses first, and serves
+again afterwards.
+"""
 
 import asyncio
 import socket
@@ -30,7 +32,9 @@ def run(group, *arguments):
 
 
 def test_a_cluster_serves_again_after_an_entry_that_halted_all_of_it(tmp_path, capsys):
-    """Every replica halts at the rollback, at each start; when all of them skip it, the values are there."""
+    """Every replica halts at the rollback, at each start; when all of them skip it, the values are
+    there.
+    """
 
     async def scenario(lab):
         leader = await lab.leader()
@@ -110,7 +114,9 @@ class Cluster:
 
 
 def test_a_damaged_and_an_old_sidecar_are_replaced(tmp_path):
-    """The node refuses to start with either; one comes back from the cluster, the other from its own store."""
+    """The node refuses to start with either; one comes back from the cluster, the other from its
+    own store.
+    """
     cluster = Cluster(tmp_path)
     data = tmp_path / "n3" / "data"
     try:

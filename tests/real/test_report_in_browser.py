@@ -1,4 +1,6 @@
-"""The page in a real browser: it draws, asks for nothing, reports no error, and follows gestures."""
+"""The page in a real browser: it draws, asks for nothing, reports no error, and
+follows gestures.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +53,8 @@ def middle(page: Page, title: str) -> tuple[float, float]:
     x, y = page.evaluate(
         f"(() => {{ const chart = document.querySelector('canvas[aria-label=\"{title}\"]');"
         " chart.scrollIntoView({block: 'center', behavior: 'instant'});"
-        " const box = chart.getBoundingClientRect(); return [box.x + box.width / 2, box.y + box.height / 2]; })()"
+        " const box = chart.getBoundingClientRect(); return [box.x + box.width / 2, "
+        "box.y + box.height / 2]; })()"
     )
     page.settle()
     return x, y
@@ -72,7 +75,9 @@ def test_page_draws_without_a_problem(opened: Callable[..., Page], valid: Any, d
 
 
 def test_commands_work_in_every_folder(browser: Browser, tmp_path: Path) -> None:
-    """A page in a store that was moved names the run where it is now, in quotes if that is needed."""
+    """A page in a store that was moved names the run where it is now, in quotes if that
+    is needed.
+    """
     data = synthetic_run(False)
     command = "./reprise replay /old/store/registry/20261224T111651.239Z"
     data = msgspec.structs.replace(data, results={**data.results, "command": command})
@@ -99,7 +104,9 @@ def test_nothing_of_a_failure_is_cut_off(opened: Callable[..., Page], width: int
 
 
 def test_clocks_are_drawn(opened: Callable[..., Page]) -> None:
-    """A run whose nemesis set clocks wrong has a chart of their offsets, and a run without has none."""
+    """A run whose nemesis set clocks wrong has a chart of their offsets, and a run without has
+    none.
+    """
     readings = [
         {"node": node, "at_ns": second * 10**9, "wall_ns": (second + offset) * 10**9}
         for node in ("n1", "n2")
@@ -146,8 +153,10 @@ def test_rates_are_coloured_by_operation_or_by_outcome(opened: Callable[..., Pag
     """The button changes lines and legend of both charts."""
     page = opened(render(synthetic_run(True)))
     legend = (
-        "[...document.querySelectorAll('.panel')].filter((panel) => /^(Rate|Latency:)/.test(panel.innerText))"
-        ".map((panel) => [...panel.querySelectorAll('.legend span')].map((item) => item.innerText).sort().join())"
+        "[...document.querySelectorAll('.panel')].filter((panel) => "
+        "/^(Rate|Latency:)/.test(panel.innerText))"
+        ".map((panel) => [...panel.querySelectorAll('.legend span')].map((item) => "
+        "item.innerText).sort().join())"
     )
 
     assert page.evaluate(legend) == ["cas,read,register,write"] * 2
@@ -175,7 +184,9 @@ def test_wheel_zooms_around_the_pointer(opened: Callable[..., Page]) -> None:
 
 
 def test_drag_zooms_and_double_click_resets(opened: Callable[..., Page]) -> None:
-    """The stretch that was dragged over fills the charts; a double click shows the whole run again."""
+    """The stretch that was dragged over fills the charts; a double click shows the whole
+    run again.
+    """
     page = opened(render(synthetic_run(True)))
     x, y = middle(page, "Latency of operations")
     page.mouse("mousePressed", x, y, button="left", clickCount=1)
@@ -253,12 +264,21 @@ def test_keys_move_and_zoom(opened: Callable[..., Page]) -> None:
 
 
 def test_large_history_draws(opened: Callable[..., Page]) -> None:
-    """A hundred thousand operations of two thousand processes arrive packed, and share the rows of fifty threads."""
+    """A hundred thousand operations of two thousand processes arrive packed, and share the rows of
+    fifty threads.
+    """
     history = [
-        Operation(index=2 * number + end, time_ns=number * 100_000 + end * (50_000 + 997 * (number % 4_001)),
-                  process=number % 50 + 50 * (number // 2_500), type=("invoke", "ok")[end], f="write", value=number)
-        for number in range(100_000) for end in (0, 1)
-    ]  # fmt: skip
+        Operation(
+            index=2 * number + end,
+            time_ns=number * 100_000 + end * (50_000 + 997 * (number % 4_001)),
+            process=number % 50 + 50 * (number // 2_500),
+            type=("invoke", "ok")[end],
+            f="write",
+            value=number,
+        )
+        for number in range(100_000)
+        for end in (0, 1)
+    ]
     page = opened(render(ReportData(results={"valid": True}, history=history)))
     counts = page.evaluate("REPRISE")
 
@@ -280,9 +300,16 @@ def test_large_history_draws(opened: Callable[..., Page]) -> None:
 def test_index_opens(opened: Callable[..., Page]) -> None:
     """The index of a store is a page without problems, too."""
     row = IndexRow(
-        verdict="invalid", workload="registry", world="sim", seed="7", duration="15.000 s", name="registry",
-        started="20261124T031001.000Z", remark="n3 halted", link="registry/20261124T031001.000Z/report.html",
-    )  # fmt: skip
+        verdict="invalid",
+        workload="registry",
+        world="sim",
+        seed="7",
+        duration="15.000 s",
+        name="registry",
+        started="20261124T031001.000Z",
+        remark="n3 halted",
+        link="registry/20261124T031001.000Z/report.html",
+    )
     page = opened(
         render_index(
             [row, msgspec.structs.replace(row, verdict="valid", remark="", link="")], "store"

@@ -1,4 +1,6 @@
-"""The search of a user's database, with nothing but its file: side by side, and with crash points that it learns."""
+"""The search of a user's database, with nothing but its file: side by side, and with crash points
+that it learns.
+"""
 
 from __future__ import annotations
 
@@ -135,7 +137,9 @@ def eventually(holds: Callable[[], object]) -> bool:
 
 
 def test_a_crash_point_is_learned_from_a_maintenance_operation(tmp_path: Path) -> None:
-    """The episode is written down with the step that it chose, so that a replay crashes there too."""
+    """The episode is written down with the step that it chose, so that a replay crashes
+    there too.
+    """
     steps = ["maintain all compact", "await-maintenance", "await-calm"]
     steps += ["arm all kill compact 1", "maintain all compact", "await-crash", "await-calm"]
 

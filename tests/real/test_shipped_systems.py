@@ -1,4 +1,6 @@
-"""The systems that ship, for real: a setting that loses data makes a run invalid, and the safe one passes."""
+"""The systems that ship, for real: a setting that loses data makes a run invalid, and the safe one
+passes.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +47,9 @@ def run(
 def test_a_failure_is_reproduced_from_its_folder(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """The random faults of the run become exact ones; the repeat that is kept is a run of its own."""
+    """The random faults of the run become exact ones; the repeat that is kept is a run of
+    its own.
+    """
     settings = {"nemesis": ["power"], "time_limit_s": 3.0, "options": {"appendfsync": "no"}}
     found = reprise.run("set", system="redis", store=tmp_path, **settings)
     assert found.valid is False
@@ -59,7 +63,9 @@ def test_a_failure_is_reproduced_from_its_folder(
 
 
 def test_a_run_keeps_what_explains_it(tmp_path: Path) -> None:
-    """The folder of each node has its log, command and version; its disk is gone, because the run passed."""
+    """The folder of each node has its log, command and version; its disk is gone, because the run
+    passed.
+    """
     result = run(tmp_path, "register", "redis", at(1.0, "kill", duration_ns=50_000_000))
     assert_operations(result.folder)
     node = result.folder / "nodes" / "n1"
@@ -103,7 +109,8 @@ class Connection(socketserver.StreamRequestHandler):
     def handle(self):
         global served
         while header := self.rfile.readline():
-            words = [self.rfile.readline() and self.rfile.readline() for _ in range(int(header[1:]))]
+            count = int(header[1:])
+            words = [self.rfile.readline() and self.rfile.readline() for _ in range(count)]
             served += words[0] == b"SET\\r\\n"
             if served == 20:
                 print("panic: enough", flush=True)
@@ -136,7 +143,8 @@ import socketserver, sys, time
 class Connection(socketserver.StreamRequestHandler):
     def handle(self):
         while header := self.rfile.readline():
-            words = [self.rfile.readline() and self.rfile.readline() for _ in range(int(header[1:]))]
+            count = int(header[1:])
+            words = [self.rfile.readline() and self.rfile.readline() for _ in range(count)]
             if words[0] != b"PING\\r\\n":
                 time.sleep(max(0, began + 1 - time.monotonic()))
             self.wfile.write(b"$-1\\r\\n" if words[0] == b"GET\\r\\n" else b"+OK\\r\\n")
@@ -150,7 +158,9 @@ Server((sys.argv[1], 6379), Connection).serve_forever()
 def test_a_node_that_was_killed_while_it_started_serves_before_the_next_fault(
     tmp_path: Path,
 ) -> None:
-    """Also one that is ready at once and answers a second later; else only its first start would be tested."""
+    """Also one that is ready at once and answers a second later; else only its first start would be
+    tested.
+    """
     (tmp_path / "slow.py").write_text(SLOW)
     command = '["python3", "{here}/slow.py", "{address}"]'
     file = tmp_path / "slow.toml"

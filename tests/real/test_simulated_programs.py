@@ -1,4 +1,6 @@
-"""Small programs in the simulator: time, threads, signals, network, and what ends a run as unknown."""
+"""Small programs in the simulator: time, threads, signals, network, and what ends a run
+as unknown.
+"""
 
 from __future__ import annotations
 
@@ -37,14 +39,19 @@ def work(name):
 threads = [threading.Thread(target=work, args=(name,)) for name in "abc"]
 [one.start() for one in threads], [one.join() for one in threads]
 open("file", "w").close()
-print("".join(order), os.urandom(8), open("/dev/urandom", "rb").read(8), time.time_ns(), id(order), os.getpid())
-print(hash("a"), os.stat("file"), os.stat("/tmp").st_mtime, os.listdir("/var/tmp"), os.times(), os.cpu_count())
-print(*(open(f"/proc/{name}").read() for name in ("self/stat", "loadavg", "uptime", "sys/kernel/random/uuid")))
+print("".join(order), os.urandom(8), open("/dev/urandom", "rb").read(8),
+      time.time_ns(), id(order), os.getpid())
+print(hash("a"), os.stat("file"), os.stat("/tmp").st_mtime, os.listdir("/var/tmp"),
+      os.times(), os.cpu_count())
+print(*(open(f"/proc/{name}").read()
+        for name in ("self/stat", "loadavg", "uptime", "sys/kernel/random/uuid")))
 """
 
 
 def test_a_seed_decides_everything_that_a_program_can_see() -> None:
-    """Threads, randomness, addresses, times of files and /proc repeat, and another seed changes them."""
+    """Threads, randomness, addresses, times of files and /proc repeat, and another seed changes
+    them.
+    """
     first, again, other = (simulated(printed, python(RACE), seed=seed) for seed in (1, 1, 2))
 
     assert first == again
@@ -97,7 +104,9 @@ async def long_run(hosts, command):
 
 
 def test_every_kind_of_wait_takes_simulated_time() -> None:
-    """Sleeps, locks, polls, full pipes, children, signals and timers last as long as they should."""
+    """Sleeps, locks, polls, full pipes, children, signals and timers last as long as
+    they should.
+    """
     assert simulated(long_run, python(WAITS)) == [*map(str, range(1, 11)), "1"]
 
 
@@ -139,7 +148,9 @@ async def asked_under_faults(hosts):
 
 
 def test_connections_are_refused_cut_and_slowed_as_on_a_network() -> None:
-    """A port is closed until a program listens, belongs to one node, and a cut lets a connect time out."""
+    """A port is closed until a program listens, belongs to one node, and a cut lets a connect time
+    out.
+    """
     refused = "ConnectionRefusedError"
     assert simulated(asked_under_faults) == [
         refused,
@@ -152,7 +163,10 @@ def test_connections_are_refused_cut_and_slowed_as_on_a_network() -> None:
 
 async def datagrams(hosts):
     n1, n2 = hosts.hosts.values()
-    listen = "import socket; s = socket.socket(type=2); s.bind(('', 7000))\nwhile 1: print(*s.recvfrom(9))"
+    listen = (
+        "import socket; s = socket.socket(type=2); s.bind(('', 7000))\nwhile 1: "
+        "print(*s.recvfrom(9))"
+    )
     send = "import socket; s = socket.socket(type=2); s.connect(('n2', 7000)); s.send(b'%s')"
     await start(n2, python(listen))
     await asyncio.sleep(1)
@@ -172,7 +186,10 @@ async def with_wrong_clocks(hosts):
     began, host = time.time(), hosts.hosts["n1"]
     await host.set_realtime(3600 * 10**9, 0)
     SUPERVISOR.set_clock("n1", "set_rate", 1_000_000)
-    code = "import time; a = time.monotonic(); time.sleep(10); print(time.monotonic() - a, time.time())"
+    code = (
+        "import time; a = time.monotonic(); time.sleep(10); print(time.monotonic() - a, "
+        "time.time())"
+    )
     slept, wall = map(float, (await output(host, python(code))).split())
     return round(slept), round(time.time() - began), round(wall - time.time())
 
@@ -195,12 +212,16 @@ print(waiting([second]))
 
 
 def test_sockets_that_ask_for_it_share_a_port_and_its_connections() -> None:
-    """A server with a listener in each thread uses SO_REUSEPORT; the port is served while one is left."""
+    """A server with a listener in each thread uses SO_REUSEPORT; the port is served while one is
+    left.
+    """
     assert simulated(printed, python(SHARED_PORT)) == "EADDRINUSE 7000 2\n1"
 
 
 def test_each_node_has_clocks_of_its_own() -> None:
-    """A monotonic clock at twice the rate ends a sleep in half the time; the wall clock is set apart."""
+    """A monotonic clock at twice the rate ends a sleep in half the time; the wall clock is set
+    apart.
+    """
     assert simulated(with_wrong_clocks) == (10, 5, 3600)
 
 
@@ -287,7 +308,10 @@ def test_nothing_of_a_simulation_outlives_a_killed_harness(
 ) -> None:
     """Server, supervisor, runner and guest end after ``kill -9``; they need no root."""
     mark, tests = f"/mark/{tmp_path.name}/{os.getpid()}", Path(__file__).parents[1]
-    code = "import runpy, sys, lockstep_lab as lab; lab.ending_of(runpy.run_path(sys.argv[1])['endless'], 'guest' + sys.argv[2])"
+    code = (
+        "import runpy, sys, lockstep_lab as lab; "
+        "lab.ending_of(runpy.run_path(sys.argv[1])['endless'], 'guest' + sys.argv[2])"
+    )
     environment = {
         **os.environ,
         "PYTHONPATH": f"{tests.parent}:{tests}/support",

@@ -1,4 +1,6 @@
-"""A system in simulation through the commands: run, replay from elsewhere, look into, shrink, search."""
+"""A system in simulation through the commands: run, replay from elsewhere, look into, shrink,
+search.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +48,9 @@ def copied(failed: Path, tmp_path: Path) -> Path:
 def test_a_copied_run_replays_byte_for_byte_in_other_surroundings(
     copied, reprise, monkeypatch
 ) -> None:
-    """Folder, variables and the length of PATH are others; then the whole run also leaves the same log."""
+    """Folder, variables and the length of PATH are others; then the whole run also leaves the same
+    log.
+    """
     monkeypatch.chdir(copied)
     monkeypatch.setenv("PATH", "/no/such/folder:" + os.environ["PATH"])
     monkeypatch.setenv("LANG", "de_DE")

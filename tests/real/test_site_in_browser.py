@@ -1,4 +1,6 @@
-"""`reprise serve` in a real browser: every view, on a desktop and on a phone, with hostile names in the store."""
+"""`reprise serve` in a real browser: every view, on a desktop and on a phone, with hostile names in
+the store.
+"""
 
 from __future__ import annotations
 
@@ -39,10 +41,21 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         folder.write_scenario(data.scenario)
         folder.write_results({**data.results, "facts": {**data.results["facts"], HOSTILE: 1}})
         folder.write_trace(data.trace)
-        folder.history.write_text("".join(
-            json.dumps({"time_ns": one.time_ns, "process": one.process, "type": one.type, "f": one.f, "value": HOSTILE}) + "\n"
-            for one in data.history[: 100 if valid else 90]
-        ))  # fmt: skip
+        folder.history.write_text(
+            "".join(
+                json.dumps(
+                    {
+                        "time_ns": one.time_ns,
+                        "process": one.process,
+                        "type": one.type,
+                        "f": one.f,
+                        "value": HOSTILE,
+                    }
+                )
+                + "\n"
+                for one in data.history[: 100 if valid else 90]
+            )
+        )
     for path, content in (
         ("check-register/20260103T000000Z", {"valid": False, "model": "register", "file": HOSTILE}),
         ("nights/nightly/20260104T000000Z", {"ended": True, "counts": {"failed": 1}}),
@@ -73,13 +86,19 @@ def browser(require: Callable[[str, str], str]) -> Iterator[Browser]:
         ("search", "/?q=failed&kind=night", "1 of 4 in store"),
         ("folder", "/folder/crash-replay/20260102T000000.000Z", "history.jsonl"),
         ("check", "/folder/check-register/20260103T000000Z", "results.json"),
-        ("compare", "/compare?run=crash-replay/20260101T000000.000Z&run=crash-replay/20260102T000000.000Z", "The history has ended"),
+        (
+            "compare",
+            "/compare?run=crash-replay/20260101T000000.000Z&run=crash-replay/20260102T000000.000Z",
+            "The history has ended",
+        ),
     ],
-)  # fmt: skip
+)
 def test_every_view_is_shown_without_a_problem(
     browser: Browser, site: str, view: tuple[str, str, str], width: int
 ) -> None:
-    """No error, no request to anywhere else, nothing to scroll sideways, and hostile names are text."""
+    """No error, no request to anywhere else, nothing to scroll sideways, and hostile names are
+    text.
+    """
     name, path, shown = view
     page = browser.page(site + path, width=width, height=844)
     text = page.evaluate("document.body.innerText")
@@ -97,13 +116,30 @@ def test_every_view_is_shown_without_a_problem(
 def test_the_page_of_a_night_fits_desktop_and_phone(
     browser: Browser, tmp_path: Path, width: int
 ) -> None:
-    """Hostile names are text, the new failure is marked, and its command names the run in the store."""
-    step = Step(name=HOSTILE, kind="run", budget_s=9, expect="valid", keep_going=False, fresh=False, scenarios=())  # fmt: skip
+    """Hostile names are text, the new failure is marked, and its command names the run in the
+    store.
+    """
+    step = Step(
+        name=HOSTILE,
+        kind="run",
+        budget_s=9,
+        expect="valid",
+        keep_going=False,
+        fresh=False,
+        scenarios=(),
+    )
     run = "/gone/store/set/20260101T000000.000Z"
     line = RunLine(
-        world="sim", workload="set", seed=4, seeds=1, valid=False, wall_s=2.0, words=HOSTILE,
-        report=f"{run}/report.html", command=f"./reprise replay {run}",
-    )  # fmt: skip
+        world="sim",
+        workload="set",
+        seed=4,
+        seeds=1,
+        valid=False,
+        wall_s=2.0,
+        words=HOSTILE,
+        report=f"{run}/report.html",
+        command=f"./reprise replay {run}",
+    )
     for day, valid in ((1, True), (2, False)):
         night = open_night(tmp_path, "night", f"plan {day}", 100, f"2026010{day}T000000Z")
         outcome = Outcome(state="done", wall_s=2.0, runs=(structs.replace(line, valid=valid),))

@@ -1,4 +1,6 @@
-"""Correct systems that are slow, or whose nodes need each other to start, pass and are not kept waiting."""
+"""Correct systems that are slow, or whose nodes need each other to start, pass and are not kept
+waiting.
+"""
 
 from __future__ import annotations
 

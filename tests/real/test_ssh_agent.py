@@ -62,9 +62,14 @@ class Agent:
 
     def open(self, **changes: object) -> dict:
         order = {
-            "cluster": "lab", "node": "n1", "address": "127.0.0.1", "port": 0,
-            "power_disk": False, "wall_clocks": False, **changes,
-        }  # fmt: skip
+            "cluster": "lab",
+            "node": "n1",
+            "address": "127.0.0.1",
+            "port": 0,
+            "power_disk": False,
+            "wall_clocks": False,
+            **changes,
+        }
         answer = self.ask("open", **order)
         assert not answer.failed
         assert not self.ask("stop_listening").failed
@@ -73,10 +78,15 @@ class Agent:
     def start(self, opened: dict) -> int:
         listen = tuple(opened["listen"])
         config = ProcessConfig(
-            node=NODE, cluster="lab", listen=listen, peers={"n1": listen}, undo_log=True,
-            data=f"{opened['home']}/data", trace=f"{opened['home']}/trace.jsonl",
+            node=NODE,
+            cluster="lab",
+            listen=listen,
+            peers={"n1": listen},
+            undo_log=True,
+            data=f"{opened['home']}/data",
+            trace=f"{opened['home']}/trace.jsonl",
             parent=opened["pid"],
-        )  # fmt: skip
+        )
         answer = self.ask("start", config=msgspec.to_builtins(config))
         assert not answer.failed
         return answer.value
@@ -154,7 +164,9 @@ def test_what_fails_is_answered_in_one_line(tmp_path):
 
 
 def test_a_mounted_disk_and_a_wrong_clock_work_through_an_agent(tmp_path, require):
-    """A disk that loses power is mounted for the node; it is damaged, packed and unpacked where it lies."""
+    """A disk that loses power is mounted for the node; it is damaged, packed and unpacked where it
+    lies.
+    """
     require("fuse", "mounts disks that lose power")
     agent = Agent(tmp_path)
     opened = agent.open(power_disk=True, wall_clocks=True)

@@ -37,7 +37,8 @@ print(time.monotonic() - began)
 """
 HOLDS = """
 nft list tables | grep reprise; iptables -t mangle -S | grep REPRISE; tc qdisc show | grep 7e57
-find /sys/fs/cgroup -name 'reprise*'; ps ax -o args | grep '[c]luster[.]'; mount | grep reprise-power
+find /sys/fs/cgroup -name 'reprise*'; ps ax -o args | grep '[c]luster[.]'
+mount | grep reprise-power
 """
 
 
@@ -59,13 +60,17 @@ def run(world: Any, statement: Any) -> None:
 
 
 def connects_s(lab: ssh_lab.Lab, world: Any, source: int, target: str) -> float:
-    """How long a connection from host number `source` to a node takes: one round trip, the best of three."""
+    """How long a connection from host number `source` to a node takes: one round trip, the best of
+    three.
+    """
     host, port = world._hosts[target].address
     return min(float(lab.run(source, "python3", "-c", CONNECT, host, str(port))) for _ in range(3))
 
 
 def test_links_are_degraded_and_nodes_limited_through_sudo(tmp_path: Path) -> None:
-    """Delay reaches the packets of the link and no others, bandwidth and limits are set in the kernel, healing removes all."""
+    """Delay reaches the packets of the link and no others, bandwidth and limits are set in the
+    kernel, healing removes all.
+    """
     lab = ssh_lab.lab()
     world = ssh_lab.world(
         tmp_path / "run", CONFIG, reach=lab.reach(ssh_lab.TRUSTED), wall_clocks=True
@@ -109,7 +114,9 @@ def test_links_are_degraded_and_nodes_limited_through_sudo(tmp_path: Path) -> No
 
 
 def test_a_killed_agent_leaves_no_fault(tmp_path: Path) -> None:
-    """With filters, a packet queue, a shaped device, a group and a mount in force, its guard removes them all, and the next run its folder."""
+    """With filters, a packet queue, a shaped device, a group and a mount in force, its guard
+    removes them all, and the next run its folder.
+    """
     lab = ssh_lab.lab()
     world = ssh_lab.world(tmp_path / "run", CONFIG, power_disk=True)
 
@@ -169,7 +176,9 @@ world.run(main())
 def test_a_harness_that_ends_in_the_middle_leaves_no_fault(
     tmp_path: Path, number: signal.Signals
 ) -> None:
-    """Ctrl-C or ``kill -9`` while every fault holds: soon the hosts hold nothing of the run, and no process is stopped for ever."""
+    """Ctrl-C or ``kill -9`` while every fault holds: soon the hosts hold nothing of the run, and no
+    process is stopped for ever.
+    """
     lab = ssh_lab.lab()
     reach = msgspec.json.encode(lab.reach()).decode()
     harness = subprocess.Popen(
@@ -190,7 +199,9 @@ def test_a_harness_that_ends_in_the_middle_leaves_no_fault(
 
 
 def test_mounted_disks_lose_power_on_hosts(tmp_path: Path) -> None:
-    """The disk is mounted on the host, takes faults and a power loss, and is copied here at the end."""
+    """The disk is mounted on the host, takes faults and a power loss, and is copied here at the
+    end.
+    """
     lab = ssh_lab.lab()
     world = ssh_lab.world(tmp_path / "run", replace(CONFIG, peers=("n1",)), power_disk=True)
 

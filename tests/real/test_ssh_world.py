@@ -71,7 +71,9 @@ def test_clients_are_cut_off_and_ssh_and_peers_are_not(tmp_path, lab):
 
 
 def test_without_root_the_nodes_cut_their_own_links(tmp_path, lab):
-    """Without the right to drop packets partitions still happen, power is still lost, and capabilities say what is missing."""
+    """Without the right to drop packets partitions still happen, power is still lost, and
+    capabilities say what is missing.
+    """
     world = ssh_lab.world(tmp_path / "run", CONFIG, reach=lab.reach(ssh_lab.PLAIN))
 
     async def statement():
@@ -92,7 +94,9 @@ def test_without_root_the_nodes_cut_their_own_links(tmp_path, lab):
 
 
 def test_events_of_hosts_with_other_clocks_are_put_in_order(tmp_path, monkeypatch):
-    """The offset of each clock is measured: times of nodes fit the run, and the uncertainty is a fact."""
+    """The offset of each clock is measured: times of nodes fit the run, and the uncertainty is a
+    fact.
+    """
     monkeypatch.setattr(site, "boot", lambda: "another machine")
     world = ssh_lab.world(tmp_path / "run", CONFIG)
 
@@ -129,7 +133,9 @@ def refused(capsys, lab, *changes, hosts=None):
 
 
 def test_what_cannot_work_is_refused_before_anything_starts(tmp_path, lab, capsys, monkeypatch):
-    """A wrong key, an unknown or changed host key, a host that is not there, one too few: a line each, and what to do."""
+    """A wrong key, an unknown or changed host key, a host that is not there, one too few: a line
+    each, and what to do.
+    """
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(connection, "_GIVE_UP_S", 0.1)
     stranger = tmp_path / "stranger"
@@ -165,7 +171,9 @@ def test_what_cannot_work_is_refused_before_anything_starts(tmp_path, lab, capsy
 
 
 def test_a_run_on_hosts_is_valid_and_leaves_no_secret(tmp_path, lab, capsys):
-    """The life cycle of data keys keeps its disks, without a key or a late value, and says how to repeat it."""
+    """The life cycle of data keys keeps its disks, without a key or a late value, and says how to
+    repeat it.
+    """
     reach = lab.reach()
     store = tmp_path / "store"
 
@@ -182,8 +190,11 @@ def test_a_run_on_hosts_is_valid_and_leaves_no_secret(tmp_path, lab, capsys):
     assert Path(results["report"]).exists()
     assert_operations(store / "latest")
     assert sorted(path.name for path in (store / "latest/nodes/n1").iterdir()) == [
-        "config.json", "data", "node.log", "trace.jsonl"
-    ]  # fmt: skip
+        "config.json",
+        "data",
+        "node.log",
+        "trace.jsonl",
+    ]
     late = late_values(RunFolder(store / "latest").read_history().operations)
     assert late
     assert readable(files_of((store / "latest").resolve()), [*late, *KEYS]) == []
@@ -191,7 +202,9 @@ def test_a_run_on_hosts_is_valid_and_leaves_no_secret(tmp_path, lab, capsys):
 
 
 def test_a_host_is_known_by_its_certificate(tmp_path, lab):
-    """A line `@cert-authority` is enough, in a file that also has `@revoked`; a revoked authority is not."""
+    """A line `@cert-authority` is enough, in a file that also has `@revoked`; a revoked authority
+    is not.
+    """
     authority = tmp_path / "authority"
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", authority], check=True)
     key = tmp_path / "host.pub"

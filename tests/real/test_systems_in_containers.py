@@ -1,4 +1,6 @@
-"""A system runs in containers as it does in namespaces, and a killed harness leaves none of them."""
+"""A system runs in containers as it does in namespaces, and a killed harness leaves none
+of them.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +34,9 @@ def containers_of(client: Any, harness: int) -> list[str]:
 
 
 def test_a_system_loses_its_power_in_a_container(tmp_path: Path, require: Any) -> None:
-    """Redis comes from Debian's packages; unsynced elements are lost; a run that was killed before leaves nothing."""
+    """Redis comes from Debian's packages; unsynced elements are lost; a run that was killed before
+    leaves nothing.
+    """
     require("fuse", "mounts disks that lose power")
     docker_lab.image()
     client = connect()

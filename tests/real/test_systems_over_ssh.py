@@ -37,7 +37,9 @@ Server((sys.argv[1], 6379), Connection).serve_forever()
 
 
 def test_a_system_loses_its_power_on_another_host(tmp_path: Path, monkeypatch: Any) -> None:
-    """Its program is copied there, loses what it never fsynced, and leaves nothing but our bundles."""
+    """Its program is copied there, loses what it never fsynced, and leaves nothing but
+    our bundles.
+    """
     lab = ssh_lab.lab()
     reach = lab.reach(ssh_lab.TRUSTED)
     monkeypatch.setenv("REPRISE_HOSTS", reach.hosts[0])

@@ -1,4 +1,6 @@
-"""Transactions on real processes, with a node killed meanwhile: the same workloads and checkers as in simulation."""
+"""Transactions on real processes, with a node killed meanwhile: the same workloads and checkers as
+in simulation.
+"""
 
 import pytest
 

@@ -14,7 +14,9 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 
 def test_nodes_serve_a_group_beside_one_that_halted(tmp_path: Path) -> None:
-    """Each process ends at the poison entry in group 0, starts again without it, and takes a write."""
+    """Each process ends at the poison entry in group 0, starts again without it, and takes
+    a write.
+    """
     folder = Store(tmp_path).create("registry", "20260101T000000.000Z")
     scenario = Scenario(
         workload="registry",

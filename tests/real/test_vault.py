@@ -1,4 +1,6 @@
-"""The key-encryption key in a real Vault: the whole life cycle of a node, and what Vault refuses."""
+"""The key-encryption key in a real Vault: the whole life cycle of a node, and what
+Vault refuses.
+"""
 
 import json
 import os
@@ -60,7 +62,9 @@ def free_port():
 
 @pytest.fixture
 def vault(tmp_path, require, monkeypatch):
-    """A server whose transit engine has the key `reprise`; the environment of this process names it."""
+    """A server whose transit engine has the key `reprise`; the environment of this process names
+    it.
+    """
     program = require("vault", "holds the key")
     folder = tmp_path / "vault"
     folder.mkdir()
@@ -144,7 +148,9 @@ def test_a_node_whose_key_is_in_vault_completes_the_life_cycle(
 
 
 def test_what_vault_refuses_is_named_in_one_line(vault, tmp_path):
-    """Wrong, expired and restricted tokens, keys that are missing or others, an unknown certificate."""
+    """Wrong, expired and restricted tokens, keys that are missing or others, an unknown
+    certificate.
+    """
     file = tmp_path / "node.key"
     keys("protect", file, "--with", "transit/reprise")
     text = file.read_text()
@@ -170,7 +176,9 @@ def test_what_vault_refuses_is_named_in_one_line(vault, tmp_path):
 
 
 def test_a_key_file_follows_a_rotation_in_vault(vault, tmp_path, monkeypatch):
-    """The old file still opens; `protect` encrypts it with the new version, after which the old one may go."""
+    """The old file still opens; `protect` encrypts it with the new version, after which the old one
+    may go.
+    """
     file = tmp_path / "node.key"
     keys("protect", file, "--with", "transit/reprise")
     source = key_source(str(file), vault.environment)

@@ -1,4 +1,6 @@
-"""The scenario A1' in all its variants, built from the example file, and what must hold besides the verdict; for any world."""
+"""The scenario A1' in all its variants, built from the example file, and what must hold besides the
+verdict; for any world.
+"""
 
 from __future__ import annotations
 
@@ -100,7 +102,9 @@ def check_disks(finished, index):
 
 
 def check_replays(finished, index, mode):
-    """Whatever a later incarnation applied again up to `index` changed no row, unless its store was rebuilt from nothing."""
+    """Whatever a later incarnation applied again up to `index` changed no row, unless its store was
+    rebuilt from nothing.
+    """
     again = [
         event
         for event in events(finished, Applied)
@@ -153,7 +157,9 @@ def check_equal_epoch_replay(finished, variant) -> None:
 
 
 def check_recoveries(finished) -> None:
-    """A4: a node that lost power is as a replica that nothing happened to meanwhile, at one applied index. Raises AssertionError."""
+    """A4: a node that lost power is as a replica that nothing happened to meanwhile, at one applied
+    index. Raises AssertionError.
+    """
     reported = {}
     """(group, index) -> what was told there: (node, incarnation, time, hash)."""
     for event in finished.trace:

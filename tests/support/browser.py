@@ -1,7 +1,9 @@
-"""A headless Chromium, driven over a pair of pipes by its own protocol: no driver, no socket, no package.
+"""A headless Chromium, driven over a pair of pipes by its own protocol: no driver, no socket, no
+package.
 
-`Browser` starts one; `Page` is one tab, which keeps everything that went wrong in it (`problems`) and every
-address it asked for (`requests`). Commands wait for their answers; every wait has the same deadline.
+`Browser` starts one; `Page` is one tab, which keeps everything that went wrong in it (`problems`)
+and every address it asked for (`requests`). Commands wait for their answers; every wait has the
+same deadline.
 """
 
 from __future__ import annotations
@@ -23,7 +25,8 @@ ANSWER_S = 120.0
 
 CUT_OFF = (
     "[...document.querySelectorAll('body, main *')]"
-    ".filter((one) => one.clientWidth && one.scrollWidth > one.clientWidth + 1).map((one) => one.outerHTML)"
+    ".filter((one) => one.clientWidth && one.scrollWidth > one.clientWidth + 1).map((one) => "
+    "one.outerHTML)"
 )
 """An expression for the elements of a page whose content is wider than they are."""
 
@@ -75,7 +78,9 @@ class Browser:
     def page(
         self, file: Path | str, *, width: int = 1280, height: int = 1000, dark: bool = False
     ) -> Page:
-        """Open a file, or an address on this machine, in place of the last one; return when the page is done."""
+        """Open a file, or an address on this machine, in place of the last one; return when the
+        page is done.
+        """
         page = self._tab()
         page.navigate("about:blank", "location.href === 'about:blank'")
         page.problems, page.requests = [], []
@@ -148,7 +153,9 @@ class Page:
         return self._browser.command(method, parameters, self._session)
 
     def navigate(self, address: str, done: str) -> None:
-        """Open `address`, and wait until the expression `done` is true; the old page may answer first."""
+        """Open `address`, and wait until the expression `done` is true; the old page may answer
+        first.
+        """
         self.command("Page.navigate", {"url": address})
         deadline = time.monotonic() + ANSWER_S
         while True:
@@ -183,18 +190,22 @@ class Page:
     def settle(self) -> None:
         """Return when what gestures asked for has been drawn."""
         self.evaluate(
-            "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => done(1))))"
+            "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => "
+            "done(1))))"
         )
 
     def mouse(self, kind: str, x: float, y: float, **more: Any) -> None:
-        """One mouse event (``mouseMoved``, ``mousePressed``, ``mouseReleased``, ``mouseWheel``) in the viewport."""
+        """One mouse event (``mouseMoved``, ``mousePressed``, ``mouseReleased``, ``mouseWheel``) in
+        the viewport.
+        """
         self.command("Input.dispatchMouseEvent", {"type": kind, "x": x, "y": y, **more})
         self.settle()
 
     def screenshot(self, file: Path, selector: str = "") -> None:
         """Save a picture of the whole page, or of one element."""
         box = self.evaluate(
-            f"(({{left, top, width, height}}) => ({{x: left + scrollX, y: top + scrollY, width, height, scale: 1}}))"
+            "(({left, top, width, height}) => ({x: left + scrollX, y: top + scrollY, width, "
+            "height, scale: 1}))"
             f"(document.querySelector({json.dumps(selector or 'html')}).getBoundingClientRect())"
         )
         answer = self.command(

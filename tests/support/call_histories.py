@@ -1,8 +1,10 @@
-"""Random histories as columns, and their verdict by trying every order: what monitors and searches are compared with.
+"""Random histories as columns, and their verdict by trying every order: what monitors and searches
+are compared with.
 
-A history is a list of rows (called, returned, kind, value, value_to, items). It is made by doing operations one after another
-at points inside their intervals, so that it is linearizable; some operations crash, and `spoiled` changes a result
-or two, after which it may be linearizable or not. `joined` makes each history a key of one set of columns.
+A history is a list of rows (called, returned, kind, value, value_to, items). It is made by doing
+operations one after another at points inside their intervals, so that it is linearizable; some
+operations crash, and `spoiled` changes a result or two, after which it may be linearizable or not.
+`joined` makes each history a key of one set of columns.
 """
 
 import itertools
@@ -197,7 +199,9 @@ def brute_force(rows, model) -> bool:
 
 
 def window_from_any_state(calls: Calls, window: Sequence[int], model: str) -> list[Calls]:
-    """The rows of a window, each time behind an operation that makes a state the object could have been in before them."""
+    """The rows of a window, each time behind an operation that makes a state the object could have
+    been in before them.
+    """
     kept = calls.select(np.array(window, dtype=np.int64))
     if model != "multi-register":
         return from_every_state(kept, model)

@@ -1,7 +1,8 @@
-"""For every model of ``reprise check`` one long honest history as a file: what measures the command writes its input here.
+"""For every model of ``reprise check`` one long honest history as a file: what measures the command
+writes its input here.
 
-Registers, stores and causal accesses are on a hundred keys; sets, queues, stacks, counters and locks are one object, which ten clients use
-at once. Their operations take effect when they end.
+Registers, stores and causal accesses are on a hundred keys; sets, queues, stacks, counters and
+locks are one object, which ten clients use at once. Their operations take effect when they end.
 """
 
 from __future__ import annotations
@@ -176,7 +177,9 @@ class _Mutex(Object):
 
 
 class _Transactions(Object):
-    """Transactions of one to four micro-operations on keys that are given up after thirty writes."""
+    """Transactions of one to four micro-operations on keys that are given up after
+    thirty writes.
+    """
 
     writing = "append"
 
@@ -238,7 +241,9 @@ KEYED = {
 
 
 def write_file(path, model, count):
-    """Write a valid history of `count` operations; returns the arguments of ``reprise check`` that fit it."""
+    """Write a valid history of `count` operations; returns the arguments of ``reprise check`` that
+    fit it.
+    """
     rng = random.Random(model)
     shown = LIKE.get(model, model)
     if shown in OBJECTS:
@@ -257,7 +262,9 @@ def write_file(path, model, count):
 
 
 def _honest(thing, count):
-    """`count` operations of ten clients; what an object answers with False, or a compare-and-set with None, has failed."""
+    """`count` operations of ten clients; what an object answers with False, or a compare-and-set
+    with None, has failed.
+    """
     busy, begun = {}, 0
     while begun < count or busy:
         process = thing.rng.randrange(CLIENTS)

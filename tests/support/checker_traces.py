@@ -1,8 +1,9 @@
 """Traces and histories written tersely: a tiny honest cluster whose facts a test then bends.
 
-`TraceBuilder` keeps a log and one row table per node and emits the events that a correct node would: `put`, `register`
-and `raw` replicate an entry everywhere, `crash` and `start` end and begin lives, `start` replays. Keyword arguments of
-`apply` override single fields of the event: that is how a test plants a bug.
+`TraceBuilder` keeps a log and one row table per node and emits the events that a correct node
+would: `put`, `register` and `raw` replicate an entry everywhere, `crash` and `start` end and begin
+lives, `start` replays. Keyword arguments of `apply` override single fields of the event: that is
+how a test plants a bug.
 """
 
 from __future__ import annotations
@@ -283,7 +284,9 @@ class TraceBuilder:
 
 
 def history(*lines: str) -> list[Operation]:
-    """Write a history as lines of ``process type f value``, values as JSON; one microsecond apart."""
+    """Write a history as lines of ``process type f value``, values as JSON; one
+    microsecond apart.
+    """
     operations = []
     for index, line in enumerate(lines):
         process, kind, f, *rest = line.split(" ", 3)

@@ -1,4 +1,6 @@
-"""A simulated disk under which the process dies at any operation, not only where a crash point has a name."""
+"""A simulated disk under which the process dies at any operation, not only where a crash point has
+a name.
+"""
 
 from __future__ import annotations
 
@@ -40,9 +42,11 @@ class CrashingFile:
 
 
 class CrashingDisk(SimDisk):
-    """Before every so many operations, drawn by `below`, the process dies or the machine loses its power.
+    """Before every so many operations, drawn by `below`, the process dies or the machine loses its
+    power.
 
-    `gap_max` bounds how many operations lie between two deaths; `calm` ends it. `deaths` counts by operation.
+    `gap_max` bounds how many operations lie between two deaths; `calm` ends it. `deaths` counts by
+    operation.
     """
 
     def __init__(self, below: Below, gap_max: int, **costs: int) -> None:

@@ -1,4 +1,6 @@
-"""Giving back what a dead process would: file descriptors that a test's "killed" disks left open."""
+"""Giving back what a dead process would: file descriptors that a test's "killed" disks
+left open.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +16,9 @@ __all__ = ["closing_files_below"]
 def closing_files_below(folder: Path) -> Iterator[None]:
     """Close every descriptor of this process that still leads below `folder` when the block ends.
 
-    A test kills a real disk by forgetting it; the kernel of a killed process would close its files. Without this a
-    long test session runs out of small descriptor numbers, and `select` fails far away from the cause.
+    A test kills a real disk by forgetting it; the kernel of a killed process would close its files.
+    Without this a long test session runs out of small descriptor numbers, and `select` fails far
+    away from the cause.
     """
     try:
         yield

@@ -1,4 +1,6 @@
-"""Random work on any `Disk`, the tree that is left, and whether the simulated disk could have left it."""
+"""Random work on any `Disk`, the tree that is left, and whether the simulated disk could have left
+it.
+"""
 
 from __future__ import annotations
 
@@ -65,7 +67,9 @@ def tree(disk, path=""):
 
 
 def could_have_left(disk: SimDisk, image: dict[str, Any]) -> bool:
-    """Whether a power loss of `disk`, as it is now, may leave the tree `image`. Looks at every choice, not at draws."""
+    """Whether a power loss of `disk`, as it is now, may leave the tree `image`. Looks at every
+    choice, not at draws.
+    """
     return _directory_allowed(disk._root, "", image)
 
 
@@ -91,7 +95,9 @@ def _node_allowed(node: Any, path: str, image: dict[str, Any]) -> bool:
 
 
 def _content_allowed(inode: Inode, left: bytes) -> bool:
-    """Each sector is the durable one or the written one, and the length one of those that either had."""
+    """Each sector is the durable one or the written one, and the length one of those that either
+    had.
+    """
     written = bytes(inode.content)
     durable = bytes(surviving_content(inode.content, inode.undo, None))
     lengths = {len(durable), min([len(written), *(length for _, _, length, _ in inode.undo)])}

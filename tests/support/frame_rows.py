@@ -1,4 +1,6 @@
-"""The frame of operations as a plain loop over the history makes it, to compare `reprise.load` with."""
+"""The frame of operations as a plain loop over the history makes it, to compare `reprise.load`
+with.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,9 @@
 """Imaginary systems that run a generator and return exactly what was invoked, and when.
 
-The four of Jepsen's own generator tests: `quick` answers at once, `perfect` after 10 ns, `perfect_info` crashes everything
-after 10 ns, `imperfect` answers fail, info, ok in turn for each thread. No interpreter, no world: the
-generator alone is on trial. Also here: a source of chance that is written down, and one that is merely even.
+The four of Jepsen's own generator tests: `quick` answers at once, `perfect` after 10 ns,
+`perfect_info` crashes everything after 10 ns, `imperfect` answers fail, info, ok in turn for each
+thread. No interpreter, no world: the generator alone is on trial. Also here: a source of chance
+that is written down, and one that is merely even.
 """
 
 from __future__ import annotations
@@ -119,7 +120,9 @@ def perfect_info(what: Generatorish, context: Context | None = None) -> list[Ite
 
 
 def imperfect(what: Generatorish, context: Context | None = None) -> list[Item]:
-    """Each thread's operations fail, crash and succeed in turn after 10 ns; invocations and completions."""
+    """Each thread's operations fail, crash and succeed in turn after 10 ns; invocations and
+    completions.
+    """
     following = {"": "fail", "fail": "info", "info": "ok", "ok": "fail"}
     last: dict[int, str] = {}
 
@@ -147,7 +150,9 @@ def fs(items: Sequence[Item]) -> list[str]:
 
 
 def _given_out(items: Sequence[Item]) -> list[Item]:
-    """Leave completions out: those of clients by type, those of the nemesis as every second one of its own."""
+    """Leave completions out: those of clients by type, those of the nemesis as every second one of
+    its own.
+    """
     given, nemesis_begins = [], True
     for item in items:
         if type(item) is Operation and item.process == NEMESIS:

@@ -39,7 +39,8 @@ class Client:
         self.acknowledged = 0
 
     async def until(self, status: str) -> None:
-        """Ask until a reply has this status: ``ok``, or ``unknown`` of a node that exited meanwhile.
+        """Ask until a reply has this status: ``ok``, or ``unknown`` of a node that exited
+        meanwhile.
 
         A node may also die between two requests.
         """
@@ -59,7 +60,9 @@ class Client:
                     await self.world.sleep(20 * MS)
 
     async def check(self) -> None:
-        """What the node shows is the last acknowledged value, or one that was asked for after it."""
+        """What the node shows is the last acknowledged value, or one that was asked for
+        after it.
+        """
         while True:
             reply = await self.world.connect("n1").call(Request("get", {"key": "k"}), 5 * SECOND)
             if reply.status == "ok":
@@ -70,7 +73,9 @@ class Client:
 
 
 def cut_power_at(world, points=POINTS) -> None:
-    """Assert that names and contents are those that were synced, and that nothing acknowledged is lost."""
+    """Assert that names and contents are those that were synced, and that nothing acknowledged is
+    lost.
+    """
     client = Client(world)
 
     async def strike(point: str) -> None:

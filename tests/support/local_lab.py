@@ -1,4 +1,6 @@
-"""A cluster of real processes for tests: short timeouts, and the few things that every test does with it."""
+"""A cluster of real processes for tests: short timeouts, and the few things that every test does
+with it.
+"""
 
 from __future__ import annotations
 

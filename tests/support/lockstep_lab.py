@@ -1,7 +1,7 @@
 """Small programs in a simulation of two nodes, without a system and without a workload.
 
-`simulated(function)` calls a coroutine function of a test file in the runner. This module is also the
-server of that runner.
+`simulated(function)` calls a coroutine function of a test file in the runner. This module is also
+the server of that runner.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""How often each anomaly of a log occurs, by the definitions of jepsen.tests.kafka, over lists and pairs.
+"""How often each anomaly of a log occurs, by the definitions of jepsen.tests.kafka, over lists and
+pairs.
 
 Of circles of transactions (G1c, G1c-realtime) it says whether there is one, as 1.
 """
@@ -10,7 +11,9 @@ from itertools import pairwise
 
 
 def _moves(one, verb):
-    """(key, offset or None, message) of every message that an operation sent or polled, in order."""
+    """(key, offset or None, message) of every message that an operation sent or polled,
+    in order.
+    """
     value = one.argument if one.result is None else one.result
     found = []
     if one.f not in ("send", "poll", "txn"):

@@ -1,6 +1,8 @@
-"""Long histories of honest objects, for measuring: many clients at once, few crashes, and a lie near the end where one is wanted.
+"""Long histories of honest objects, for measuring: many clients at once, few crashes, and a lie
+near the end where one is wanted.
 
-Objects whose reads grow with the history (sets, banks of writes) are read rarely, as a workload would.
+Objects whose reads grow with the history (sets, banks of writes) are read rarely, as a workload
+would.
 """
 
 from __future__ import annotations

@@ -1,7 +1,9 @@
-"""A state machine in a laboratory: a store that can lose power, a probe that can strike, and incarnations in a row.
+"""A state machine in a laboratory: a store that can lose power, a probe that can strike, and
+incarnations in a row.
 
-`Platter` is what survives: what was written (a kill keeps it) and what was synced (a power loss keeps only that).
-`PlatterStore` is a `StateStore` on it, `LabProbe` strikes at one point and checks every claim of durability.
+`Platter` is what survives: what was written (a kill keeps it) and what was synced (a power loss
+keeps only that). `PlatterStore` is a `StateStore` on it, `LabProbe` strikes at one point and checks
+every claim of durability.
 """
 
 from __future__ import annotations
@@ -28,7 +30,9 @@ TWIN = 0x9922334455660A0B
 
 
 class Platter:
-    """The bytes of a store: `written` is what a killed process leaves, `synced` what a power loss leaves."""
+    """The bytes of a store: `written` is what a killed process leaves, `synced` what a power loss
+    leaves.
+    """
 
     def __init__(self, rows: Iterable[tuple[bytes, bytes]] = ()) -> None:
         self.written = dict(rows)
@@ -40,7 +44,9 @@ class Platter:
 
 
 class LabProbe:
-    """Strikes once: raises `Crash(kind)` at the `nth` pass of `point`, or lets an error point fail the store."""
+    """Strikes once: raises `Crash(kind)` at the `nth` pass of `point`, or lets an error point fail
+    the store.
+    """
 
     tracing = True
 
@@ -135,7 +141,9 @@ class PlatterStore:
 
 
 class Lab:
-    """One incarnation of one replica; every argument has a default, so that a test names only what it is about."""
+    """One incarnation of one replica; every argument has a default, so that a test names only what
+    it is about.
+    """
 
     def __init__(
         self,

@@ -64,7 +64,9 @@ class NamespaceLab:
             run("ip", "netns", "del", self._name(name))
 
     def socket(self, name: str, kind: socket.SocketKind = socket.SOCK_DGRAM) -> socket.socket:
-        """A socket in the namespace of a node or the client, bound to its address and a free port."""
+        """A socket in the namespace of a node or the client, bound to its address and a
+        free port.
+        """
         with Path("/proc/self/ns/net").open() as own, Path(self._path(name)).open() as other:
             _enter(other.fileno())
             try:
@@ -82,7 +84,9 @@ class NamespaceLab:
     def arrivals(
         self, source: str, target: str, *, packets: int, wait_s: float
     ) -> list[tuple[int, float]]:
-        """Send numbered packets in one burst; (number, seconds under way) of each that came, in order of arrival."""
+        """Send numbered packets in one burst; (number, seconds under way) of each that came, in
+        order of arrival.
+        """
         with self.socket(source) as sender, self.socket(target) as receiver:
             receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
             receiver.settimeout(wait_s)

@@ -35,7 +35,9 @@ def end_all() -> None:
 
 
 class Lab:
-    """One node on one disk over many incarnations. `sent` and `answers` hold what left, with the state of the disk at that moment."""
+    """One node on one disk over many incarnations. `sent` and `answers` hold what left, with the
+    state of the disk at that moment.
+    """
 
     def __init__(self, name: str = "n1", peers: tuple[str, ...] = ("n1",), **config: Any) -> None:
         self.disk = SimDisk()
@@ -61,7 +63,7 @@ class Lab:
         self.kek: Any = None
         living.append(self)
 
-    # -- the outbox ------------------------------------------------------------------------------------
+    # -- the outbox --------------------------------------------------------------------------------
 
     def send(self, group: int, message: Message) -> None:
         self.sent.append((message, self.disk.unsynced(f"g{group}/wal")))
@@ -70,7 +72,7 @@ class Lab:
         self.answers[request] = reply
         self.dirty_at_answer[request] = self.disk.unsynced("g0")
 
-    # -- incarnations ----------------------------------------------------------------------------------
+    # -- incarnations ------------------------------------------------------------------------------
 
     def start(self, *orders: CrashOrder, parts: Components | None = None, **changes: Any) -> Node:
         """Start the next incarnation; raises what opening raises."""

@@ -52,7 +52,9 @@ def check(model, history):
 
 
 def said(model, verdict):
-    """Of a verdict what the oracle of its model says: counts of elements or of anomalies, or valid."""
+    """Of a verdict what the oracle of its model says: counts of elements or of anomalies,
+    or valid.
+    """
     if model == "set-full":
         names = ("stable", "lost", "stale", "never_read", "duplicated", "unexpected")
         return {name: verdict.facts[f"elements_{name}"] for name in names}
@@ -63,7 +65,9 @@ def said(model, verdict):
 
 
 def disagreement(rng, model):
-    """Draw a history; the verdict's valid, and in words what is wrong with it: nothing where checker and oracle agree."""
+    """Draw a history; the verdict's valid, and in words what is wrong with it: nothing where
+    checker and oracle agree.
+    """
     history = drawn(rng, model, rng.randint(1, OPERATIONS_MAX.get(model, 7)))
     verdict = check(model, history)
     found, truth = said(model, verdict), ORACLES[model](paired(history))

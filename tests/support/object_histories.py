@@ -1,7 +1,9 @@
-"""Small random histories for the checkers of whole objects, and for each model of `reprise check` an invalid one.
+"""Small random histories for the checkers of whole objects, and for each model of `reprise check`
+an invalid one.
 
-A history is made by clients that overlap, crash and fail at random, over a small honest object; now and then an answer is made
-up, or an operation that failed takes effect all the same. So some histories are right, some wrong, and most of them nearly right.
+A history is made by clients that overlap, crash and fail at random, over a small honest object; now
+and then an answer is made up, or an operation that failed takes effect all the same. So some
+histories are right, some wrong, and most of them nearly right.
 """
 
 from __future__ import annotations
@@ -15,7 +17,9 @@ THREADS = 3
 
 
 class Object:
-    """What clients ask of and how it answers. `state` is the object's own; `ask` draws an operation, `do` answers one."""
+    """What clients ask of and how it answers. `state` is the object's own; `ask` draws an
+    operation, `do` answers one.
+    """
 
     spoiled = SPOILED
     """How often an answer is made up."""
@@ -248,7 +252,9 @@ class Lock(Object):
 
 
 class Registers(Object):
-    """Two registers, every value written once; reads may be a little behind, each session at its own pace."""
+    """Two registers, every value written once; reads may be a little behind, each session at its
+    own pace.
+    """
 
     keys = ("x", "y")
 
@@ -437,10 +443,17 @@ INVALID = {
     "fenced-lock": (["0 acquire 1", "1 acquire 2", "1 write [2, 0]"], ["0 write [1, 0]"]),
     "bank": (['0 read {"a": 1, "b": 1}'] * 2, ['0 read {"a": 1, "b": 0}']),
     "long-fork": (
-        ['0 txn [["w", "x", 1]]', '0 txn [["w", "y", 1]]', '1 txn [["r", "x", 1], ["r", "y", null]]'],
+        [
+            '0 txn [["w", "x", 1]]',
+            '0 txn [["w", "y", 1]]',
+            '1 txn [["r", "x", 1], ["r", "y", null]]',
+        ],
         ['1 txn [["r", "x", null], ["r", "y", 1]]'],
     ),
-    "monotonic": (['0 read {"x": 1, "y": 1}', '1 read {"x": 2, "y": 1}'], ['1 read {"x": 1, "y": 2}']),
+    "monotonic": (
+        ['0 read {"x": 1, "y": 1}', '1 read {"x": 2, "y": 1}'],
+        ['1 read {"x": 1, "y": 2}'],
+    ),
     "sequential": (['0 write "k"', '1 read ["k", [null, 1]]'], ['1 read ["k", [2, null]]']),
     "causal-reverse": (["0 write 1", "1 write 2", "2 read [1, 2]"], ["2 read [2]"]),
     "comments": (["0 write 1", "1 write 2", "2 read [1, 2]"], ["2 read [2]"]),
@@ -456,22 +469,37 @@ INVALID = {
     "session-guarantees": (["0 write 1", "1 write 2", "0 read 2"], ["0 read 1"]),
     "read-your-writes": (["0 write 1", "0 read 1"], ["0 read null"]),
     "monotonic-reads": (["0 write 1", "1 write 2", "2 read 1", "2 read 2"], ["2 read 1"]),
-    "monotonic-writes": (["0 write 1", "0 write 2", "1 read 1", "1 read 2"], ["2 read 2", "2 read 1"]),
+    "monotonic-writes": (
+        ["0 write 1", "0 write 2", "1 read 1", "1 read 2"],
+        ["2 read 2", "2 read 1"],
+    ),
     "writes-follow-reads": (["0 write 1", "1 read 1", "1 write 2"], ["2 read 3", "2 write 3"]),
     "session-versions": (["0 write 1", "0 read 1", "1 write 2", "0 read 2"], ["0 read 1"]),
     "kafka": (
-        ['0 send [["send", 0, [0, 1]]]', '0 send [["send", 0, [1, 2]]]', '1 poll [["poll", {"0": [[0, 1], [1, 2]]}]]'],
-        ['0 send [["send", 0, [3, 3]]]', '0 send [["send", 0, [4, 4]]]', '2 poll [["poll", {"0": [[4, 4]]}]]'],
+        [
+            '0 send [["send", 0, [0, 1]]]',
+            '0 send [["send", 0, [1, 2]]]',
+            '1 poll [["poll", {"0": [[0, 1], [1, 2]]}]]',
+        ],
+        [
+            '0 send [["send", 0, [3, 3]]]',
+            '0 send [["send", 0, [4, 4]]]',
+            '2 poll [["poll", {"0": [[4, 4]]}]]',
+        ],
     ),
-}  # fmt: skip
-"""Model -> a history that it finds valid, and what makes it invalid: lines of process, f and completed value, one after the other."""
+}
+"""Model -> a history that it finds valid, and what makes it invalid: lines of process, f and
+completed value, one after the other.
+"""
 
 TOLD = ("read", "dequeue", "generate", "acquire")
 """What is invoked with nothing."""
 
 
 def one_by_one(lines, *, keyed=False):
-    """The lines of `INVALID` as a file of one operation after the other; `keyed`: values are [key, value]."""
+    """The lines of `INVALID` as a file of one operation after the other; `keyed`: values are [key,
+    value].
+    """
     events = []
     for line in lines:
         process, f, value = line.split(" ", 2)

@@ -1,7 +1,9 @@
-"""What the checkers of objects must say, worked out the slow way: definitions word by word, by pairs, subsets and permutations.
+"""What the checkers of objects must say, worked out the slow way: definitions word by word, by
+pairs, subsets and permutations.
 
-An oracle takes a list of `Paired` and returns what can be compared with a verdict: whether it finds a violation, or a few counts. None
-shares more with the checkers than the joining of invocations and completions.
+An oracle takes a list of `Paired` and returns what can be compared with a verdict: whether it finds
+a violation, or a few counts. None shares more with the checkers than the joining of invocations and
+completions.
 """
 
 from __future__ import annotations
@@ -21,7 +23,9 @@ def _maybe(operations, *fs):
 
 
 def total_queue(operations):
-    """Invalid, or unknown, or neither: every way in which crashed dequeues may have taken elements along is tried."""
+    """Invalid, or unknown, or neither: every way in which crashed dequeues may have taken elements
+    along is tried.
+    """
     out = []
     for one in _ok(operations, "dequeue", "drain"):
         out += [
@@ -99,11 +103,16 @@ def set_full(operations):
             counts["stale"] += missed
         else:
             counts["lost" if missed else "never_read"] += 1
-    return {name: counts[name] for name in ("stable", "lost", "stale", "never_read", "duplicated", "unexpected")}  # fmt: skip
+    return {
+        name: counts[name]
+        for name in ("stable", "lost", "stale", "never_read", "duplicated", "unexpected")
+    }
 
 
 def bank(operations):
-    """All reads agree on the sum, know no account that the first does not, and no balance is empty or below zero."""
+    """All reads agree on the sum, know no account that the first does not, and no balance is empty
+    or below zero.
+    """
     reads = _ok(operations, "read")
     if not reads:
         return "unknown"
@@ -209,7 +218,9 @@ def fenced_lock(operations):
 
 
 class _Causal:
-    """Accesses as (process, key, is write, value), the causal order as sets of what precedes each."""
+    """Accesses as (process, key, is write, value), the causal order as sets of what
+    precedes each.
+    """
 
     def __init__(self, operations):
         kept = [
@@ -218,10 +229,14 @@ class _Causal:
             if one.type == "ok" or (one.f == "write" and one.type == "info")
         ]
         self.accesses = [
-            (one.process, *((one.argument if one.f == "write" else one.result)[:1]), one.f == "write",
-             (one.argument if one.f == "write" else one.result)[1])
+            (
+                one.process,
+                *((one.argument if one.f == "write" else one.result)[:1]),
+                one.f == "write",
+                (one.argument if one.f == "write" else one.result)[1],
+            )
             for one in kept
-        ]  # fmt: skip
+        ]
         count = len(self.accesses)
         direct = {n: set() for n in range(count)}
         self.thin_air = False
@@ -277,7 +292,9 @@ def causal(operations):
 
 
 def causal_memory(operations):
-    """All reads of each session can be explained by one order of the causal past of its last access."""
+    """All reads of each session can be explained by one order of the causal past of its last
+    access.
+    """
     plain = causal(operations)
     if plain is False:
         return False

@@ -16,7 +16,9 @@ KEYS = (KEK, *map(data_key, range(1, 12)), data_key(203))
 
 
 def _encodings(secret: bytes) -> Iterator[bytes]:
-    """The secret itself, as Python and JSON write it, in hexadecimal, and in base64 at any offset."""
+    """The secret itself, as Python and JSON write it, in hexadecimal, and in base64 at
+    any offset.
+    """
     yield secret
     yield repr(secret)[2:-1].encode()
     yield secret.hex().encode()

@@ -1,8 +1,9 @@
-"""Random events for a raft network: loss, duplication, reordering, partitions, crashes between any two steps.
+"""Random events for a raft network: loss, duplication, reordering, partitions, crashes between any
+two steps.
 
-Everything is drawn through one function `below(n)`, so a seed or a list of numbers is the whole run. What
-must hold is checked by `raft_network.Safety` after every single act. `recover` ends the troubles and demands
-progress.
+Everything is drawn through one function `below(n)`, so a seed or a list of numbers is the whole
+run. What must hold is checked by `raft_network.Safety` after every single act. `recover` ends the
+troubles and demands progress.
 """
 
 from __future__ import annotations
@@ -20,7 +21,9 @@ class Chaos:
     def __init__(
         self, size: int, below: Callable[[int], int], peer: type[Raft] = Raft, spares: int = 0
     ) -> None:
-        """With `spares`, members come and go and leadership is given away; a name that left never comes back."""
+        """With `spares`, members come and go and leadership is given away; a name that left never
+        comes back.
+        """
         self.below = below
         self.network = Network(
             size,
@@ -172,7 +175,9 @@ class Chaos:
     # The end.
 
     def recover(self) -> None:
-        """End all troubles and demand what a healthy cluster owes: a leader, new commits, equal stores, reads."""
+        """End all troubles and demand what a healthy cluster owes: a leader, new commits, equal
+        stores, reads.
+        """
         network = self.network
         network.heal()
         for node in network.nodes.values():

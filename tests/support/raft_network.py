@@ -1,9 +1,10 @@
 """Raft peers in memory: nodes with a durable and a volatile part, and a network that is a list.
 
-A `Network` does nothing by itself. A test steps it: deliver this message, drop that one, wake this node.
-A node handles each Ready in the order of `cluster.reference.raft.ready`; `Node.crash_at` ends it between two of the steps.
-Everything that happens is told to `Network.record`, which a transcript prints, and checked at once by
-`Safety`: the properties of the paper's Figure 3, and that a read never misses a commit.
+A `Network` does nothing by itself. A test steps it: deliver this message, drop that one, wake this
+node. A node handles each Ready in the order of `cluster.reference.raft.ready`; `Node.crash_at` ends
+it between two of the steps. Everything that happens is told to `Network.record`, which a transcript
+prints, and checked at once by `Safety`: the properties of the paper's Figure 3, and that a read
+never misses a commit.
 """
 
 from __future__ import annotations
@@ -49,7 +50,9 @@ class Safety:
             assert term == self.committed[index].term, f"{raft.id} leads with {index}/{term}"
 
     def appended(self, raft: Raft, entries: Iterable[Entry]) -> None:
-        """Log Matching, in its inductive form: an entry's place and term tell its data and the term before it."""
+        """Log Matching, in its inductive form: an entry's place and term tell its data and the term
+        before it.
+        """
         for entry in entries:
             place = (entry.index, entry.term)
             found = (raft.term_of(entry.index - 1), entry.data)
@@ -57,7 +60,9 @@ class Safety:
             assert known == found, f"{raft.id} has {found} at {place}, somebody had {known}"
 
     def counted(self, raft: Raft, holders: set[str]) -> None:
-        """A leader commits what a quorum of its configuration holds durably: of one that was in force at that entry or later."""
+        """A leader commits what a quorum of its configuration holds durably: of one that was in
+        force at that entry or later.
+        """
         configurations = {
             raft.configuration_at(index) for index in range(raft.commit, raft.last_index + 1)
         }
@@ -124,7 +129,9 @@ class Node:
     # Life and death.
 
     def start(self, applied: int | None = None) -> None:
-        """Start from disk; `applied` pretends that the store lags behind (then entries are replayed)."""
+        """Start from disk; `applied` pretends that the store lags behind (then entries are
+        replayed).
+        """
         if applied is not None:
             del self.store[applied:]
         meta = self.snapshots.meta
@@ -301,10 +308,11 @@ class Network:
         spares: int = 0,
         **config: int,
     ) -> None:
-        """Start `size` empty nodes made of `peer`, and `spares` that wait to be added; `config` overrides fields of RaftConfig.
+        """Start `size` empty nodes made of `peer`, and `spares` that wait to be added; `config`
+        overrides fields of RaftConfig.
 
-        `below` gives each node its source of election timeouts; by default n1 waits the minimum and each
-        further node a tenth longer.
+        `below` gives each node its source of election timeouts; by default n1 waits the minimum and
+        each further node a tenth longer.
         """
         self.peer = peer
         self.now_ns = 0
@@ -331,7 +339,9 @@ class Network:
         return raft
 
     def holders(self, index: int, term: int) -> set[str]:
-        """Who holds the entry (`index`, `term`) durably, in its log or in a snapshot of what is committed."""
+        """Who holds the entry (`index`, `term`) durably, in its log or in a snapshot of what is
+        committed.
+        """
         return {
             name
             for name, node in self.nodes.items()
@@ -350,7 +360,9 @@ class Network:
             self.messages.append(message)
 
     def take(self, link: str = "") -> list[Message]:
-        """Remove and return the messages on a link (``"n1>n2"``, ``"n1>"``, ``">n2"``; all without one)."""
+        """Remove and return the messages on a link (``"n1>n2"``, ``"n1>"``, ``">n2"``; all without
+        one).
+        """
         sender, _, to = link.partition(">")
         taken = [
             message
@@ -441,7 +453,9 @@ class Network:
 
 
 def show_entries(entries: Iterable[Entry]) -> str:
-    """``[2/1 'a', 3/1 -, 4/1 (n1 n2)]``: index, term, data (``-`` for the empty entry), a configuration in brackets."""
+    """``[2/1 'a', 3/1 -, 4/1 (n1 n2)]``: index, term, data (``-`` for the empty entry), a
+    configuration in brackets.
+    """
     shown = [f"{entry.index}/{entry.term} {_show_data(entry)}" for entry in entries]
     return f"[{', '.join(shown)}]"
 
@@ -453,7 +467,9 @@ def _show_data(entry: Entry) -> str:
 
 
 def show_configuration(configuration: Configuration) -> str:
-    """``(n1 n2 n4 & n1 n2 n3 + n5)``: voters, outgoing voters behind ``&`` while joint, learners behind ``+``."""
+    """``(n1 n2 n4 & n1 n2 n3 + n5)``: voters, outgoing voters behind ``&`` while joint, learners
+    behind ``+``.
+    """
     words = " ".join(configuration.voters)
     if configuration.outgoing:
         words += f" & {' '.join(configuration.outgoing)}"

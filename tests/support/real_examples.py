@@ -23,7 +23,9 @@ def run_scenario(scenario, store: Path, world: str = "local", **changes):
 
 
 def run_example(name: str, store: Path, world: str = "local", mode: str = "data", slower: int = 2):
-    """Run an example with the durability `mode` and assert that it is valid; an endless load lasts `slower` times as long."""
+    """Run an example with the durability `mode` and assert that it is valid; an endless load lasts
+    `slower` times as long.
+    """
     scenario = example(name)
     # The replays of a rebuilt store insert and advance, so no-ops cannot be required.
     stimuli = {fact: least for fact, least in scenario.stimuli.items() if fact != "replayed_noops"}
@@ -45,7 +47,9 @@ def run_example(name: str, store: Path, world: str = "local", mode: str = "data"
 
 
 def run_replay_variant(variant, store: Path) -> None:
-    """Run a variant of the equal-epoch replay; assert that it is valid and replayed a registration."""
+    """Run a variant of the equal-epoch replay; assert that it is valid and replayed
+    a registration.
+    """
     finished, _ = run_scenario(equal_epoch_replay(*variant), store, time_limit_s=TIME_LIMIT_S)
     assert finished.results["valid"] is True, finished.results["evidence"]
     assert finished.results["facts"]["replayed_registrations"] >= 1

@@ -113,7 +113,10 @@ class Lab:
         return container
 
     def _host_key(self, host: int) -> str:
-        script = "while ! test -s /etc/ssh/ssh_host_ed25519_key.pub; do sleep 0.05; done; cat /etc/ssh/ssh_host_ed25519_key.pub"
+        script = (
+            "while ! test -s /etc/ssh/ssh_host_ed25519_key.pub; do sleep 0.05; done; "
+            "cat /etc/ssh/ssh_host_ed25519_key.pub"
+        )
         kind, key, *_ = self.run(host, "sh", "-c", script).split()
         return f"{self.addresses[host]} {kind} {key}\n"
 

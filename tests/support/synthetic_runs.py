@@ -1,7 +1,8 @@
 """Runs made by hand for the report: what a five-node cluster could have told, without running one.
 
-`synthetic_run(valid)` gives the same data for the same arguments. What happens: n1 leads, n3 dies at a crash point between
-apply and the durable applied index, comes back and replays; n1 is cut off and n2 takes over; n4 is paused; n5 loses power.
+`synthetic_run(valid)` gives the same data for the same arguments. What happens: n1 leads, n3 dies
+at a crash point between apply and the durable applied index, comes back and replays; n1 is cut off
+and n2 takes over; n4 is paused; n5 loses power.
 """
 
 from __future__ import annotations
@@ -27,7 +28,10 @@ from reports.page import ReportData
 NODES = ("n1", "n2", "n3", "n4", "n5")
 SECOND = 1_000_000_000
 END = 15 * SECOND
-SCENARIO = 'workload = "crash-replay"\nworld = "sim"\nseed = 4711\nnemesis = ["crash-replay", "partition"]\n'
+SCENARIO = (
+    'workload = "crash-replay"\nworld = "sim"\nseed = 4711\nnemesis = ["crash-replay", '
+    '"partition"]\n'
+)
 
 _FACTS: dict[str, Any] = {
     "replayed_noops": 4,
@@ -49,7 +53,9 @@ _FACTS: dict[str, Any] = {
 
 
 def synthetic_run(valid: Any, *, operations: int = 1_700) -> ReportData:
-    """The run that ended `valid`: True, False (n3 halts on its replay) or ``"unknown"`` (nothing was replayed)."""
+    """The run that ended `valid`: True, False (n3 halts on its replay) or ``"unknown"`` (nothing
+    was replayed).
+    """
     trace = _trace(halting=valid is False, crashing=valid != "unknown")
     history = _history(operations)
     return ReportData(results=_results(valid), history=history, trace=trace, scenario=SCENARIO)
@@ -96,8 +102,21 @@ def _history(operations: int) -> list[Operation]:
             process = 10 * crashed + process
         threads.append((start + length + dice.randrange(130_000_000), process))
         threads.sort()
-    for at, f, target in ((2.0, "arm", "n3"), (2.9, "start", ""), (5.0, "start-partition", "n1"), (6.4, "stop-partition", ""),
-                          (8.0, "pause", "n4"), (9.3, "resume", ""), (10.6, "power-loss", "n5"), (11.7, "start", "")):  # fmt: skip
+    return _numbered([*history, *_faults()])
+
+
+def _faults() -> list[Operation]:
+    history: list[Operation] = []
+    for at, f, target in (
+        (2.0, "arm", "n3"),
+        (2.9, "start", ""),
+        (5.0, "start-partition", "n1"),
+        (6.4, "stop-partition", ""),
+        (8.0, "pause", "n4"),
+        (9.3, "resume", ""),
+        (10.6, "power-loss", "n5"),
+        (11.7, "start", ""),
+    ):
         start = int(at * SECOND)
         history += (
             Operation(time_ns=start, process=NEMESIS, type="info", f=f, value={"target": target}),
@@ -109,13 +128,22 @@ def _history(operations: int) -> list[Operation]:
                 value={"target": target, "nodes": [target]},
             ),
         )
+    return history
+
+
+def _numbered(history: list[Operation]) -> list[Operation]:
     history = [operation for operation in history if operation.time_ns < END]
     history.sort(key=lambda operation: operation.time_ns)
     return [
-        Operation(index=index, **{name: getattr(operation, name) for name in
-                  ("time_ns", "process", "type", "f", "value", "error", "node")})
+        Operation(
+            index=index,
+            **{
+                name: getattr(operation, name)
+                for name in ("time_ns", "process", "type", "f", "value", "error", "node")
+            },
+        )
         for index, operation in enumerate(history)
-    ]  # fmt: skip
+    ]
 
 
 def _trace(*, halting: bool, crashing: bool) -> list[Event]:
@@ -127,8 +155,19 @@ def _trace(*, halting: bool, crashing: bool) -> list[Event]:
         )
 
     def started(at_s: float, node: str, incarnation: int, have: int, snapshot: int = 0) -> None:
-        add(Started, at_s, node, incarnation, have=have, snapshot_index=snapshot, restored=snapshot > 0,
-            last_index=have + 3, commit=have + 1, row_horizon=have, torn_bytes=0)  # fmt: skip
+        add(
+            Started,
+            at_s,
+            node,
+            incarnation,
+            have=have,
+            snapshot_index=snapshot,
+            restored=snapshot > 0,
+            last_index=have + 3,
+            commit=have + 1,
+            row_horizon=have,
+            torn_bytes=0,
+        )
 
     def role(at_s: float, node: str, name: str, term: int) -> None:
         add(RoleChanged, at_s, node, role=name, term=term, last_index=0, last_term=0)
@@ -149,7 +188,18 @@ def _trace(*, halting: bool, crashing: bool) -> list[Event]:
             begin, end = down.get(node, (99.0, 99.0))
             behind = (5.0 < at_s < 6.4 and node == "n1") or (8.0 < at_s < 9.3 and node == "n4")
             if not begin <= at_s < end and not behind:
-                add(Applied, at_s + place * 0.002, node, index=index, term=1, opcode=0, digest=index, replay=False, decision="kv", state_hash=index)  # fmt: skip
+                add(
+                    Applied,
+                    at_s + place * 0.002,
+                    node,
+                    index=index,
+                    term=1,
+                    opcode=0,
+                    digest=index,
+                    replay=False,
+                    decision="kv",
+                    state_hash=index,
+                )
         if index % 120 == 0:
             add(SnapshotTaken, at_s, "n2", index=index, size_bytes=40_960, state_hash=index)
     _faults(add, started, role, halting=halting, crashing=crashing)
@@ -163,13 +213,40 @@ def _faults(add: Any, started: Any, role: Any, *, halting: bool, crashing: bool)
         add(Armed, 2.0, "n3", point=point, action="kill")
         add(HitPoint, 2.4, "n3", point=point, action="kill", index=66, opcode=3, role="follower")
         add(Stopped, 2.4001, "n3", cause="kill", exit_code=-9)
-        registration = {"index": 66, "term": 1, "opcode": 3, "digest": 9, "replay": True, "dek_id": 1, "full_node_id": 77, "epoch_entry": 3, "epoch_row": 3}  # fmt: skip
+        registration = {
+            "index": 66,
+            "term": 1,
+            "opcode": 3,
+            "digest": 9,
+            "replay": True,
+            "dek_id": 1,
+            "full_node_id": 77,
+            "epoch_entry": 3,
+            "epoch_row": 3,
+        }
         for start in range(3 if halting else 1):
             at_s = 2.9 + 1.5 * start
             started(at_s, "n3", 2 + start, 65)
             if halting:
-                add(Applied, at_s + 0.01, "n3", 2 + start, decision="halt", error_class="LocalEpochRollback", **registration)  # fmt: skip
-                add(Halted, at_s + 0.0101, "n3", 2 + start, index=66, opcode=3, error_class="LocalEpochRollback", message="entry epoch 3 is not above row epoch 3")  # fmt: skip
+                add(
+                    Applied,
+                    at_s + 0.01,
+                    "n3",
+                    2 + start,
+                    decision="halt",
+                    error_class="LocalEpochRollback",
+                    **registration,
+                )
+                add(
+                    Halted,
+                    at_s + 0.0101,
+                    "n3",
+                    2 + start,
+                    index=66,
+                    opcode=3,
+                    error_class="LocalEpochRollback",
+                    message="entry epoch 3 is not above row epoch 3",
+                )
                 add(Stopped, at_s + 0.02, "n3", 2 + start, cause="halt", exit_code=78)
             else:
                 add(Applied, at_s + 0.01, "n3", 2, decision="noop", **registration)
@@ -218,9 +295,20 @@ def _results(valid: Any) -> dict[str, Any]:
         checkers["restart loop"] = {
             "valid": False,
             "facts": {"starts_in_a_row": 3},
-            "evidence": [{"what": "n3 halted at entry 66 at 3 starts in a row: it will never come back by itself.",
-                          "invariant": "L4", "node": "n3", "index": 66, "time_ns": 5_910_100_000, "operations": [40, 41]}],
-        }  # fmt: skip
+            "evidence": [
+                {
+                    "what": (
+                        "n3 halted at entry 66 at 3 starts in a row: "
+                        "it will never come back by itself."
+                    ),
+                    "invariant": "L4",
+                    "node": "n3",
+                    "index": 66,
+                    "time_ns": 5_910_100_000,
+                    "operations": [40, 41],
+                }
+            ],
+        }
     elif valid == "unknown":
         facts.update(
             replayed_noops=0,
@@ -230,8 +318,16 @@ def _results(valid: Any) -> dict[str, Any]:
             restarts=0,
             crash_points_hit={},
         )
-        checkers["registry"] = {"valid": "unknown", "facts": {}, "evidence": [
-            {"what": "No registration was replayed: nothing can be said about equal epochs.", "invariant": "stimulus"}]}  # fmt: skip
+        checkers["registry"] = {
+            "valid": "unknown",
+            "facts": {},
+            "evidence": [
+                {
+                    "what": "No registration was replayed: nothing can be said about equal epochs.",
+                    "invariant": "stimulus",
+                }
+            ],
+        }
     return {
         "valid": valid,
         "workload": "crash-replay",
@@ -260,7 +356,8 @@ def _halt_evidence(at_s: float) -> dict[str, Any]:
     return {
         "invariant": "I1",
         "what": "n3 halted while replaying its own registration at entry 66, after a crash at "
-        "eng.after_apply_before_set_applied: the entry's epoch 3 equals the row's epoch 3, so the replay must change nothing.",
+        "eng.after_apply_before_set_applied: the entry's epoch 3 equals the row's epoch 3, "
+        "so the replay must change nothing.",
         "node": "n3",
         "group": 0,
         "index": 66,

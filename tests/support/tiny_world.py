@@ -1,6 +1,8 @@
-"""The smallest world that an interpreter can run in: the simulation's kernel, and clients that do as they are told.
+"""The smallest world that an interpreter can run in: the simulation's kernel, and clients that do
+as they are told.
 
-No node, no network. `TinyWorld` is the timeline part of a world; `ScriptedClient` answers by a function.
+No node, no network. `TinyWorld` is the timeline part of a world; `ScriptedClient` answers by a
+function.
 """
 
 from __future__ import annotations
@@ -36,7 +38,9 @@ Answer = Callable[[Operation], tuple[int, Operation]]
 
 
 class ScriptedClient:
-    """Answers by `answer`; keeps a log of opened and closed clients in `events`, shared by all of one prototype."""
+    """Answers by `answer`; keeps a log of opened and closed clients in `events`, shared by all of
+    one prototype.
+    """
 
     def __init__(self, answer: Answer, events: list[str] | None = None) -> None:
         self.answer = answer

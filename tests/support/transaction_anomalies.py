@@ -1,6 +1,8 @@
-"""The smallest histories of transactions that show each anomaly, and the names that a checker should give.
+"""The smallest histories of transactions that show each anomaly, and the names that a checker
+should give.
 
-Case -> (how each transaction ended and what it did, name -> transactions in its shortest cycle, 0 for no cycle).
+Case -> (how each transaction ended and what it did, name -> transactions in its shortest cycle, 0
+for no cycle).
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Histories of transactions for tests: written by hand, drawn at random, and produced by a simulated store."""
+"""Histories of transactions for tests: written by hand, drawn at random, and produced by a
+simulated store.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,9 @@ def one_by_one(*ended: Ended) -> list[Operation]:
 
 
 def of_one_process(*ended: Ended) -> list[Operation]:
-    """One process runs all transactions while another one, doing nothing, overlaps with all of them."""
+    """One process runs all transactions while another one, doing nothing, overlaps with all of
+    them.
+    """
     history = []
     for kind, value in ended:
         history.append(Operation(process=0, type="invoke", f="txn", value=invoked_value(value)))
@@ -40,7 +44,9 @@ def of_one_process(*ended: Ended) -> list[Operation]:
 
 
 def placed(ended: Sequence[Ended], places: Sequence[tuple[int, int]]) -> list[Operation]:
-    """Transactions with given places of call and return; an indeterminate one has lost its result."""
+    """Transactions with given places of call and return; an indeterminate one has lost
+    its result.
+    """
     events = []
     for process, ((kind, value), (called, returned)) in enumerate(zip(ended, places, strict=True)):
         invoked = Operation(process=process, type="invoke", f="txn", value=invoked_value(value))
@@ -55,7 +61,9 @@ def verdict(history, *models, key_order="unknown"):
 
 
 def names(history, *models, key_order="unknown"):
-    """The names of the anomalies found, each with the number of transactions in its shortest cycle (0: no cycle)."""
+    """The names of the anomalies found, each with the number of transactions in its shortest cycle
+    (0: no cycle).
+    """
     found = verdict(history, *models, key_order=key_order).evidence
     lengths: dict[str, int] = {}
     for finding in found:
@@ -65,7 +73,9 @@ def names(history, *models, key_order="unknown"):
 
 
 def serial_orders(ended, places, *, real_time):
-    """Whether some order of all committed and some indeterminate transactions explains every read; by brute force."""
+    """Whether some order of all committed and some indeterminate transactions explains every read;
+    by brute force.
+    """
     definite = [number for number, (kind, _) in enumerate(ended) if kind == "ok"]
     open_ended = [number for number, (kind, _) in enumerate(ended) if kind == "info"]
     for taken in product((False, True), repeat=len(open_ended)):
@@ -107,8 +117,8 @@ KEYS = ("x", "y")
 def histories(draw, write, endings=("ok", "ok", "ok", "ok", "info", "fail")):
     """Draw (how each transaction ended and what it did, its places of call and return).
 
-    The store has no isolation, or in half of the cases runs one transaction after the other; some reads are stale,
-    and some failed writes are visible.
+    The store has no isolation, or in half of the cases runs one transaction after the other; some
+    reads are stale, and some failed writes are visible.
     """
     count = draw(st.integers(1, 4))
     plans = [
@@ -143,9 +153,11 @@ def histories(draw, write, endings=("ok", "ok", "ok", "ok", "info", "fail")):
 
 
 def simulated(draw, write, count, processes=6):
-    """A strictly serializable history: each transaction takes effect at one moment between call and return.
+    """A strictly serializable history: each transaction takes effect at one moment between call and
+    return.
 
-    `draw` is a `random.Random`. Some transactions fail and have no effect, some end indeterminate with or without one.
+    `draw` is a `random.Random`. Some transactions fail and have no effect, some end indeterminate
+    with or without one.
     """
     history, waiting, done = [], [], []
     idle, state, written = list(range(processes)), {}, 0
@@ -176,7 +188,9 @@ def simulated(draw, write, count, processes=6):
 
 
 def executed(value, state, write):
-    """Carry a transaction out on `state` (key -> everything written, in order); returns what it did."""
+    """Carry a transaction out on `state` (key -> everything written, in order); returns what it
+    did.
+    """
     result = []
     for f, key, argument in value:
         past = state.setdefault(key, [])

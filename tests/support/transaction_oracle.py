@@ -1,9 +1,12 @@
-"""Models of transactions by their definition, and random small histories to hold a checker against it.
+"""Models of transactions by their definition, and random small histories to hold a checker against
+it.
 
-A model holds iff there are an order of the transactions (arbitration) and a relation of who sees whom (visibility), such that
-every read returns what the seen transactions wrote, in that order, and the model's axioms hold (Cerone, Bernardi & Gotsman
-2015). All orders are tried. For one order the axioms only add to the visibility that the reads demand, so the least visibility is
-computed, and it is right iff it shows no read a write that was missed. No graph, no cycle and no version order is looked at.
+A model holds iff there are an order of the transactions (arbitration) and a relation of who sees
+whom (visibility), such that every read returns what the seen transactions wrote, in that order, and
+the model's axioms hold (Cerone, Bernardi & Gotsman 2015). All orders are tried. For one order the
+axioms only add to the visibility that the reads demand, so the least visibility is computed, and it
+is right iff it shows no read a write that was missed. No graph, no cycle and no version order is
+looked at.
 """
 
 from __future__ import annotations
@@ -34,7 +37,9 @@ _PREFIXES = ("prefix", "snapshot-isolation", "serializable")
 
 
 class Case:
-    """A small history: how each transaction ended, what it did, its process, its places of call and return."""
+    """A small history: how each transaction ended, what it did, its process, its places of call and
+    return.
+    """
 
     def __init__(self, write, kinds, done, processes, places):
         self.write, self.kinds, self.done = write, kinds, done
@@ -73,7 +78,8 @@ def holding(case):
 
 
 def _demands(case, chosen):
-    """(transaction -> (key, what it saw of others, all that it saw) of its reads, (key, value) -> writer, key -> writes).
+    """(transaction -> (key, what it saw of others, all that it saw) of its reads, (key, value) ->
+    writer, key -> writes).
 
     None where a read contradicts its own transaction or shows what nobody committed.
     """
@@ -143,7 +149,9 @@ def _try_order(case, facts, order, held):
 
 
 def _is_version(read, writes, order):
-    """Whether a list is what the key held at some time: versions are whole, and one follows from the other (Adya 1999)."""
+    """Whether a list is what the key held at some time: versions are whole, and one follows from
+    the other (Adya 1999).
+    """
     key, _, value = read
     writers = writes.get(key, {})
     whole = [element for number in order for element in writers.get(number, ())]
@@ -151,7 +159,9 @@ def _is_version(read, writes, order):
 
 
 def _seen(write, read, facts, place, reader):
-    """(transactions that a read must see, those it must not), as bits of places; None where the order contradicts it."""
+    """(transactions that a read must see, those it must not), as bits of places; None where the
+    order contradicts it.
+    """
     key, outside, _ = read
     _, owner, writes = facts
     writers = [number for number in writes.get(key, {}) if number != reader]
@@ -188,7 +198,9 @@ def _session(case, order, place):
 
 
 def _realtime(case, order, place):
-    """Place -> bits of what had returned before it was called; None where the order contradicts it."""
+    """Place -> bits of what had returned before it was called; None where the order
+    contradicts it.
+    """
     return _before(
         order, place, lambda a, b: case.kinds[a] == "ok" and case.places[a][1] < case.places[b][0]
     )
@@ -244,7 +256,9 @@ def _monotonic(case, facts, order, place):
 
 
 def drawn(random, write, *, transactions_max=5, keys_max=3):
-    """Return a random case, made by a store whose isolation is drawn, with a read spoiled now and then."""
+    """Return a random case, made by a store whose isolation is drawn, with a read spoiled now and
+    then.
+    """
     count, keys = random.randint(2, transactions_max), random.randint(1, keys_max)
     model = random.choice(("none", *PLAIN))
     chance = random.choice((0.2, 0.5, 0.8))
@@ -349,7 +363,8 @@ def _placed(random, order, kinds):
 def judged(case):
     """Return the models that the checker lets hold, and those it leaves open.
 
-    Models are asked from the strongest on; what a model that holds implies is not asked again, nor what has fallen.
+    Models are asked from the strongest on; what a model that holds implies is not asked again, nor
+    what has fallen.
     """
     transactions = load(case.history())
     held, fallen, open_ = set(), set(), set()
@@ -368,7 +383,9 @@ def judged(case):
 
 
 def disagreement(case):
-    """Return in words where the checker and the definition differ, ``""`` where they agree on every model."""
+    """Return in words where the checker and the definition differ, ``""`` where they agree on every
+    model.
+    """
     truth = holding(case)
     reported, open_ = judged(case)
     if open_:
@@ -380,7 +397,9 @@ def disagreement(case):
 
 
 def _is_whole(case):
-    """Whether no read contradicts its own transaction; monotonic atomic view does not ask for that, the orders above do."""
+    """Whether no read contradicts its own transaction; monotonic atomic view does not ask for that,
+    the orders above do.
+    """
     for kind, done in zip(case.kinds, case.done, strict=True):
         own, known = {}, {}
         for f, key, value in done if kind == "ok" else ():

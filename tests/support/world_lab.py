@@ -1,4 +1,6 @@
-"""Worlds of every kind for the contract tests. A real one is slow to start, so a module shares it."""
+"""Worlds of every kind for the contract tests. A real one is slow to start, so a module
+shares it.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +54,9 @@ def kinds(*real: str) -> list[Any]:
 def checks(
     kind: str, folders: pytest.TempPathFactory, nodes: Sequence[str] = NODES, **options: Any
 ) -> Iterator[Callable[..., None]]:
-    """The body of a fixture: yield a function that runs a statement on a healthy world of `kind`."""
+    """The body of a fixture: yield a function that runs a statement on a healthy world
+    of `kind`.
+    """
 
     def make() -> Any:
         folder = folders.mktemp(kind) / "run"

@@ -1,8 +1,8 @@
 """Transcripts: the reactions of a raft network to commands, as text for reviews.
 
-A `.txt` file here is a list of blocks. A block is one or more commands, a line ``----``, and everything that
-happened because of them; an empty line ends it. Lines that begin with ``#`` are comments. After a
-deliberate change of the core, rewrite the effects with
+A `.txt` file here is a list of blocks. A block is one or more commands, a line ``----``, and
+everything that happened because of them; an empty line ends it. Lines that begin with ``#`` are
+comments. After a deliberate change of the core, rewrite the effects with
 
     REPRISE_REWRITE_TRANSCRIPTS=1 python -m pytest tests/transcripts
 
@@ -10,7 +10,8 @@ and read the difference line by line before committing it: the text is the test.
 
 Commands (nodes are n1 ...; a link is n1>n2, n1> or >n2):
 
-add-nodes 3 [name=number ...]   start nodes; the names are fields of RaftConfig (append_bytes_max=10), or
+add-nodes 3 [name=number ...]   start nodes; the names are fields of RaftConfig
+                                (append_bytes_max=10), or
                                 spares=1: nodes behind them that wait to be added
 campaign n1                     start an election
 propose n1 a b c                propose entries in one go
@@ -160,8 +161,10 @@ class Stage:
                 self.network.record(f"{name} is down")
                 continue
             self.network.record(
-                f"{name} {raft.role} term {raft.term} leader {raft.leader or '-'} commit {raft.commit}"
-                f" applied {raft.applied} log {raft.first_index}..{raft.last_index}/{raft.last_term}"
+                f"{name} {raft.role} term {raft.term} leader {raft.leader or '-'} commit "
+                f"{raft.commit}"
+                f" applied {raft.applied} log "
+                f"{raft.first_index}..{raft.last_index}/{raft.last_term}"
             )
 
     def do_log(self, name: str) -> None:

@@ -1,4 +1,6 @@
-"""A skip is visible, and under REPRISE_REQUIRE=all a failure. Tried on a small project with our conftest."""
+"""A skip is visible, and under REPRISE_REQUIRE=all a failure. Tried on a small project with our
+conftest.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +32,19 @@ def run_suite(folder: Path, required: str, suite: str = SUITE) -> subprocess.Com
     )
     (folder / "test_suite.py").write_text(suite)
     environment = {**os.environ, "REPRISE_REQUIRE": required}
-    command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-rs", "-c", os.devnull, "--rootdir", str(folder), str(folder)]  # fmt: skip
+    command = [
+        sys.executable,
+        "-m",
+        "pytest",
+        "-p",
+        "no:cacheprovider",
+        "-rs",
+        "-c",
+        os.devnull,
+        "--rootdir",
+        str(folder),
+        str(folder),
+    ]
     return subprocess.run(
         command, cwd=folder, env=environment, capture_output=True, text=True, check=False
     )

@@ -18,7 +18,9 @@ from cluster.reference.raft.messages import Entry
 from cluster.reference.storage.state_store import APPLIED_INDEX_KEY
 
 _BETWEEN = "eng.after_apply_before_set_applied"
-"""The crash point these bugs add between effect and index. A correct machine writes both together."""
+"""The crash point these bugs add between effect and index. A correct machine writes
+both together.
+"""
 
 
 class IndexBeforeEffect(StateMachine):

@@ -100,7 +100,9 @@ class TruncatedChangeStays(Raft):
 
 
 class UncommittedChangeInSnapshot(Raft):
-    """R-E8: a snapshot records the configuration in force, not that of its index (Raft thesis 5.1)."""
+    """R-E8: a snapshot records the configuration in force, not that of its index (Raft
+    thesis 5.1).
+    """
 
     def meta_at(self, index: int) -> SnapshotMeta:
         now = self.configuration

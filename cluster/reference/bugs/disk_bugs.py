@@ -83,7 +83,9 @@ class HalfWrites(_OnDisk):
 
 
 class SegmentNameNotSynced(_OnDisk):
-    """R-A8: a new segment is used before its directory is fsynced (etcd #6368; CockroachDB PR #117383)."""
+    """R-A8: a new segment is used before its directory is fsynced (etcd #6368; CockroachDB PR
+    #117383).
+    """
 
     careless = _NamesNotSynced
 
@@ -174,7 +176,9 @@ BUGS = (
     ),
     bug_of(
         StoreSwapNotSynced,
-        shows="a power loss just after a store was replaced; the disk's ledger shows it without one",
+        shows=(
+            "a power loss just after a store was replaced; the disk's ledger shows it without one"
+        ),
         caught_by=("durability",),
         scenario=BugScenario(
             workload="set",

@@ -55,7 +55,9 @@ class StateWithoutEntriesLost(Raft):
 
 
 class CandidateVotesAgain(Raft):
-    """R-D8: a candidate forgets that it voted for itself, and votes for another (DaosRaft PR #70)."""
+    """R-D8: a candidate forgets that it voted for itself, and votes for another (DaosRaft
+    PR #70).
+    """
 
     def _has_free_vote(self, message: VoteRequest) -> bool:
         return self.vote == self.id or super()._has_free_vote(message)

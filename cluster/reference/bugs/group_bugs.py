@@ -17,8 +17,8 @@ from cluster.reference.node.replica import Replica
 
 
 class OtherGroupWritesKeys(KeyApplier):
-    """HZ-17: an entry of another group changes data keys too, and rewrites the sidecar from what that
-    group knows.
+    """HZ-17: an entry of another group changes data keys too, and rewrites the sidecar from what
+    that group knows.
     """
 
     def take_effect(

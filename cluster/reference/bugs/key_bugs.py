@@ -1,7 +1,7 @@
 """Hazards of the public design of data keys, each as one small override of the repaired rules.
 
-Each class behaves as the public system does at one place (docs/data-keys.md). `original_parts` has all
-of them together, which is what ``--compat original`` means for nodes with data keys.
+Each class behaves as the public system does at one place (docs/data-keys.md). `original_parts` has
+all of them together, which is what ``--compat original`` means for nodes with data keys.
 """
 
 from collections.abc import Callable, Sequence
@@ -237,8 +237,8 @@ class ProposesTooEarly(Replica):
 
 
 class RefusedCutoverAwaited(Replica):
-    """E-3: a leader waits for a raft cutover that it refused to propose, and refuses every write from
-    then on.
+    """E-3: a leader waits for a raft cutover that it refused to propose, and refuses every write
+    from then on.
     """
 
     def _check_cutover(self, payload: bytes) -> None:
@@ -291,7 +291,9 @@ class EqualEpochRefused(KeyApplier):
 
 
 class OnlyOldLeaderEncrypts(Replica):
-    """P12: only the leader that proposed the raft cutover encrypts its entries, its successors do not."""
+    """P12: only the leader that proposed the raft cutover encrypts its entries, its successors do
+    not.
+    """
 
     def propose(self, request: int, payload: bytes, now_ns: int) -> None:
         if self._cutover_at:
@@ -357,7 +359,9 @@ _REPLAYS: Final = BugScenario(
         "guessed_epoch": 0,
     },
 )
-"""Few writes, so that the durable applied index stays behind and restarts replay changes of keys."""
+"""Few writes, so that the durable applied index stays behind and restarts replay changes
+of keys.
+"""
 
 _RESTORES: Final = msgspec.structs.replace(
     _REPLAYS, seeds=60, options={**_REPLAYS.options, "durability": "snapshot", "early_rotations": 2}
@@ -464,26 +468,85 @@ def _bug(part: Any, scenario: BugScenario | None, shows: str, caught_by: tuple[s
 
 
 BUGS = (
-    _bug(BootstrapHaltsAfterRotation, _REPLAYS, "bootstrap, rotation, restart without a write between", _HALTS),
-    _bug(BootstrapRowsRollBack, _REPLAYS, "bootstrap, a registration at a later epoch, restart", _HALTS),
+    _bug(
+        BootstrapHaltsAfterRotation,
+        _REPLAYS,
+        "bootstrap, rotation, restart without a write between",
+        _HALTS,
+    ),
+    _bug(
+        BootstrapRowsRollBack,
+        _REPLAYS,
+        "bootstrap, a registration at a later epoch, restart",
+        _HALTS,
+    ),
     _bug(BootstrapResetsEpochs, _REPLAYS, "bootstrap, storage cutover, two restarts", _KEYS),
-    _bug(CutoverForgetsWriter, _RESTORES, "a rotation, a cutover by another leader, a restore", ("registry", "agreement")),
+    _bug(
+        CutoverForgetsWriter,
+        _RESTORES,
+        "a rotation, a cutover by another leader, a restore",
+        ("registry", "agreement"),
+    ),
     _bug(OldKeyActiveAgain, _REPLAYS, "two rotations, restart without a write between", _KEYS),
     _bug(UsedIdHalts, _CALM, "a rotation to the id of an existing data key", _HALTS),
     _bug(EarlyRotationHalts, _CALM, "a rotation before the bootstrap", _HALTS),
     _bug(SidecarBeforeRow, _CALM, "a rotation whose proposer has registered a later epoch", _HALTS),
-    _bug(OwnRowRequired, _CRASHES, "a rotation, and a kill before the node registers itself", _HALTS),
-    _bug(KeysNotInSnapshots, _SNAPSHOTS, "a follower that is down during a rotation and gets a snapshot", (*_KEYS, *_HALTS)),
-    _bug(StoreCheckedTooEarly, _INTERRUPTED, "a crash between the renames of a store replacement", _HALTS),
+    _bug(
+        OwnRowRequired, _CRASHES, "a rotation, and a kill before the node registers itself", _HALTS
+    ),
+    _bug(
+        KeysNotInSnapshots,
+        _SNAPSHOTS,
+        "a follower that is down during a rotation and gets a snapshot",
+        (*_KEYS, *_HALTS),
+    ),
+    _bug(
+        StoreCheckedTooEarly,
+        _INTERRUPTED,
+        "a crash between the renames of a store replacement",
+        _HALTS,
+    ),
     _bug(SidecarMayBeOld, _OLD_SIDECAR, "an old copy of the sidecar comes back", _KEYS),
-    _bug(InvalidRequestsHalt, _CALM, "a second bootstrap, or a rotation to bytes that are no key", _HALTS),
+    _bug(
+        InvalidRequestsHalt,
+        _CALM,
+        "a second bootstrap, or a rotation to bytes that are no key",
+        _HALTS,
+    ),
     _bug(GuessedEpochIgnored, _GUESSED, "a bootstrap with epoch 5 for every writer", _KEYS),
-    _bug(CutoverNotAwaited, _LEADERS, "writes while the raft cutover is not applied", (*_KEYS, *_HALTS)),
-    _bug(ProposesTooEarly, _LEADER_DIES, "a change of leader while the raft cutover is not applied", (*_KEYS, *_HALTS)),
+    _bug(
+        CutoverNotAwaited,
+        _LEADERS,
+        "writes while the raft cutover is not applied",
+        (*_KEYS, *_HALTS),
+    ),
+    _bug(
+        ProposesTooEarly,
+        _LEADER_DIES,
+        "a change of leader while the raft cutover is not applied",
+        (*_KEYS, *_HALTS),
+    ),
     _bug(SecondBootstrapAccepted, _CALM, "a second bootstrap with other ids", _HALTS),
     _bug(EqualEpochRefused, _REPLAYS, "a restart of a registered node", _HALTS),
-    _bug(OnlyOldLeaderEncrypts, _LEADERS, "a change of leader after the raft cutover", (*_KEYS, *_HALTS)),
-    _bug(RollbackIgnored, _ROLLBACK, "a registration past the leader's check with a smaller epoch", ("registry",)),
-    bug_of(RefusedCutoverAwaited, source="this cluster had it", shows="a raft cutover during a transfer of leadership that fails", caught_by=("availability",), scenario=_TRANSFER_FAILS, replica=RefusedCutoverAwaited),
+    _bug(
+        OnlyOldLeaderEncrypts,
+        _LEADERS,
+        "a change of leader after the raft cutover",
+        (*_KEYS, *_HALTS),
+    ),
+    _bug(
+        RollbackIgnored,
+        _ROLLBACK,
+        "a registration past the leader's check with a smaller epoch",
+        ("registry",),
+    ),
+    bug_of(
+        RefusedCutoverAwaited,
+        source="this cluster had it",
+        shows="a raft cutover during a transfer of leadership that fails",
+        caught_by=("availability",),
+        scenario=_TRANSFER_FAILS,
+        replica=RefusedCutoverAwaited,
+    ),
     _bug(ClearAfterRestart, _REPLAYS, "a restart after the storage cutover, then writes", _KEYS),
-)  # fmt: skip
+)

@@ -64,7 +64,9 @@ class TokenIgnored(Replica):
 
 
 class AppendsAgain(StateMachine):
-    """K-6: an append does not check its session, so a retry appends twice (at-least-once retries)."""
+    """K-6: an append does not check its session, so a retry appends twice
+    (at-least-once retries).
+    """
 
     def _execute(self, request: KvRequest, stamp: int) -> KvResponse:
         if request.op == "append" or any(step.op == "append" for step in _steps(request)):

@@ -23,7 +23,9 @@ from cluster.reference.storage.state_store import StateStore
 
 
 class EqualEpochHalts(EncryptionApplier):
-    """B-S1: the rollback test is ``<=``, so replaying the newest registration halts, at every restart."""
+    """B-S1: the rollback test is ``<=``, so replaying the newest registration halts, at every
+    restart.
+    """
 
     def decide(
         self, row: RegistryRow | None, registration: Registration, index: int, row_index: int
@@ -52,7 +54,9 @@ class EqualEpochWrites(EncryptionApplier):
 
 
 class EpochBeforeIdentity(EncryptionApplier):
-    """B-S7: epochs are compared first, so a colliding node with an equal epoch passes as a replay."""
+    """B-S7: epochs are compared first, so a colliding node with an equal epoch passes as
+    a replay.
+    """
 
     def decide(
         self, row: RegistryRow | None, registration: Registration, index: int, row_index: int
@@ -63,7 +67,9 @@ class EpochBeforeIdentity(EncryptionApplier):
 
 
 class MissingKekSkips(EncryptionApplier):
-    """B-S8: without a key-encryption key, bootstrap and rotation are skipped as if they were done."""
+    """B-S8: without a key-encryption key, bootstrap and rotation are skipped as if they
+    were done.
+    """
 
     def apply_bootstrap(self, index: int, bootstrap: Bootstrap) -> None:
         pass

@@ -36,7 +36,9 @@ class RecordBeforeSnapshot(Replica):
 
 
 class InstallUnrecorded(Journal):
-    """R-C2: a received snapshot is installed without a record in the log (curvine #1551; etcd #10219)."""
+    """R-C2: a received snapshot is installed without a record in the log (curvine #1551; etcd
+    #10219).
+    """
 
     def reset(self, meta: SnapshotMeta) -> None:
         self._snapshot = meta

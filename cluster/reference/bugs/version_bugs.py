@@ -1,7 +1,7 @@
 """Seeded bugs of versions and their clock: commit timestamps, reads at a timestamp, compaction.
 
-Most are hazards or old mistakes of the public system whose rules `cluster.reference.machine.versioned_rows` and
-`cluster.reference.node.commit_stamps` repair.
+Most are hazards or old mistakes of the public system whose rules
+`cluster.reference.machine.versioned_rows` and `cluster.reference.node.commit_stamps` repair.
 """
 
 from collections.abc import Generator, Iterator
@@ -140,8 +140,8 @@ class TimestampChosenEarly(Replica):
 
 
 class CeilingForgotten(StateMachine):
-    """P45: the ceiling of the clock is neither in snapshots nor repeated from the log, so it falls when
-    a node restarts.
+    """P45: the ceiling of the clock is neither in snapshots nor repeated from the log, so it falls
+    when a node restarts.
     """
 
     def replay_volatile(self, data: bytes) -> None:
@@ -242,13 +242,32 @@ def _bug(part: Any, scenario: BugScenario, shows: str, source: str = _SOURCE, **
 
 
 BUGS = (
-    _bug(ReplaysByTimestamp, _FOLLOWERS, "two writes of a key through two nodes, right after a lease", replica=FollowerStamps),
-    _bug(TornEntry, _TORN, "a crash at eng.after_apply_before_set_applied", caught_by=(*_JUDGE, "agreement")),
+    _bug(
+        ReplaysByTimestamp,
+        _FOLLOWERS,
+        "two writes of a key through two nodes, right after a lease",
+        replica=FollowerStamps,
+    ),
+    _bug(
+        TornEntry,
+        _TORN,
+        "a crash at eng.after_apply_before_set_applied",
+        caught_by=(*_JUDGE, "agreement"),
+    ),
     _bug(AppliedNotObserved, _LEADERS, "a change of leader, then a write"),
     _bug(FollowerStamps, _FOLLOWERS, "writes through several nodes"),
     _bug(CeilingIgnored, _CLOCKS, "a leader whose wall clock jumps ahead of its lease"),
     _bug(TimestampChosenEarly, _LOAD, "reads at a node that is behind"),
     _bug(CeilingForgotten, _RESTARTS, "a restart, then a read"),
-    _bug(DeletedBeforeMarked, _COMPACTIONS, "a crash in a compaction, then a read at an old timestamp"),
-    _bug(CompactionForgotten, _COMPACTIONS, "a compaction, then a read at an old timestamp", source=""),
-)  # fmt: skip
+    _bug(
+        DeletedBeforeMarked,
+        _COMPACTIONS,
+        "a crash in a compaction, then a read at an old timestamp",
+    ),
+    _bug(
+        CompactionForgotten,
+        _COMPACTIONS,
+        "a compaction, then a read at an old timestamp",
+        source="",
+    ),
+)

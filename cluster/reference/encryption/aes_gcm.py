@@ -24,7 +24,9 @@ def encrypt(key: bytes, nonce: bytes, plaintext: bytes, associated: bytes = b"")
 
 
 def decrypt(key: bytes, nonce: bytes, sealed: bytes, associated: bytes = b"") -> bytes:
-    """Return the plaintext of ciphertext and tag. Raise IntegrityError if the tag does not match."""
+    """Return the plaintext of ciphertext and tag. Raise IntegrityError if the tag does
+    not match.
+    """
     from cryptography.exceptions import InvalidTag  # noqa: PLC0415 - an extra
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # noqa: PLC0415 - an extra
 

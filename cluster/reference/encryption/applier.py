@@ -121,7 +121,8 @@ class EncryptionApplier:
     def apply_bootstrap(self, index: int, bootstrap: Bootstrap) -> list[tuple[bytes, bytes]] | None:
         """Raise KekNotConfigured: this node has no key to unwrap the data keys."""
         raise KekNotConfigured(
-            f"bootstrap at index {index} (keys {bootstrap.storage_dek_id}, {bootstrap.raft_dek_id}) "
+            f"bootstrap at index {index} (keys {bootstrap.storage_dek_id}, "
+            f"{bootstrap.raft_dek_id}) "
             "needs a key-encryption key, and none is configured"
         )
 

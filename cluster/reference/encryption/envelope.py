@@ -1,7 +1,8 @@
 """Encrypted envelopes, and how raft entries are wrapped in them.
 
-Layout: ``version 0x01 ‖ flags 0x00 ‖ key id u32be ‖ nonce 12 ‖ ciphertext ‖ tag 16``. The associated
-data binds an envelope to its layer; `stored_values` binds those of values to their place as well.
+Layout: ``version 0x01 ‖ flags 0x00 ‖ key id u32be ‖ nonce 12 ‖ ciphertext ‖ tag 16``. The
+associated data binds an envelope to its layer; `stored_values` binds those of values to their place
+as well.
 """
 
 import struct
@@ -71,7 +72,9 @@ def wrap_payload(keys: Keystore, key_id: int, nonce: bytes, payload: bytes) -> b
 
 
 def unwrap_payload(keys: Keystore, data: bytes) -> bytes:
-    """Return the payload in a raft envelope. Raise RaftUnwrapFailed, with the reason as its cause."""
+    """Return the payload in a raft envelope. Raise RaftUnwrapFailed, with the reason as
+    its cause.
+    """
     try:
         envelope = decode_envelope(data)
         key = keys.get(envelope.key_id)

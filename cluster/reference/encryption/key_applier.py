@@ -64,8 +64,8 @@ took effect is in the keystore; so a row that is newer than the entry shows that
 class KeyApplier(EncryptionApplier):
     """Applies every encryption entry of a node with data keys.
 
-    `state` is the replicated keystore of this group as stored; only group 0 has one. `groups` is the
-    number of groups of the node, the same on all nodes.
+    `state` is the replicated keystore of this group as stored; only group 0 has one. `groups` is
+    the number of groups of the node, the same on all nodes.
     """
 
     def __init__(
@@ -158,12 +158,14 @@ class KeyApplier(EncryptionApplier):
             if registered > known and not self._came_with_key(key_id, key.index):
                 raise LocalEpochRollback(
                     f"{self.keys.node} has registered epoch {registered} of data key {key_id}, and "
-                    f"its sidecar has {known}: it is an old copy or was deleted; restore the newest one, or "
+                    f"its sidecar has {known}: it is an old copy or was deleted; "
+                    "restore the newest one, or "
                     "replace it with: reprise repair set-epoch"
                 )
 
     def _came_with_key(self, key_id: int, index: int) -> bool:
-        """Return whether a key is new to the sidecar, and this node's row as the key's entry made it.
+        """Return whether a key is new to the sidecar, and this node's row as the key's entry made
+        it.
 
         The node died then between store and sidecar, and has not used the key.
         """

@@ -39,7 +39,9 @@ def wrap_key(kek: bytes, nonce: bytes, key: bytes) -> bytes:
 
 
 def unwrap_key(kek: bytes, wrapped: bytes) -> bytes:
-    """Return the data key. Raise EnvelopeShort for a wrong length, IntegrityError for another KEK."""
+    """Return the data key. Raise EnvelopeShort for a wrong length, IntegrityError for
+    another KEK.
+    """
     if len(wrapped) != WRAPPED_BYTES:
         raise EnvelopeShort(f"a wrapped key of {len(wrapped)} bytes; it must have {WRAPPED_BYTES}")
     return decrypt(kek, wrapped[:NONCE_BYTES], wrapped[NONCE_BYTES:])

@@ -147,7 +147,9 @@ class NodeKeys:
         return sidecar_of(state, keys)
 
     def epoch_of_new_key(self, purpose: str, registered: int) -> int:
-        """Return the epoch to note for a key that is new here: none that this node used is larger."""
+        """Return the epoch to note for a key that is new here: none that this node used
+        is larger.
+        """
         earlier = [key.local_epoch for key in self.sidecar.keys.values() if key.purpose == purpose]
         return max(registered, self._epochs.get(purpose, 0), *earlier, 0)
 
@@ -263,7 +265,8 @@ class NodeKeys:
         last = self.epoch_of_new_key(purpose, 0)
         if last >= EPOCH_MAX:
             raise LocalEpochExhausted(
-                f"{self.node} has used all epochs of its {purpose} keys; let it join again under a new name"
+                f"{self.node} has used all epochs of its {purpose} keys; "
+                "let it join again under a new name"
             )
         self._probe.reach("bump.before_write")
         key = msgspec.structs.replace(self.sidecar.keys[str(key_id)], local_epoch=last + 1)

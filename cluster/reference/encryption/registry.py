@@ -46,7 +46,9 @@ class WriterRegistryStore(Protocol):
 
 
 class StateStoreRegistry:
-    """A `WriterRegistryStore` on a `StateStore`; `path` is where it claims that rows are durable."""
+    """A `WriterRegistryStore` on a `StateStore`; `path` is where it claims that rows
+    are durable.
+    """
 
     def __init__(self, store: StateStore, probe: Probe, path: str) -> None:
         self.row_writes = 0

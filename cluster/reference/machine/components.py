@@ -1,8 +1,8 @@
 """`Components`: the factories of a replica's replaceable components.
 
 A node builds its components with these factories. The defaults are the correct system; a seeded bug
-(`cluster.reference.bugs`) is a `Components` with one factory replaced. The rest of a node does not know about
-bugs.
+(`cluster.reference.bugs`) is a `Components` with one factory replaced. The rest of a node does not
+know about bugs.
 """
 
 from collections.abc import Callable
@@ -22,8 +22,8 @@ from cluster.reference.storage.state_store import StateStore
 class Components(msgspec.Struct, frozen=True, kw_only=True):
     """The factories of one replica's components.
 
-    None stands for the default class of `cluster.reference.node`; `replica`, `journal` and `snapshots` are
-    otherwise subclasses of it.
+    None stands for the default class of `cluster.reference.node`; `replica`, `journal` and
+    `snapshots` are otherwise subclasses of it.
     """
 
     registry: Callable[[StateStore | None, Probe, str], WriterRegistryStore] = writer_registry_for

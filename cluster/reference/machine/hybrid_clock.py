@@ -1,8 +1,8 @@
 """`HybridClock`: commit timestamps of 64 bits, milliseconds u48 ‖ counter u16.
 
 Timestamps lie at the *ceiling*, which the leader leases ahead of its wall clock with log entries
-(opcode 0x02). Only the counter grows between two leases, so a clock that is set back or that differs
-between nodes cannot make timestamps fall. Pure: the wall clock is an argument.
+(opcode 0x02). Only the counter grows between two leases, so a clock that is set back or that
+differs between nodes cannot make timestamps fall. Pure: the wall clock is an argument.
 """
 
 from typing import Final
@@ -29,7 +29,9 @@ class HybridClock:
         self.ceiling_ms = max(self.ceiling_ms, ceiling_ms)
 
     def next_ceiling_ms(self, now_ms: int, lease_ms: int) -> int:
-        """Return the ceiling to lease at the wall clock time `now_ms`. It is always a higher one."""
+        """Return the ceiling to lease at the wall clock time `now_ms`. It is always a
+        higher one.
+        """
         return max(now_ms + lease_ms, self.ceiling_ms + 1)
 
     def next(self, now_ms: int) -> int:

@@ -1,9 +1,9 @@
 """Encoding of key-value requests: a single one (opcode 0x00) or a batch (0x01).
 
 Only codecs, so checkers may use them. A request is a msgpack array ``[client, sequence, op, key,
-value, expected]``, with ``ttl_ms, commit_ts`` behind it in a store with versions; a batch is an array
-of requests. Each client numbers its requests from 1, which
-makes retries harmless (`sessions`). Values are plain data.
+value, expected]``, with ``ttl_ms, commit_ts`` behind it in a store with versions; a batch is an
+array of requests. Each client numbers its requests from 1, which makes retries harmless
+(`sessions`). Values are plain data.
 
 A transaction is a request with op ``txn`` and key ``""``. Its value is an array of 1 to
 `MICRO_OPERATIONS_MAX` micro-operations ``[op, key, value]`` on any keys of the group. Invalid
@@ -138,8 +138,8 @@ def encode_batch(requests: Sequence[KvRequest]) -> bytes:
 def stamped(data: bytes, next_ts: Callable[[], int]) -> bytes:
     """Return the data of a key-value entry with a commit timestamp in each of its requests.
 
-    A malformed entry is returned as it is: every replica rejects it. Exceptions of `next_ts` are not
-    caught.
+    A malformed entry is returned as it is: every replica rejects it. Exceptions of `next_ts` are
+    not caught.
     """
     body = body_of(data)
     try:

@@ -271,8 +271,8 @@ class StateMachine:
     def read_timestamp(self) -> int:
         """Return the timestamp of `applied`: no later entry gets it or an earlier one.
 
-        Entries after a lease have timestamps at its ceiling or above. It is 0 without versions only,
-        because requests say 0 for "now".
+        Entries after a lease have timestamps at its ceiling or above. It is 0 without versions
+        only, because requests say 0 for "now".
         """
         if self.versions is None:
             return 0
@@ -413,7 +413,8 @@ class StateMachine:
         if bool(request.commit_ts) != (self.versions is not None):
             leader, here = ("keeps", "does not") if request.commit_ts else ("keeps no", "does")
             raise StoreRefused(
-                f"the leader {leader} versions and this node {here}; start all nodes with --mvcc, or none"
+                f"the leader {leader} versions and this node {here}; start all nodes with --mvcc, "
+                "or none"
             )
         if self.versions is not None:
             self.versions.begin(request.commit_ts, request.ttl_ms)

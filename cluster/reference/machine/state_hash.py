@@ -3,8 +3,8 @@
 The hash is the sum modulo 2**64 of the row hashes, so the order of changes does not matter and a
 change costs the hash of one row. Replicas at the same applied index must have equal hashes,
 and so must a snapshot and the state restored from it. Rows that may differ between replicas
-are left out: meta keys and the raft index records of registry rows. Each replica deletes old versions
-when it likes, so they stay in the hash: a meta key has the part of those that are gone.
+are left out: meta keys and the raft index records of registry rows. Each replica deletes old
+versions when it likes, so they stay in the hash: a meta key has the part of those that are gone.
 """
 
 from collections.abc import Iterable
@@ -55,7 +55,9 @@ class StateHash:
         self._sum -= self._rows.pop(key, 0)
 
     def compact(self, keys: Iterable[bytes]) -> tuple[bytes, bytes]:
-        """Return the meta row to store when the versions `keys` are deleted. The hash stays the same."""
+        """Return the meta row to store when the versions `keys` are deleted. The hash stays the
+        same.
+        """
         self._compacted += sum(self._rows.pop(key, 0) for key in keys)
         return _COMPACTED_KEY, (self._compacted & _MASK_64).to_bytes(8, "little")
 

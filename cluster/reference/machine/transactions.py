@@ -1,8 +1,8 @@
 """Execution of transactions: all micro-operations take effect, or none.
 
 `transact` reads rows through a function and returns the changes without applying them. Two callers
-need this: transactions in the log, whose changes are written in one batch with the client's session,
-and read-only transactions, which a replica answers without a log entry.
+need this: transactions in the log, whose changes are written in one batch with the client's
+session, and read-only transactions, which a replica answers without a log entry.
 
 A micro-operation sees the effects of those before it. The first one that cannot be executed aborts
 the transaction with an error, the same on every replica. The size of the results is limited,

@@ -43,8 +43,8 @@ def has_versions(stored: Sequence[tuple[bytes, bytes]]) -> bool:
 
 
 def read_version(key: bytes, stored: bytes) -> tuple[str, int, Any]:
-    """Return key, commit timestamp and value of a row in cleartext; the value of a deletion, and of no
-    bytes, is None.
+    """Return key, commit timestamp and value of a row in cleartext; the value of a deletion, and of
+    no bytes, is None.
     """
     user_key, commit_ts = split_version_key(key[len(VERSION_PREFIX) :])
     value = decode_value(stored[HEADER_BYTES:]) if stored and end_of_version(stored) else None
@@ -61,7 +61,9 @@ class VersionedRows(StagedRows):
     def __init__(
         self, store: StateStore, state_hash: StateHash, stored: Sequence[tuple[bytes, bytes]]
     ) -> None:
-        """Find the versions in the rows of the store. Raise StoreRefused if it has none but values."""
+        """Find the versions in the rows of the store. Raise StoreRefused if it has none
+        but values.
+        """
         super().__init__(store, state_hash)
         self._versions: dict[bytes, list[tuple[int, int]]] = {}
         """Key -> (commit timestamp, end of its visibility), oldest first."""
@@ -82,7 +84,9 @@ class VersionedRows(StagedRows):
     # -- requests ----------------------------------------------------------------------------------
 
     def begin(self, commit_ts: int, ttl_ms: int) -> None:
-        """Execute a request at `commit_ts` from now on; what it writes expires after `ttl_ms`, if any."""
+        """Execute a request at `commit_ts` from now on; what it writes expires after `ttl_ms`, if
+        any.
+        """
         self._now = commit_ts
         self._expires_at = commit_ts + (ttl_ms << COUNTER_BITS) if ttl_ms else 0
         self.last_commit_ts = max(self.last_commit_ts, commit_ts)
@@ -138,8 +142,8 @@ class VersionedRows(StagedRows):
     def compact(
         self, watermark: int, store: StateStore, probe: Probe
     ) -> Generator[None, None, None]:
-        """Delete all versions that no read from `watermark` on sees, in steps: call `next` until the
-        generator ends. Raise StoreFailed.
+        """Delete all versions that no read from `watermark` on sees, in steps: call `next` until
+        the generator ends. Raise StoreFailed.
 
         The watermark is not later than the last commit timestamp. Leases do not count: after a
         restart they may not be applied yet, and the node must be able to read what it has applied.

@@ -2,8 +2,8 @@
 
 Only the leader stamps, and only after it has applied the first entry of its term. By then it has
 applied everything that earlier leaders committed, so its timestamps are later: they increase along
-the log. A lease counts as soon as it is in the leader's log, because an entry behind it is committed
-only with it.
+the log. A lease counts as soon as it is in the leader's log, because an entry behind it is
+committed only with it.
 """
 
 from collections.abc import Callable

@@ -1,4 +1,6 @@
-"""`Compaction`: when a replica deletes old versions. Each replica does so by itself, in small steps."""
+"""`Compaction`: when a replica deletes old versions. Each replica does so by itself, in small
+steps.
+"""
 
 from collections.abc import Generator
 
@@ -22,7 +24,9 @@ class Compaction:
         return self._job is not None
 
     def step(self) -> None:
-        """Do the next step, if one is due. All applied entries must be flushed. Raise StoreFailed."""
+        """Do the next step, if one is due. All applied entries must be flushed.
+        Raise StoreFailed.
+        """
         if self._job is not None:
             if next(self._job, "done") == "done":
                 self._job = None

@@ -46,14 +46,17 @@ class NodeConfig(msgspec.Struct, frozen=True, kw_only=True):
     empty_probes: bool = False
     """For these four see `RaftConfig`."""
     mvcc: bool = False
-    """Whether the store keeps all versions of a value, by commit timestamp. All nodes of a cluster have
-    the same setting, from their first start on."""
+    """Whether the store keeps all versions of a value, by commit timestamp. All nodes of a cluster
+    have the same setting, from their first start on.
+    """
     clock_lease_ns: int = 10_000 * _MS
-    """How far ahead of its wall clock a leader leases the ceiling of commit timestamps. It renews the
-    lease ten times as often."""
+    """How far ahead of its wall clock a leader leases the ceiling of commit timestamps. It renews
+    the lease ten times as often.
+    """
     version_retention_ns: int = 0
-    """Versions that are older than this, in the time of commit timestamps, and not the newest one are
-    deleted; 0: never."""
+    """Versions that are older than this, in the time of commit timestamps, and not the newest one
+    are deleted; 0: never.
+    """
     forward_writes: bool = False
     """Whether a follower passes clients' writes on to the leader instead of refusing them."""
     encryption: bool = False

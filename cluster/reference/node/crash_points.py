@@ -25,7 +25,9 @@ CATALOGUE: dict[str, str] = {
     "eng.after_send_before_apply": "messages to peers are sent, committed entries are not applied",
     "eng.before_apply": "one committed entry is about to be applied",
     "eng.after_apply_before_set_applied": "the entry took effect, the applied index has not moved",
-    "eng.after_set_applied_before_resolve": "the applied index has moved, the proposer has no reply",
+    "eng.after_set_applied_before_resolve": (
+        "the applied index has moved, the proposer has no reply"
+    ),
     "eng.after_resolve": "the proposer has its reply",
     "eng.halt": "the replica is about to halt",
     "reg.before_get": "a registration is about to read its row",
@@ -59,7 +61,9 @@ CATALOGUE: dict[str, str] = {
     "inst.after_restore": "the backup is gone",
     "inst.peers_saved": "the membership file is written",
     "join.after_confchange_proposed": "the leader appended a change of membership",
-    "join.after_confchange_applied_before_peers_file": "the change is applied, the membership file is old",
+    "join.after_confchange_applied_before_peers_file": (
+        "the change is applied, the membership file is old"
+    ),
 }
 """Every crash point of any node, and what has happened when it is reached."""
 
@@ -198,7 +202,9 @@ class NodeProbe:
                     return
 
     def armed(self, point: str) -> bool:
-        """See `cluster.reference.probe.Probe`. Counts as a pass of the point unless it strikes next."""
+        """See `cluster.reference.probe.Probe`. Counts as a pass of the point unless it strikes
+        next.
+        """
         for order, left in self._orders:
             if order.point == point and self._matches(order):
                 if left[0] == 1:

@@ -25,7 +25,9 @@ class FolderRefused(ValueError):
 
 
 def read_data_folder(folder: Path) -> SimDisk:
-    """Return a copy of all files of a node. Raise FolderRefused, or OSError for unreadable files."""
+    """Return a copy of all files of a node. Raise FolderRefused, or OSError for
+    unreadable files.
+    """
     if _is_of_run_without_disks(folder):
         raise FolderRefused(
             f"{folder}: the run kept no disks; a run on real nodes keeps them if it does not pass, "

@@ -53,8 +53,8 @@ def disk_with(files: Iterable[tuple[str, bytes | None]]) -> SimDisk:
 
 
 def dump_disk(disk: Disk) -> dict[str, Any]:
-    """Return the content of a stopped node's disk as plain data: the groups, and the last epoch that
-    the node noted for each data key.
+    """Return the content of a stopped node's disk as plain data: the groups, and the last epoch
+    that the node noted for each data key.
     """
     copy = copy_disk(disk)
     groups = [name for name in copy.list("") if name.startswith("g") and name[1:].isdigit()]

@@ -1,5 +1,5 @@
-"""Errors that end a node with a known cause: disks, ports, locks, damaged files, wrong configuration, and
-a state of Raft that cannot be.
+"""Errors that end a node with a known cause: disks, ports, locks, damaged files, wrong
+configuration, and a state of Raft that cannot be.
 
 Worlds report these as one line and an exit code. Any other exception of a node is a defect and must
 stay visible.

@@ -1,7 +1,8 @@
-"""`ForwardedWrites`: writes that a follower passed on to the leader, and the requests that wait for them.
+"""`ForwardedWrites`: writes that a follower passed on to the leader, and the requests that wait for
+them.
 
-The leader does not answer. The follower knows the outcome when it applies the entry itself, which it
-recognizes by client and number of the request; a lost write is one with unknown outcome.
+The leader does not answer. The follower knows the outcome when it applies the entry itself, which
+it recognizes by client and number of the request; a lost write is one with unknown outcome.
 """
 
 from cluster.reference.machine.entries import OPCODE_KV, body_of, opcode_of
@@ -56,7 +57,9 @@ class ForwardedWrites:
         return data
 
     def resolve(self, entry: Entry, reply: Reply) -> None:
-        """Send `reply` to the request that waits for this entry, if any; it was applied just now."""
+        """Send `reply` to the request that waits for this entry, if any; it was applied
+        just now.
+        """
         if not self._waiting:
             return
         keys = self._group.machine.keys

@@ -34,7 +34,9 @@ class NodeHalted(Exception):
 
     @property
     def repeats(self) -> bool:
-        """Whether another start ends the same way, because the entry and not this node is the cause."""
+        """Whether another start ends the same way, because the entry and not this node is the
+        cause.
+        """
         return self.error_class in (*SAME_EVERYWHERE, "KekNotConfigured")
 
     @property

@@ -307,7 +307,9 @@ def _writer(key: bytes, rows: dict[bytes, bytes]) -> dict[str, Any]:
 
 
 def _sidecar(disk: SimDisk) -> dict[str, Any]:
-    """Return the sidecar with a checksum in place of each wrapped key: a report is passed around."""
+    """Return the sidecar with a checksum in place of each wrapped key: a report is
+    passed around.
+    """
     report: dict[str, Any] = msgspec.to_builtins(decode_sidecar(_content(disk, SIDECAR_NAME)))
     for key in report["keys"].values():
         key["wrapped_crc32"] = f"{zlib.crc32(key.pop('wrapped').encode()):08x}"

@@ -46,7 +46,8 @@ def _read_variable(environment: Mapping[str, str]) -> bytes:
 
 
 def read_key_file(path: Path, environment: Mapping[str, str] | None = None) -> bytes:
-    """Return the 32 bytes of the key. Raise InsecureKekFile, BadKeySize, KeyServiceFailed or OSError.
+    """Return the 32 bytes of the key. Raise InsecureKekFile, BadKeySize, KeyServiceFailed or
+    OSError.
 
     `environment` says where the key service is, if it has encrypted the key.
 

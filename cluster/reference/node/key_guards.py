@@ -84,11 +84,12 @@ def open_keys(
 
 
 def check_own_registrations(keys: NodeKeys, entries: Iterable[Entry]) -> None:
-    """Raise LocalEpochRollback if `entries` register a later epoch of this node than its sidecar has.
+    """Raise LocalEpochRollback if `entries` register a later epoch of this node than its sidecar
+    has.
 
     For entries that are not applied yet; `KeyApplier.check_own_epochs` knows the others. Those that
-    are encrypted with a key of an earlier one of them cannot be read yet: `WriterRegistration` finds
-    their epochs once they are applied.
+    are encrypted with a key of an earlier one of them cannot be read yet: `WriterRegistration`
+    finds their epochs once they are applied.
     """
     for entry in entries:
         with suppress(FsmWireMalformed, FsmWireVersionError, RaftUnwrapFailed):
@@ -150,7 +151,8 @@ def _check_epochs(config: NodeConfig, sidecar: Sidecar) -> None:
     for key_id in (sidecar.active.storage, sidecar.active.raft):
         if key_id and sidecar.keys[str(key_id)].local_epoch >= EPOCH_MAX:
             raise LocalEpochExhausted(
-                f"{config.name} has used all epochs of data key {key_id}; let it join again under a new name"
+                f"{config.name} has used all epochs of data key {key_id}; "
+                "let it join again under a new name"
             )
 
 

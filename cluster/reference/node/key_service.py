@@ -2,7 +2,8 @@
 
 The node asks the service once, when it starts; afterwards it needs no service. `KeyService` is all
 that a node knows of one. `VaultTransit` speaks the protocol of Vault's transit engine, as OpenBao
-does. Each request carries the token, so it uses no proxy and follows only the redirect of a standby.
+does. Each request carries the token, so it uses no proxy and follows only the redirect of a
+standby.
 """
 
 import json
@@ -59,7 +60,8 @@ class VaultTransit:
             raise KeyServiceFailed(f"the key service needs {' and '.join(missing)}")
         if not _TOKEN_TEXT.fullmatch(environment[TOKEN]):  # http.client would print the token
             raise KeyServiceFailed(
-                f"{TOKEN} has a space, a line end or another character that no token has; correct it"
+                f"{TOKEN} has a space, a line end or another character that no token has; "
+                "correct it"
             )
         self._mount, _, self._name = key.rpartition("/")
         self._url = environment[ADDRESS].strip()
@@ -101,7 +103,9 @@ class VaultTransit:
         )
 
     def _send(self, path: str, body: str) -> tuple[int, bytes]:
-        """Return status and content of the answer, that of the active node if a standby names it."""
+        """Return status and content of the answer, that of the active node if a standby
+        names it.
+        """
         first = _parsed(self._url)
         if first is None:
             raise KeyServiceFailed(
@@ -115,7 +119,8 @@ class VaultTransit:
             status, location, content = self._post(target, body)
         if status in _REDIRECTS:
             raise KeyServiceFailed(
-                f"the key service {self._address} redirects to {_shown(location)!r} (status {status}), "
+                f"the key service {self._address} redirects to {_shown(location)!r} (status "
+                f"{status}), "
                 f"where the token is not sent; if that is the active node, name it in {ADDRESS}"
             )
         return status, content
@@ -177,7 +182,9 @@ def _shown(url: str) -> str:
 
 
 def _may_follow(first: SplitResult, target: SplitResult, path: str) -> bool:
-    """Return whether the token may go to `target`: the same call, and to another host only by TLS."""
+    """Return whether the token may go to `target`: the same call, and to another host only
+    by TLS.
+    """
     if not target.path.endswith(path):
         return False
     if first.scheme == "https":

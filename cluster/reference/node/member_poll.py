@@ -1,8 +1,8 @@
 """`MemberPoll`: before a cutover, the leader asks every member whether it can encrypt.
 
 A member without data keys would halt at the first encrypted entry, and one that cannot be reached
-may be started without them. So the change is refused, with no effect, unless every voter and learner
-answers in time and is capable.
+may be started without them. So the change is refused, with no effect, unless every voter and
+learner answers in time and is capable.
 """
 
 from collections.abc import Callable, Sequence
@@ -39,7 +39,10 @@ class MemberPoll:
             return
         del self._missing[reply.sender]
         if not reply.capable:
-            self._unfit = f"{reply.sender} is started without data keys; restart it with a key, then try again"
+            self._unfit = (
+                f"{reply.sender} is started without data keys; restart it with a key, "
+                "then try again"
+            )
         elif reply.full_node_id != full_node_id(reply.sender):
             self._unfit = (
                 f"{reply.sender} writes under the id {reply.full_node_id:016x}, not "

@@ -3,8 +3,8 @@
 `Node.open` locks the data directory, then opens group after group. If group k fails, groups 1..k-1
 are closed and the lock is released, so that the same process may try again.
 
-A group that halts ends the process, because a restart repairs what was wrong with this node only. If
-the cause is the entry, the next start serves the other groups without this one.
+A group that halts ends the process, because a restart repairs what was wrong with this node only.
+If the cause is the entry, the next start serves the other groups without this one.
 """
 
 from __future__ import annotations

@@ -51,7 +51,9 @@ class ProcessConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     """The file of the key-encryption key, for nodes with data keys; ``""``: the environment has the
     key (`cluster.reference.node.key_file`)."""
     rotate_on_start: bool = False
-    """Whether the node replaces the data keys once, when it leads (`cluster.reference.node.start_rotation`)."""
+    """Whether the node replaces the data keys once, when it leads
+    (`cluster.reference.node.start_rotation`).
+    """
     undo_log: bool = False
     """Whether the disk records unsynced data: needed for power losses and durability claims."""
     mounted: bool = False

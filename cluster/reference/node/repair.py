@@ -115,7 +115,9 @@ def owner_of(disk: SimDisk) -> Peers:
 
 
 def keeps_versions(disk: SimDisk) -> bool:
-    """Return whether the node was started with `mvcc`, by the rows of its groups. Raise StoreRefused."""
+    """Return whether the node was started with `mvcc`, by the rows of its groups. Raise
+    StoreRefused.
+    """
     groups = [name for name in disk.list("") if name[:1] == "g" and name[1:].isdigit()]
     return any(_has_versions(disk, f"{group}/store") for group in groups)
 
@@ -149,7 +151,10 @@ def plan_skip(disk: SimDisk, index: int, reason: str, halt: NodeHalted | None) -
     return Repair(
         skipped_file(halt.group),
         encode_skipped((*read_skipped(disk, halt.group), entry)),
-        f"skip entry {index} of group {halt.group} (term {term}), which halts every replica: {halt.message}",
+        (
+            f"skip entry {index} of group {halt.group} (term {term}), which halts every replica: "
+            f"{halt.message}"
+        ),
     )
 
 
@@ -175,7 +180,9 @@ def plan_epoch(disk: SimDisk, epoch: int | None, wall_ns: int) -> Repair:
 
 
 def plan_resync(disk: SimDisk, answer: Mapping[str, Any], wall_ns: int) -> Repair:
-    """Plan a sidecar with the keys and the registered epochs in a leader's `answer` to ResyncSidecar."""
+    """Plan a sidecar with the keys and the registered epochs in a leader's `answer` to
+    ResyncSidecar.
+    """
     own, registered = _own_store(disk)
     purposes = {name: number for number, name in PURPOSE_NAMES.items()}
     state = KeyState(

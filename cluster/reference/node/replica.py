@@ -205,7 +205,9 @@ class Replica(GroupState):
             self._track_proposal(request, *self._append(self._stamped(payload, now_ns), now_ns))
 
     def _propose_forwarded(self, data: bytes, now_ns: int) -> None:
-        """Propose a write that a follower got. If that is not possible now, its outcome is unknown."""
+        """Propose a write that a follower got. If that is not possible now, its outcome
+        is unknown.
+        """
         try:
             self._append(self._stamped(data, now_ns), now_ns)
         except (NotLeader, NotNow, TooManyInFlight):
@@ -302,7 +304,9 @@ class Replica(GroupState):
         self._proposals[index] = (term, request)
 
     def read(self, request: int, query: Query, now_ns: int) -> None:
-        """Reply to `request` linearizably, now or later; refuse it if no leader confirms the read."""
+        """Reply to `request` linearizably, now or later; refuse it if no leader confirms
+        the read.
+        """
         self._reads.add(request, query, now_ns)
         self.raft.read(request, now_ns)
 

@@ -75,7 +75,9 @@ class Server:
         self._all_closed = asyncio.Event()
         """Set when the last incoming connection has closed."""
         self._inbox: list[tuple[IncomingConnection | None, int, Any]] = []
-        """As received: (None, group, message) from peers, (connection, number, request) from clients."""
+        """As received: (None, group, message) from peers, (connection, number, request) from
+        clients.
+        """
         self._turn_due = False
         self._last_request = config.node.incarnation * _REQUESTS_PER_INCARNATION
         self._open_requests: dict[int, tuple[IncomingConnection, int]] = {}

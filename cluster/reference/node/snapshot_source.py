@@ -1,7 +1,7 @@
 """Stored snapshots of one group, as Raft's leader reads them.
 
-Adapts `SnapshotFiles` to `cluster.reference.raft.config.SnapshotSource`. The newest snapshot's metadata stays
-in memory, so that a leader reads only snapshot content from the disk.
+Adapts `SnapshotFiles` to `cluster.reference.raft.config.SnapshotSource`. The newest snapshot's
+metadata stays in memory, so that a leader reads only snapshot content from the disk.
 """
 
 from cluster.reference.raft.messages import SnapshotMeta

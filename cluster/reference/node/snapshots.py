@@ -87,9 +87,9 @@ def _durable_applied(store: StateStore) -> int:
 def install_received(replica: GroupState, meta: SnapshotMeta) -> None:
     """Install the snapshot whose last chunk was just written to the spool file.
 
-    If the file does not verify, it is refused and nothing changes. So is one of another group than 0
-    with values under data keys that this node does not have yet: it gets them through group 0, and
-    the leader sends a snapshot again.
+    If the file does not verify, it is refused and nothing changes. So is one of another group than
+    0 with values under data keys that this node does not have yet: it gets them through group 0,
+    and the leader sends a snapshot again.
     """
     probe, files, keys = replica.probe, replica.stored_snapshots.files, replica.machine.keys
     try:

@@ -1,9 +1,9 @@
-"""Start a node manually: ``python -m cluster.reference.node.start_node --name n1 --nodes n1=HOST:PORT,...
---directory DIR``.
+"""Start a node manually: ``python -m cluster.reference.node.start_node --name n1 --nodes
+n1=HOST:PORT,... --directory DIR``.
 
 Makes a configuration with production defaults from the arguments, writes it to ``DIR/config.json``,
-and replaces this process with the node (`cluster.reference.node.main`). Worlds write node configurations
-themselves.
+and replaces this process with the node (`cluster.reference.node.main`). Worlds write node
+configurations themselves.
 """
 
 import argparse

@@ -37,7 +37,9 @@ async def rotate_once(config: ProcessConfig, kek: bytes) -> None:
 
 
 async def _rotate(connection: NodeConnection, purpose: str, kek: bytes) -> bool:
-    """Try once. After an unknown outcome the next try may create one more key, which is harmless."""
+    """Try once. After an unknown outcome the next try may create one more key, which
+    is harmless.
+    """
     present = await connection.call(Request("admin.GetSidecarState", {}), _TIMEOUT_NS)
     if present.status != "ok" or not present.value["wrapped_deks_by_id"]:
         return False

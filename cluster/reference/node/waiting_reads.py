@@ -1,4 +1,6 @@
-"""`WaitingReads`: reads that wait until a leader confirms their index and the replica has applied it."""
+"""`WaitingReads`: reads that wait until a leader confirms their index and the replica has applied
+it.
+"""
 
 from collections.abc import Sequence
 

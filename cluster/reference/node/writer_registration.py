@@ -2,7 +2,8 @@
 
 After each start, rotation and cutover the node's row for the active data key must have the epoch
 that the process uses. A leader proposes the registration itself, another node asks the leader, both
-again and again until the row is applied here: an attempt whose outcome is unknown may have succeeded.
+again and again until the row is applied here: an attempt whose outcome is unknown may have
+succeeded.
 """
 
 from typing import Final

@@ -167,7 +167,9 @@ class Replication(Peer):
         return AppendReply(self.id, message.sender, self.term, True, last, 0, 0)
 
     def _matched_up_to(self, last: int) -> int:
-        """Return how far this log is known to be the leader's after an append that ends at `last`."""
+        """Return how far this log is known to be the leader's after an append that ends
+        at `last`.
+        """
         return last
 
     def _take_entries(self, entries: tuple[Entry, ...], sender: str) -> None:

@@ -300,7 +300,9 @@ class SimDisk:
         return copy
 
     def charge_fsync(self, node: Node) -> None:
-        """Apply the active faults to an fsync: delay it, or let it fail and drop what is un-synced."""
+        """Apply the active faults to an fsync: delay it, or let it fail and drop what
+        is un-synced.
+        """
         try:
             self.elapsed_ns += self.faults.fsync_delay(node.called)
         except DiskFault:

@@ -1,6 +1,7 @@
 """`SnapshotFiles`: the snapshot files of one raft group, in one directory.
 
-The content of the stream is encoded in `cluster.reference.machine.snapshot_stream`, the metadata by the node.
+The content of the stream is encoded in `cluster.reference.machine.snapshot_stream`, the metadata by
+the node.
 
 Files (integers big-endian):
 

@@ -9,10 +9,11 @@ earlier batches. Checkpoints are started here because SQLite's automatic ones ig
 
 * A database file is created under another name, synced and renamed, so it is either missing or
   complete.
-* Data that a killed process left in the page cache is visible but not durable. `open` writes SQLite's
-  log again, which brings back what a failed fsync dropped, and syncs it, so that no row counts as
-  durable that a power loss could still remove. Frames after the last valid one are cut off: SQLite
-  continues with the old salts, so an identical batch could bring back a stale one behind it.
+* Data that a killed process left in the page cache is visible but not durable. `open` writes
+  SQLite's log again, which brings back what a failed fsync dropped, and syncs it, so that no row
+  counts as durable that a power loss could still remove. Frames after the last valid one are cut
+  off: SQLite continues with the old salts, so an identical batch could bring back a stale one
+  behind it.
 * After a failed fsync the state on disk is unknown. The store is closed without touching the disk
   again, and every further call raises `StoreFailed`.
 """

@@ -10,9 +10,9 @@ The order of operations makes the log durable:
   record in it is claimed;
 * old segments are removed one by one, oldest first, each with a directory sync, so that the
   remaining ones are always consecutive;
-* recovery writes the last segment again and fsyncs it before `open` returns: a killed process leaves
-  records that are visible but not durable, and after a failed fsync the kernel has marked them clean,
-  so that an fsync alone would not store them.
+* recovery writes the last segment again and fsyncs it before `open` returns: a killed process
+  leaves records that are visible but not durable, and after a failed fsync the kernel has marked
+  them clean, so that an fsync alone would not store them.
 
 Recovery truncates a torn tail. It refuses damage in the middle, because the records after it were
 acknowledged. A device error is final: it is unknown which bytes are durable (fsyncgate), so the log

@@ -2,10 +2,11 @@
 
     python maelstrom_relay.py NAME PORT NAME=ADDRESS,... init[,topology] COMMAND...
 
-A message between nodes is one datagram, or several if it is long, so the faults of the network lose,
-delay, reorder and duplicate messages. Clients connect by TCP, one JSON message a line, once the node has answered
-``init`` and, for broadcasts, ``topology``. The client ``cN`` is connected to the node whose place in
-the list is N modulo its length; a message to it goes there. What the node writes to standard error is its log.
+A message between nodes is one datagram, or several if it is long, so the faults of the network
+lose, delay, reorder and duplicate messages. Clients connect by TCP, one JSON message a line, once
+the node has answered ``init`` and, for broadcasts, ``topology``. The client ``cN`` is connected to
+the node whose place in the list is N modulo its length; a message to it goes there. What the node
+writes to standard error is its log.
 """
 
 from __future__ import annotations

@@ -49,7 +49,9 @@ class Store(SyncObjConsumer):  # type: ignore[misc]  # the library has no types
         return self.carry_out(operations)
 
     def carry_out(self, operations: list[list[Any]]) -> list[list[Any]] | None:
-        """Return `operations` with what they read; None: a comparison failed, and nothing changed."""
+        """Return `operations` with what they read; None: a comparison failed, and
+        nothing changed.
+        """
         done = []
         for f, key, value in operations:
             found = self.values.get(key)

@@ -95,7 +95,8 @@ def _bootstrap(client: DockerClient, say: Callable[[str], None]) -> str:
     tag = bootstrap_tag()
     say(f"making {tag} from the packages in {sources} (half a minute, once)")
     with tempfile.TemporaryDirectory(prefix="reprise-base-") as scratch, sources.open("rb") as file:
-        # One at a time: a second base would take the name, and outdate the images made of the first.
+        # One at a time: a second base would take the name, and outdate the images made of the
+        # first.
         fcntl.flock(file, fcntl.LOCK_EX)
         if has_image(client, tag):
             return tag

@@ -80,7 +80,9 @@ def require_host() -> None:
 
 
 def require_daemon_here(client: DockerClient) -> None:
-    """Raise WorldMissing if the daemon is known to run in a virtual machine, or outside our container."""
+    """Raise WorldMissing if the daemon is known to run in a virtual machine, or outside our
+    container.
+    """
     with socket.socket(socket.AF_UNIX) as probe:
         probe.connect(os.environ.get("DOCKER_HOST", _SOCKET).removeprefix("unix://"))
         peer = probe.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
@@ -90,7 +92,8 @@ def require_daemon_here(client: DockerClient) -> None:
 
 
 def require_visible(container: Container) -> None:
-    """Raise WorldMissing if a container that was started and reloaded runs, but not among our processes.
+    """Raise WorldMissing if a container that was started and reloaded runs, but not among our
+    processes.
 
     A process id that does not exist here has exited only if the daemon says so too.
     """

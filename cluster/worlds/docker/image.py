@@ -57,7 +57,9 @@ def node_image(client: DockerClient, base: str, say: Callable[[str], None]) -> s
 
 
 def present_image(client: DockerClient, base: str = "") -> str | None:
-    """Return the tag of the node image on `base` (``""``: any), or None if there is no current one."""
+    """Return the tag of the node image on `base` (``""``: any), or None if there is no
+    current one.
+    """
     known = known_base(client, base)
     return _existing(client, known, "Dockerfile") if known else None
 
@@ -76,7 +78,9 @@ def host_image(client: DockerClient, base: str, say: Callable[[str], None]) -> s
 
 
 def program_files() -> list[Path]:
-    """Return the files of a node's program, as listed in the build configuration, in a fixed order."""
+    """Return the files of a node's program, as listed in the build configuration, in a
+    fixed order.
+    """
     config = tomllib.loads((IMAGE / "pyproject.toml").read_text())
     included = config["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"]
     roots = [(IMAGE / source).resolve() for source in included]

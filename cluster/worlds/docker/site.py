@@ -39,14 +39,19 @@ if TYPE_CHECKING:
 
 PORT = 7000
 _HOME = "/node"
-_COMMAND = f"exec python -m cluster.reference.node.main --config {_HOME}/config.json >>{_HOME}/node.log 2>&1"
+_COMMAND = (
+    f"exec python -m cluster.reference.node.main --config {_HOME}/config.json "
+    f">>{_HOME}/node.log 2>&1"
+)
 
 
 class DockerSite:
     """The containers of a cluster. Implements `Site`."""
 
     def __init__(self, image: str, seed: int, surroundings: DisksAndClocks) -> None:
-        """`image` is the tag of a node image; `seed` decides what happens to packets on bad links."""
+        """`image` is the tag of a node image; `seed` decides what happens to packets on
+        bad links.
+        """
         self._image = image
         self._seed = seed
         self._surroundings = surroundings

@@ -1,4 +1,5 @@
-"""Containers as the hosts of a system's nodes. Implements `SystemHosts` of `cluster.worlds.system.hosts`.
+"""Containers as the hosts of a system's nodes. Implements `SystemHosts` of
+`cluster.worlds.system.hosts`.
 
 Each node has one container that holds its address and does nothing, and one for each program that
 runs (`system_program`). A node's folder has the same path in the container as here, and its disk is

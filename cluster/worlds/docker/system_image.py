@@ -1,7 +1,7 @@
 """The image in which a system runs: the user's own, or a base with the packages of the system.
 
-The tag of an image with packages is a hash of the base and of the command that installs them, so it is
-built once.
+The tag of an image with packages is a hash of the base and of the command that installs them, so it
+is built once.
 """
 
 from __future__ import annotations

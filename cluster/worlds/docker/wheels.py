@@ -70,7 +70,9 @@ def fetch_wheels(directory: Path, python: ImagePython, wanted: Sequence[str]) ->
 
 
 def _pip(scratch: Path) -> list[str]:
-    """Return the command for pip. Environments made by uv have no pip; then make one in `scratch`."""
+    """Return the command for pip. Environments made by uv have no pip; then make one
+    in `scratch`.
+    """
     if find_spec("pip") is not None:
         return [sys.executable, "-m", "pip"]
     venv.create(scratch / "venv", with_pip=True)

@@ -36,7 +36,9 @@ class DockerOptions(SameHostOptions, frozen=True, kw_only=True):
 
 
 class DockerWorld(SameHostWorld):
-    """Implements `LinkFaults`, `ClientFaults` and `ResourceFaults`, besides those of `SameHostWorld`."""
+    """Implements `LinkFaults`, `ClientFaults` and `ResourceFaults`, besides those of
+    `SameHostWorld`.
+    """
 
     name = "docker"
 

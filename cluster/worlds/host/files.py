@@ -1,8 +1,8 @@
 """`DirectoryTree`: a real directory as the `DamageTarget` that `cluster.worlds.damage` changes.
 
 It works on any directory that the harness can write, also of other databases. Every change is
-fsynced. If the directory has an undo log (`cluster.reference.storage.undo_file`), that is removed first:
-everything written counts as durable.
+fsynced. If the directory has an undo log (`cluster.reference.storage.undo_file`), that is removed
+first: everything written counts as durable.
 """
 
 from __future__ import annotations
@@ -122,7 +122,9 @@ def _copy_file(source: str, target: str) -> None:
 
 
 def _copy_owner(source: Path, target: Path) -> None:
-    """Give `target` the owner of `source`, if we are root; other users copy only their own files."""
+    """Give `target` the owner of `source`, if we are root; other users copy only their
+    own files.
+    """
     if os.geteuid() == 0:
         owner = source.stat(follow_symlinks=False)
         os.chown(target, owner.st_uid, owner.st_gid, follow_symlinks=False)

@@ -88,9 +88,15 @@ def render_tree(device: str, faults: Mapping[str, LinkFault], *, netem: bool) ->
         child = f"{ROOT_QDISC}{number:x}"
         rate = fault.bandwidth_bps or _FULL_SPEED_BPS
         lines += [
-            f"class add dev {device} parent {ROOT_QDISC} classid {child} htb rate {rate}bit burst {_BURST_BYTES}",
+            (
+                f"class add dev {device} parent {ROOT_QDISC} classid {child} htb rate {rate}bit "
+                f"burst {_BURST_BYTES}"
+            ),
             *(
-                f"filter add dev {device} parent {ROOT_QDISC} protocol ip prio 1 u32 match ip dst {address}/32 flowid {child}"
+                (
+                    f"filter add dev {device} parent {ROOT_QDISC} protocol ip prio 1 u32 match ip "
+                    f"dst {address}/32 flowid {child}"
+                )
                 for address in addresses
             ),
         ]
@@ -99,7 +105,8 @@ def render_tree(device: str, faults: Mapping[str, LinkFault], *, netem: bool) ->
             lines.append(f"qdisc add dev {device} parent {child} handle {number:x}: netem {words}")
         else:
             lines.append(
-                f"qdisc add dev {device} parent {child} handle {number:x}: pfifo limit {_QUEUE_PACKETS}"
+                f"qdisc add dev {device} parent {child} handle {number:x}: "
+                f"pfifo limit {_QUEUE_PACKETS}"
             )
     return "\n".join([*lines, ""])
 

@@ -29,7 +29,9 @@ class LinksTable:
         return Change("nft-table", f"{self._family} {self._name}", namespace)
 
     def apply(self, matrix: Matrix) -> None:
-        """Replace the table by the rules of `matrix`. Raises WorldFailed; then nothing has changed."""
+        """Replace the table by the rules of `matrix`. Raises WorldFailed; then nothing
+        has changed.
+        """
         self._earlier = self.drops()
         self._run(["nft", "-f", "-"], render(matrix, self._name, self._family))
         self._matrix = matrix

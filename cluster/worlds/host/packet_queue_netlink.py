@@ -78,7 +78,9 @@ def read_packets(data: bytes) -> Iterator[QueuedPacket]:
 
 
 def addresses_of(content: bytes) -> tuple[str, str]:
-    """Return source and destination address of an IPv4 packet; two empty strings for other packets."""
+    """Return source and destination address of an IPv4 packet; two empty strings for
+    other packets.
+    """
     if len(content) < 20 or content[0] >> 4 != 4:
         return "", ""
     return ".".join(map(str, content[12:16])), ".".join(map(str, content[16:20]))

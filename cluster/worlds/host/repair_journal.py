@@ -19,7 +19,9 @@ from cluster.worlds.host.programs import LocalRunner
 from cluster.worlds.local.cleanup import lists_directory, start_ticks
 
 ROOT_QDISC = "7e57:"
-"""The handle of every root queue that we add to a device; queues with other handles are left alone."""
+"""The handle of every root queue that we add to a device; queues with other handles are
+left alone.
+"""
 
 
 class Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

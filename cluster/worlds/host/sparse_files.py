@@ -1,4 +1,6 @@
-"""Copy, pack and keep the files of nodes without their holes: databases reserve far more than they write."""
+"""Copy, pack and keep the files of nodes without their holes: databases reserve far more than they
+write.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +55,9 @@ def copy_file(source: str | Path, target: str | Path) -> None:
 
 
 def pack(directory: Path, packed: Path) -> None:
-    """Write `directory` as a compressed tar file, from which `tarfile` extracts the holes as holes."""
+    """Write `directory` as a compressed tar file, from which `tarfile` extracts the holes
+    as holes.
+    """
     with tarfile.open(packed, "w:gz", compresslevel=1, format=tarfile.PAX_FORMAT) as tar:
         for path in [directory, *sorted(directory.rglob("*"))]:
             name = str(path.relative_to(directory))

@@ -1,7 +1,7 @@
 """The first process of a program's PID namespace. Run by `process` as a script, without packages.
 
-The first line of standard input is an `Order`, by `marshal` in hexadecimal digits. The script then makes the namespaces and
-starts the program in them. Its two processes:
+The first line of standard input is an `Order`, by `marshal` in hexadecimal digits. The script then
+makes the namespaces and starts the program in them. Its two processes:
 
 * the outer one waits until every process of the namespace has ended, then exits; if the harness is
   gone, it removes the control group first;
@@ -47,8 +47,9 @@ if TYPE_CHECKING:
         directory: str
         """Where the program starts."""
         passages: list[tuple[str, str]]
-        """(folder that the user may not enter, folder below it that the program needs). The first is
-        replaced by one that leads only to such folders."""
+        """(folder that the user may not enter, folder below it that the program needs). The first
+        is replaced by one that leads only to such folders.
+        """
         program: str
         """The path of the program."""
         command: list[str]

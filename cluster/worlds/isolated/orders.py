@@ -21,7 +21,9 @@ if TYPE_CHECKING:
 
 _SHARED_MEMORY = "/dev/shm"  # noqa: S108 - not a file
 _INSTALLED = ("bin", "lib", "libexec", "sbin", "share")
-"""What belongs to a program that was installed into a folder of its own, such as a home directory."""
+"""What belongs to a program that was installed into a folder of its own, such as a
+home directory.
+"""
 _DROPPED_VARIABLES = ("http_proxy", "https_proxy", "all_proxy", "no_proxy")
 
 
@@ -93,7 +95,9 @@ def find_account(user: str) -> pwd.struct_passwd:
 
 
 def _searched(program: str, path: str) -> list[str]:
-    """Return the folders of `path`, after that of `program` if it is missing: what it starts may be there."""
+    """Return the folders of `path`, after that of `program` if it is missing: what it starts may be
+    there.
+    """
     folder, folders = str(Path(program).absolute().parent), path.split(os.pathsep)
     return folders if folder in folders else [folder, *folders]
 
@@ -106,7 +110,9 @@ def _installed(searched: Sequence[str]) -> Iterator[Path]:
 
 
 def _passages(folders: Iterable[Path], owner: tuple[int, int, list[int]]) -> list[tuple[str, str]]:
-    """Return those of `folders` that the user cannot reach, each behind the folder that is closed."""
+    """Return those of `folders` that the user cannot reach, each behind the folder that
+    is closed.
+    """
     user, _, groups = owner
     passages = {
         str(folder.absolute()): _closed_folder(folder.absolute(), user, groups)
@@ -116,7 +122,9 @@ def _passages(folders: Iterable[Path], owner: tuple[int, int, list[int]]) -> lis
 
 
 def _closed_folder(path: Path, user: int, groups: Sequence[int]) -> str:
-    """Return the uppermost folder above `path` that `user` may not enter; ``""`` if there is none."""
+    """Return the uppermost folder above `path` that `user` may not enter; ``""`` if there
+    is none.
+    """
     for folder in reversed(path.parents):
         found = folder.stat()
         if user == found.st_uid:

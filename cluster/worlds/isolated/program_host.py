@@ -46,7 +46,9 @@ _TAIL_BYTES = 4096
 
 
 class Struck(msgspec.Struct, frozen=True):
-    """An armed crash that has killed the program: when (CLOCK_MONOTONIC), and at which operation."""
+    """An armed crash that has killed the program: when (CLOCK_MONOTONIC), and at
+    which operation.
+    """
 
     at_ns: int
     crash: DiskCrash

@@ -167,7 +167,8 @@ def _layout() -> _Layout:
 
 
 def find_functions(image: bytes) -> _Layout:
-    """Find the functions to replace in the ELF file `image`, and room for `CODE` behind its content.
+    """Find the functions to replace in the ELF file `image`, and room for `CODE` behind its
+    content.
 
     Raises WorldFailed.
     """

@@ -19,7 +19,9 @@ from cluster.worlds.errors import WorldFailed
 
 
 class _Process(msgspec.Struct, frozen=True):
-    """A process: its id, start time (clock ticks since boot) and one argument of its command line."""
+    """A process: its id, start time (clock ticks since boot) and one argument of its
+    command line.
+    """
 
     pid: int
     started: int

@@ -16,8 +16,8 @@ from cluster.worlds.process.host import AwaitedProcess, ExitCallback
 
 
 class NodeProcess(AwaitedProcess):
-    """A running ``python -m cluster.reference.node.main``, in its own process group so that Ctrl-C does not
-    reach it.
+    """A running ``python -m cluster.reference.node.main``, in its own process group so that Ctrl-C
+    does not reach it.
 
     Implements `cluster.worlds.process.host.ProcessHandle`.
     """

@@ -1,8 +1,8 @@
 """Unmodified Linux programs in deterministic simulation: the world `sim` of systems.
 
-A supervisor traces all programs of a run, its *guests*. One thread runs at a time. A call that would
-wait is parked, the next thread is drawn from the seed, and the clock jumps when all threads wait.
-The first guest is the *runner*, which has the clients and gives orders (`hosts`).
+A supervisor traces all programs of a run, its *guests*. One thread runs at a time. A call that
+would wait is parked, the next thread is drawn from the seed, and the clock jumps when all threads
+wait. The first guest is the *runner*, which has the clients and gives orders (`hosts`).
 
 ===============  ===================================================================================
 `simulator`      outside: starts simulations and returns what they left

@@ -1,4 +1,6 @@
-"""A server whose runner starts one program and finishes: shows whether this machine can simulate."""
+"""A server whose runner starts one program and finishes: shows whether this machine
+can simulate.
+"""
 
 from __future__ import annotations
 

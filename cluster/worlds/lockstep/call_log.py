@@ -1,7 +1,8 @@
-"""The system calls of a simulation as text, one a line, and the first that differs between two runs.
+"""The system calls of a simulation as text, one a line, and the first that differs between two
+runs.
 
-A line has the seconds since the load began (before that, since the ``start``), node, thread, call and
-result. Bytes are shown by their beginning and a checksum.
+A line has the seconds since the load began (before that, since the ``start``), node, thread, call
+and result. Bytes are shown by their beginning and a checksum.
 """
 
 from __future__ import annotations
@@ -35,12 +36,16 @@ _FORMS = {
     "-i": "futex",
     "-ii": "tgkill",
 }
-"""The arguments that are shown: an integer, a descriptor, a path, bytes, a vector of bytes; ``-``: not this one."""
+"""The arguments that are shown: an integer, a descriptor, a path, bytes, a vector of bytes; ``-``:
+not this one.
+"""
 _FORM_OF = {name: form for form, names in _FORMS.items() for name in names.split()}
 
 
 class CallLog:
-    """Writes the calls of the node `only`, or with ``""`` of all guests. It changes nothing in the run."""
+    """Writes the calls of the node `only`, or with ``""`` of all guests. It changes nothing in the
+    run.
+    """
 
     def __init__(self, file: TextIO, clock: memoryview, only: str) -> None:
         self.began_ns = 0

@@ -1,4 +1,5 @@
-"""How guests read the simulated clock without a system call, and instructions that would read the real one.
+"""How guests read the simulated clock without a system call, and instructions that would read the
+real one.
 
 The functions of each guest's vDSO jump to code in a page that all guests share with the supervisor.
 ``rdtsc`` and ``cpuid`` are made to fault, and are answered here.
@@ -36,7 +37,9 @@ _READ = (
 )
 _FUNCTIONS = {
     "clock_gettime": f"4531c0 85ff 7405 83ff05 7503 41ffc0 {_READ} 488906 48895608 31c0 c3",
-    "gettimeofday": f"41b801000000 {_READ} 4885ff 7414 488907 4889d0 31d2 b9e8030000 48f7f1 48894708 31c0 c3",
+    "gettimeofday": (
+        f"41b801000000 {_READ} 4885ff 7414 488907 4889d0 31d2 b9e8030000 48f7f1 48894708 31c0 c3"
+    ),
     "time": f"41b801000000 {_READ} 4885ff 7403 488907 c3",
     "getrandom": "48c7c0daffffff c3",  # ENOSYS
     "getcpu": "b835010000 0f05 c3",  # the system call
@@ -72,7 +75,9 @@ class ClockPage:
         return _ADDRESS + _SCRATCH
 
     def install(self, thread: Thread) -> None:
-        """Give the pages to a process that is stopped outside a system call and has only this thread."""
+        """Give the pages to a process that is stopped outside a system call and has only this
+        thread.
+        """
         ptrace(linux.GET_REGISTERS, thread.tid, None, thread.pointer)
         auxiliary = _auxiliary(str(thread.tid))
         if thread.registers[POINTER + 1] != 0x33 or _AT_VDSO not in auxiliary:
@@ -133,7 +138,9 @@ def _inject(thread: Thread, name: str, *arguments: int) -> int:
 
 @cache
 def _cpuid(leaf: int, subleaf: int) -> tuple[int, int, int, int]:
-    """Return the answer of this processor without RDRAND, RDSEED, RDPID and the number of the core."""
+    """Return the answer of this processor without RDRAND, RDSEED, RDPID and the number of
+    the core.
+    """
     code = mmap.mmap(-1, _PAGE_BYTES, flags=mmap.MAP_PRIVATE, prot=7)
     code.write(bytes.fromhex(_CPUID))
     function = ctypes.CFUNCTYPE(None, ctypes.c_uint, ctypes.c_uint, ctypes.c_void_p)

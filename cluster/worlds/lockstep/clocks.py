@@ -38,7 +38,9 @@ class NodeClock:
         return monotonic, EPOCH_NS + _error_ns(self._wall, now_ns)
 
     def lasting(self, duration_ns: int) -> int:
-        """Return how much time of the world passes while the monotonic clock counts `duration_ns`."""
+        """Return how much time of the world passes while the monotonic clock
+        counts `duration_ns`.
+        """
         drift_ppm = self._monotonic[2]
         if not drift_ppm:
             return duration_ns

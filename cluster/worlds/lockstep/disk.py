@@ -1,4 +1,5 @@
-"""The disk of a simulated node: real files in memory, under the rules of the mounted disk (`Volume`).
+"""The disk of a simulated node: real files in memory, under the rules of the mounted disk
+(`Volume`).
 
 Guests read the files directly. The supervisor carries out whatever changes them.
 """
@@ -30,7 +31,9 @@ _RECORDS_MAX = 20_000
 
 
 class Crashed(Exception):
-    """The running thread has reached the armed crash of its disk; the arguments are crash and `Strike`."""
+    """The running thread has reached the armed crash of its disk; the arguments are crash and
+    `Strike`.
+    """
 
 
 class _Ledger(Recorder):
@@ -95,7 +98,9 @@ class Disk:
         return path[len(self.data) + 1 :] if path.startswith(self.data) else ""
 
     def begin(self, by: Node, operation: str, *paths: str) -> Callable[[], None]:
-        """Count an operation, and return what to call after it. Both raise Crashed at the armed one."""
+        """Count an operation, and return what to call after it. Both raise Crashed at the armed
+        one.
+        """
         crash = self.gate.meet(operation, *paths) if by is self.node else None
 
         def end() -> None:
@@ -117,7 +122,9 @@ class Disk:
             self.volume.release(handle)
 
     def catch_up(self, inode: int, *span: Span) -> MappedFile | None:
-        """Record what was written to a file through memory, in `span` or anywhere; return it if mapped."""
+        """Record what was written to a file through memory, in `span` or anywhere; return it if
+        mapped.
+        """
         file = self.mapped.get(inode)
         if file is not None and file.writable and os.fstat(file.descriptor).st_nlink:
             with self.opened(file.descriptor) as handle:
@@ -126,19 +133,25 @@ class Disk:
         return file
 
     def sync(self, file: int | str, path: str, flags: int, span: Span | None) -> None:
-        """Sync the `file` that has this `path` on the disk, as for the `flags` of open. Raises OSError."""
+        """Sync the `file` that has this `path` on the disk, as for the `flags` of open. Raises
+        OSError.
+        """
         self.catch_up(os.stat(file).st_ino, *([span] if span else []))
         with self.opened(file) as handle:
             self.volume.fsync(path, handle, data_only=flags != os.O_SYNC, span=span)
 
     def finish_writes(self) -> None:
-        """End the synchronous writes of killed threads: Linux does not break one off before its sync."""
+        """End the synchronous writes of killed threads: Linux does not break one off before its
+        sync.
+        """
         for thread in [one for one in self.writing if one.tid not in one.process.threads]:
             with suppress(OSError):
                 self.writing.pop(thread)()
 
     def forget_mappings(self, *, deleted_only: bool = False) -> None:
-        """Stop watching files that were deleted, or all: then the processes that mapped them have ended."""
+        """Stop watching files that were deleted, or all: then the processes that mapped them have
+        ended.
+        """
         for inode, file in [*self.mapped.items()]:
             if not deleted_only or not os.fstat(file.descriptor).st_nlink:
                 self.catch_up(inode)

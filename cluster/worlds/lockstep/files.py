@@ -1,4 +1,6 @@
-"""The system calls that change or sync the files of a disk. On other files the kernel makes them."""
+"""The system calls that change or sync the files of a disk. On other files the kernel
+makes them.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +45,9 @@ class Files:
     def carry_out(
         self, thread: Thread, end: Callable[[], None], operation: Callable[[], int | None]
     ) -> None:
-        """Answer the call with the result of `operation`, or its error; `end` is that of `Disk.begin`."""
+        """Answer the call with the result of `operation`, or its error; `end` is that of
+        `Disk.begin`.
+        """
         try:
             result = operation() or 0
         except OSError as error:
@@ -95,7 +99,9 @@ class Files:
             self.carry_out(thread, end, lambda: self.resize(disk, copy, *change))
 
     def resize(self, disk: Disk, descriptor: int, *change: int) -> None:
-        """Give a file a length, or with the three arguments of fallocate other blocks. Raises OSError."""
+        """Give a file a length, or with the three arguments of fallocate other blocks. Raises
+        OSError.
+        """
         inode, path = os.fstat(descriptor).st_ino, disk.path_of(descriptor)
         mapped = disk.catch_up(inode)
         with disk.opened(descriptor) as handle:

@@ -33,16 +33,24 @@ _REAL_IN_PROC = re.compile(
 )
 _PROC = {
     "stat": "cpu  1 0 1 1 0 0 0 0 0 0\ncpu0 1 0 1 1 0 0 0 0 0 0\nbtime 1800000000\n",
-    "meminfo": "MemTotal: 8388608 kB\nMemFree: 4194304 kB\nMemAvailable: 4194304 kB\nHugepagesize: 2048 kB\n",
+    "meminfo": (
+        "MemTotal: 8388608 kB\nMemFree: 4194304 kB\nMemAvailable: 4194304 kB\nHugepagesize: "
+        "2048 kB\n"
+    ),
     "cpuinfo": "processor\t: 0\nmodel name\t: simulated\ncpu MHz\t\t: 1000.000\ncpu cores\t: 1\n\n",
     "loadavg": "0.00 0.00 0.00 1/1 1\n",
     "uptime": "1000.00 1000.00\n",
-    "{}/stat": "{} (guest) S 1 1 1 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 0 100000000 1000 0 0 0 140737488347136"
+    "{}/stat": "{} (guest) S 1 1 1 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 0 100000000 1000 0 0 0 "
+    "140737488347136"
     " 0 0 0 0 0 0 0 0 0 17 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n",
     "{}/statm": "25000 1000 0 0 0 0 0\n",
-    "{}/status": "Name:\tguest\nState:\tS (sleeping)\nPid:\t{}\nVmSize:\t100000 kB\nVmRSS:\t4000 kB\n",
+    "{}/status": (
+        "Name:\tguest\nState:\tS (sleeping)\nPid:\t{}\nVmSize:\t100000 kB\nVmRSS:\t4000 kB\n"
+    ),
 }
-"""The content of files in /proc; ``{}`` is the id of a process. The others that are not real are empty."""
+"""The content of files in /proc; ``{}`` is the id of a process. The others that are not real are
+empty.
+"""
 _ANSWERS = {
     "getcpu": (0, {0: bytes(4), 1: bytes(4)}),
     "getpriority": (20, {}),

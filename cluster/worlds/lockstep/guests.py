@@ -53,7 +53,9 @@ class Node:
 
 
 class Program:
-    """A command with all its processes; `ended` gets its exit code when the first of them has ended."""
+    """A command with all its processes; `ended` gets its exit code when the first of them has
+    ended.
+    """
 
     def __init__(self, node: Node, ended: Callable[[int], None]) -> None:
         self.node, self.ended = node, ended
@@ -88,10 +90,28 @@ class Thread:
     """A thread, and the system call at which it is stopped."""
 
     __slots__ = (
-        "again", "arguments", "began_ns", "clears", "copies", "handler", "node", "number", "parked",
-        "pointer", "poller", "process", "registers", "runs", "signal", "signalled", "streak",
-        "suspended", "then", "tid", "timer",
-    )  # fmt: skip
+        "again",
+        "arguments",
+        "began_ns",
+        "clears",
+        "copies",
+        "handler",
+        "node",
+        "number",
+        "parked",
+        "pointer",
+        "poller",
+        "process",
+        "registers",
+        "runs",
+        "signal",
+        "signalled",
+        "streak",
+        "suspended",
+        "then",
+        "tid",
+        "timer",
+    )
 
     def __init__(self, tid: int, process: Process) -> None:
         self.tid, self.process, self.node = tid, process, process.program.node
@@ -146,7 +166,9 @@ class Thread:
     def rewrite(
         self, arguments: Mapping[int, int], then: Callable[[int], None] | None = None
     ) -> None:
-        """Let the kernel make the call with other `arguments`, by their numbers; the guest sees its own."""
+        """Let the kernel make the call with other `arguments`, by their numbers; the guest sees its
+        own.
+        """
         own = {ARGUMENTS[at]: self.arguments[at] for at in arguments}
 
         def restore(result: int) -> None:
@@ -181,7 +203,9 @@ class Thread:
         return os.fsdecode(start if end else self.peek(address, _PATH_MAX).partition(b"\0")[0])
 
     def path(self, folder: int, address: int) -> str:
-        """Return the path at `address`, relative to the descriptor `folder`, as the supervisor finds it."""
+        """Return the path at `address`, relative to the descriptor `folder`, as the supervisor
+        finds it.
+        """
         path = self.text(address)
         if path.startswith("/"):
             own = f"/proc/{self.process.pid}/"

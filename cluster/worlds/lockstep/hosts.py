@@ -1,4 +1,6 @@
-"""The hosts of a simulation, for `SystemWorld` in the runner: each method is an order to the supervisor."""
+"""The hosts of a simulation, for `SystemWorld` in the runner: each method is an order to the
+supervisor.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,9 @@ _PATH_LENGTH = 4096
 
 
 class Remote:
-    """Stands for a part of the supervisor. Calls take no time, and no other thread runs meanwhile."""
+    """Stands for a part of the supervisor. Calls take no time, and no other thread
+    runs meanwhile.
+    """
 
     def __init__(self, *path: str) -> None:
         self._path = path
@@ -112,7 +116,9 @@ class SimulatedHost(ProgramHost):
 
 
 class SimulatedHosts:
-    """`cluster.worlds.system.hosts.SystemHosts`; the supervisor has made the places, and removes them."""
+    """`cluster.worlds.system.hosts.SystemHosts`; the supervisor has made the places, and removes
+    them.
+    """
 
     def __init__(self, nodes: Sequence[str], seed: int, versions: Mapping[str, str]) -> None:
         """`versions` has the output of version commands, which were run outside."""

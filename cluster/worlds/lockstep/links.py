@@ -21,7 +21,9 @@ Link = tuple[str, str]
 
 
 def retry_ns(attempt: int) -> int:
-    """Return how long a sender waits after its packet was lost for the `attempt`-th time, from 0."""
+    """Return how long a sender waits after its packet was lost for the `attempt`-th time,
+    from 0.
+    """
     return _RETRY_NS << min(attempt, _DOUBLINGS_MAX)
 
 

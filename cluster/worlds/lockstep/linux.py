@@ -8,7 +8,9 @@ from pathlib import Path
 from typing import Any
 
 libc = ctypes.PyDLL(None)
-"""Without errno, types of arguments or a release of the GIL: each would add to every stop of a guest."""
+"""Without errno, types of arguments or a release of the GIL: each would add to every stop of a
+guest.
+"""
 ptrace = libc.ptrace
 _checked = ctypes.PyDLL(None, use_errno=True)
 

@@ -1,4 +1,6 @@
-"""Finds what guests have written to files through shared memory, by comparing the files with copies."""
+"""Finds what guests have written to files through shared memory, by comparing the files with
+copies.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +16,8 @@ _ALL: Span = (0, 1 << 62)
 
 
 class MappedFile:
-    """A file that a guest has mapped. Call `compare` before it is synced or changed in another way, and
-    `copy` after such a change.
+    """A file that a guest has mapped. Call `compare` before it is synced or changed in another way,
+    and `copy` after such a change.
     """
 
     def __init__(self, descriptor: int) -> None:

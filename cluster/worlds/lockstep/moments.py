@@ -14,7 +14,9 @@ from cluster.worlds.world import Moment
 
 
 class ArmedMoment:
-    """At most one moment. `report` returns a function that writes to a pipe of the runner, and closes it."""
+    """At most one moment. `report` returns a function that writes to a pipe of the runner, and
+    closes it.
+    """
 
     def __init__(
         self,

@@ -1,4 +1,6 @@
-"""The system calls with paths: those that change the names on a disk, and what guests learn about files."""
+"""The system calls with paths: those that change the names on a disk, and what guests learn about
+files.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,9 @@
 """Carries the bytes of TCP between guests, late and in order, and the datagrams of UDP.
 
-A guest's TCP socket is a Unix socket, connected to one of the supervisor. Its abstract name holds the
-address that the guest sees. What the supervisor reads there travels as packets to the other end.
-A UDP socket is real: what it sends to another node is put into the network namespace of that node.
+A guest's TCP socket is a Unix socket, connected to one of the supervisor. Its abstract name holds
+the address that the guest sees. What the supervisor reads there travels as packets to the other
+end. A UDP socket is real: what it sends to another node is put into the network namespace of that
+node.
 """
 
 from __future__ import annotations
@@ -42,7 +43,9 @@ _FILLER = bytes(1 << 15)
 
 
 def name_of(address: Address, target: Address = (ANY, 0), serial: int = 0) -> bytes:
-    """Return the abstract name of a socket; the supervisor's also name the `target` of their connection."""
+    """Return the abstract name of a socket; the supervisor's also name the `target` of their
+    connection.
+    """
     return _NAME.pack(_PREFIX, *address, *target, serial)
 
 
@@ -66,7 +69,9 @@ class _End:
         self.under_way = self.losses = self.held_until_ns = 0
         self.reading = self.closing = self.closed = self.held = False
         self.inode = self.filler = 0
-        """Of a client's socket while it connects: its inode, and the bytes that keep it from being writable."""
+        """Of a client's socket while it connects: its inode, and the bytes that keep it from being
+        writable.
+        """
 
 
 class Network:
@@ -93,7 +98,9 @@ class Network:
         return asking if host == ANY or host[0] == LOOPBACK[0] else self._nodes.get(host)
 
     def is_peer(self, host: bytes, asking: Node) -> bool:
-        """Return whether this is the address of another node of the system, to which the link is not cut."""
+        """Return whether this is the address of another node of the system, to which the link is
+        not cut.
+        """
         node = self.node_at(host, asking)
         if node is None or node is asking or node.name == CLIENTS:
             return False
@@ -221,7 +228,9 @@ class Network:
             return
 
     def _write(self, end: _End, data: bytes) -> bool:
-        """Deliver the first packet, which has `data`; False if the receiver has no room for all of it."""
+        """Deliver the first packet, which has `data`; False if the receiver has no room for all of
+        it.
+        """
         assert end.other.socket is not None
         try:
             count = end.other.socket.send(data, socket.MSG_NOSIGNAL)
@@ -242,7 +251,9 @@ class Network:
         return count == len(data)
 
     def _tell(self, end: _End, packet: int) -> bool:
-        """Deliver the first packet, which has no bytes; False if the listener has no room for it."""
+        """Deliver the first packet, which has no bytes; False if the listener has no room
+        for it.
+        """
         other = end.other
         if packet == _OPEN:
             return self._open(end)

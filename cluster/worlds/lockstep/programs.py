@@ -1,4 +1,6 @@
-"""Makes guests: the network of a node, and children that are traced from their first instruction."""
+"""Makes guests: the network of a node, and children that are traced from their
+first instruction.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,9 @@ class Command(msgspec.Struct, frozen=True):
 
 
 def make_network(address: str) -> int:
-    """Enter a new network namespace whose loopback device also has `address`; return its descriptor."""
+    """Enter a new network namespace whose loopback device also has `address`; return its
+    descriptor.
+    """
     call("unshare", linux.NEW_NETWORK)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
         fcntl.ioctl(control, _SET_FLAGS, pack("16sH22x", b"lo", _UP))
@@ -56,7 +60,9 @@ def limit_files(pid: int, open_files: int) -> None:
 
 
 def become_guest(*, everything: bool) -> None:
-    """Stop until the supervisor has adopted this child; from then on its system calls are simulated."""
+    """Stop until the supervisor has adopted this child; from then on its system calls are
+    simulated.
+    """
     os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
     call("syscall", NUMBERS["close_range"], 3, -1, 0)
     call("ptrace", linux.TRACE_ME, 0, None, None)

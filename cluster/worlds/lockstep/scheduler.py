@@ -18,11 +18,13 @@ _CALL_NS = 2000
 _PREEMPTION = 1 / 64
 """The chance that others run before a call."""
 _LAG_CHANCE, _LAG_MAX_NS = 1 / 8, 30 * MILLISECOND_NS
-"""Computing takes no time here. In its place a preempted thread lags now and then, and a forked one always."""
+"""Computing takes no time here. In its place a preempted thread lags now and then, and a forked one
+always.
+"""
 _STREAK_MAX = 5000
 _REST_NS = 5 * MILLISECOND_NS
-"""A thread that has made so many calls without waiting rests when it is preempted: a busy loop would
-otherwise keep the clock from moving.
+"""A thread that has made so many calls without waiting rests when it is preempted: a busy loop
+would otherwise keep the clock from moving.
 """
 _CANCELLED_MAX = 4096
 
@@ -115,7 +117,9 @@ class Scheduler:
         node.held.clear()
 
     def next_thread(self) -> Thread:
-        """Return the thread that runs next; the clock jumps while all wait. One timer must be left."""
+        """Return the thread that runs next; the clock jumps while all wait. One timer must
+        be left.
+        """
         clock, timers, ready, changed = self.clock, self._timers, self._ready, self.changed
         if self._skewed is not None:
             self._skewed.clock.latest_ns = clock[NOW] + clock[MONOTONIC]

@@ -1,7 +1,8 @@
 """A process that has loaded supervisor and runner, and forks both for each simulation.
 
-Every simulation thus begins with the same memory. Its supervisor is process 1 of new namespaces, so the
-kernel ends all guests with it; it ends with this process, and when the socket to `simulator` closes.
+Every simulation thus begins with the same memory. Its supervisor is process 1 of new namespaces, so
+the kernel ends all guests with it; it ends with this process, and when the socket to `simulator`
+closes.
 """
 
 from __future__ import annotations
@@ -40,7 +41,9 @@ _LIMITS = {resource.RLIMIT_CORE: 0, resource.RLIMIT_NOFILE: 1 << 20, resource.RL
 
 
 class Ending(msgspec.Struct, kw_only=True):
-    """How a simulation has ended. At most one of the first three is set; none at `Simulation.until_ns`."""
+    """How a simulation has ended. At most one of the first three is set; none at
+    `Simulation.until_ns`.
+    """
 
     result: bytes | None = None
     """What the runner has returned."""
@@ -62,7 +65,8 @@ class Ending(msgspec.Struct, kw_only=True):
 
 
 def serve(runner: Callable[[], None]) -> None:
-    """Make a simulation for each request on standard input, which is a socket, until that is closed.
+    """Make a simulation for each request on standard input, which is a socket, until that is
+    closed.
 
     A request is one byte, 1 if calls are logged, and a `Simulation`; the reply is an `Ending`.
     """
@@ -118,7 +122,8 @@ def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
 
 
 def _choose_processor(claim: socket.socket, runner: int) -> None:
-    """Stay on one processor, which halves the cost of a stop; on one that the fewest simulations have.
+    """Stay on one processor, which halves the cost of a stop; on one that the fewest simulations
+    have.
 
     The name of `claim`, a socket of the real machine, tells others about the choice.
     """
@@ -146,7 +151,9 @@ def _be_runner(runner: Callable[[], None], *, logged: bool) -> NoReturn:
 
 
 def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner: int) -> Ending:
-    """Run the simulation, end its guests and copy its files. `outside` leads to the real root folder."""
+    """Run the simulation, end its guests and copy its files. `outside` leads to the real root
+    folder.
+    """
     ending = Ending()
     with open(outside + (simulation.calls or os.devnull), "w") as calls:
         supervisor = Supervisor(simulation, world, calls if simulation.calls else None)

@@ -1,4 +1,5 @@
-"""The system calls of sockets: a TCP socket is made as a Unix socket, and its addresses are translated.
+"""The system calls of sockets: a TCP socket is made as a Unix socket, and its addresses are
+translated.
 
 There is no IPv6.
 """
@@ -55,7 +56,9 @@ class Sockets:
         return ending
 
     def leads_to_peer(self, thread: Thread, descriptor: int) -> bool:
-        """Return whether a descriptor is a connection to another node of the system, or a UDP socket."""
+        """Return whether a descriptor is a connection to another node of the system, or a UDP
+        socket.
+        """
         one = _borrowed(thread, descriptor)
         if one is None or _is_udp(one):
             return one is not None
@@ -65,8 +68,8 @@ class Sockets:
     def send_datagram(
         self, thread: Thread, descriptor: int, pointer: int, read: Callable[[], bytes]
     ) -> bool:
-        """Carry out a call that sends to the address at `pointer`, or without one to the socket's peer, if
-        that is UDP to another node. Return whether it is; `read` returns the data.
+        """Carry out a call that sends to the address at `pointer`, or without one to the socket's
+        peer, if that is UDP to another node. Return whether it is; `read` returns the data.
         """
         one = _borrowed(thread, descriptor) if pointer or self._connects_datagrams else None
         if one is None or not _is_udp(one):

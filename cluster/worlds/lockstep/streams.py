@@ -1,4 +1,6 @@
-"""Reads and writes. None may block in the kernel, and each write to a disk goes through its model."""
+"""Reads and writes. None may block in the kernel, and each write to a disk goes through
+its model.
+"""
 
 from __future__ import annotations
 

@@ -65,11 +65,15 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Stopped(Exception):
-    """The simulation has ended, with the result of the runner or at `Simulation.until_ns` (None)."""
+    """The simulation has ended, with the result of the runner or at
+    `Simulation.until_ns` (None).
+    """
 
 
 class Supervisor:
-    """The runner calls its public methods and those of its `disks`, `links`, `network` and `moment`."""
+    """The runner calls its public methods and those of its `disks`, `links`, `network` and
+    `moment`.
+    """
 
     def __init__(self, simulation: Simulation, world: FixedWorld, calls: TextIO | None) -> None:
         self._simulation, self._world = simulation, world
@@ -101,7 +105,9 @@ class Supervisor:
         self._replies: dict[Thread, bytes] = {}
         self._running: Thread | None = None
         self._progress = (0, 0.0, 0)
-        """The time at the last check, the processor time since it moves, and checks with a blocked thread."""
+        """The time at the last check, the processor time since it moves, and checks with a blocked
+        thread.
+        """
 
     def run(self, runner: int, network: int) -> None:
         """Run the stopped child `runner`, which is in `network`, and all that it orders.
@@ -127,7 +133,8 @@ class Supervisor:
     def check_progress(self) -> None:
         """Raise NotModelled if a thread spins, or waits in the kernel. Call it about once a second.
 
-        Neither depends on how busy this machine is: one is measured in processor time, the other is a state.
+        Neither depends on how busy this machine is: one is measured in processor time, the other is
+        a state.
         """
         thread = self._running
         if thread is None or not thread.runs:
@@ -144,7 +151,8 @@ class Supervisor:
                 raise NotModelled(f"{thread} waits in a way that is not modelled")
             if used_s - since_s > self._simulation.spin_s:
                 raise NotModelled(
-                    f"after {thread}, that thread spins: it has run for {self._simulation.spin_s:g} s "
+                    f"after {thread}, that thread spins: "
+                    f"it has run for {self._simulation.spin_s:g} s "
                     "without waiting or reading the clock, and no other thread can run meanwhile"
                 )
 
@@ -166,7 +174,9 @@ class Supervisor:
 
     @handles("order", timed=False)
     def _order(self, thread: Thread, address: int, size: int, *_: int) -> None:
-        """Carry out an order and answer with the size of its reply; without a `size`, hand that over."""
+        """Carry out an order and answer with the size of its reply; without a `size`, hand that
+        over.
+        """
         if thread.node is not self._clients:
             raise NotModelled(f"{thread} is not modelled")
         if not size:
@@ -199,19 +209,26 @@ class Supervisor:
             self._scheduler.at(began_ns + self._simulation.until_ns, _raise, Stopped(None))
 
     def end(self) -> None:
-        """Keep the `fingerprint` as it is: Python ends threads and tasks in the order of their addresses."""
+        """Keep the `fingerprint` as it is: Python ends threads and tasks in the order of their
+        addresses.
+        """
         self.fingerprint = self.tracer.fingerprint
 
     def set_deadline(self, duration_ns: int) -> None:
         """Let the run end as unknown if the runner has not finished after this time."""
         if self._deadline:
             self._scheduler.cancel(self._deadline)
-        late = f"the run is stuck: a method of the system or its client has not returned in {duration_ns // SECOND_NS} simulated seconds"
+        late = (
+            "the run is stuck: a method of the system or its client has not returned in "
+            f"{duration_ns // SECOND_NS} simulated seconds"
+        )
         end_ns = self.clock[NOW] + duration_ns
         self._deadline = self._scheduler.at(end_ns, _raise, NotModelled(late))
 
     def start(self, name: str, command: programs.Command, report: int) -> int:
-        """Start a program and return its id. The runner's pipe `report` gets its exit code and `Struck`."""
+        """Start a program and return its id. The runner's pipe `report` gets its exit code and
+        `Struck`.
+        """
         node = self._nodes[name]
         tell = self._report(report)
 
@@ -233,7 +250,9 @@ class Supervisor:
         return self.tracer.adopt(pid, program).tid
 
     def signal(self, name: str, pid: int, number: int) -> None:
-        """Kill a program with all its processes, or pause its node (SIGSTOP) or end that (SIGCONT)."""
+        """Kill a program with all its processes, or pause its node (SIGSTOP) or end
+        that (SIGCONT).
+        """
         node = self._nodes[name]
         if number == SIGCONT:
             self._scheduler.resume(node)
@@ -243,7 +262,9 @@ class Supervisor:
             self.tracer.kill(node.processes[pid])
 
     def set_clock(self, name: str, method: str, *arguments: int) -> None:
-        """Call a method of the node's `NodeClock`; its threads then compute their timeouts again."""
+        """Call a method of the node's `NodeClock`; its threads then compute their
+        timeouts again.
+        """
         node = self._nodes[name]
         getattr(node.clock, method)(self.clock[NOW], *arguments)
         interrupt(self._scheduler, node.threads())

@@ -1,7 +1,7 @@
 """The system calls of x86-64 Linux, and the seccomp filter that stops guests at them. Pure.
 
-A call is `HARMLESS`, `ABSENT` or `IGNORED`, or a method `handles` it. Every other call ends the run as
-unknown, so a call that nobody thought of cannot lead to a pass.
+A call is `HARMLESS`, `ABSENT` or `IGNORED`, or a method `handles` it. Every other call ends the run
+as unknown, so a call that nobody thought of cannot lead to a pass.
 """
 
 from __future__ import annotations
@@ -74,7 +74,9 @@ get_robust_list sync_file_range eventfd eventfd2 epoll_create1 dup3 pipe2 inotif
 preadv2 prlimit64 seccomp memfd_create membarrier pkey_mprotect pkey_alloc pkey_free close_range
 faccessat2 mseal
 """
-"""The kernel carries these out: they do not wait, change no disk and tell nothing of this machine."""
+"""The kernel carries these out: they do not wait, change no disk and tell nothing of
+this machine.
+"""
 
 ABSENT = """
 rseq clone3 statx openat2 fchmodat2 copy_file_range io_setup io_uring_setup pidfd_open
@@ -114,9 +116,10 @@ class NotModelled(Exception):
 def handles(*names: str, timed: bool = True) -> Callable[[_Method], _Method]:
     """Mark a method as the handler of these calls. It gets the thread and the six arguments.
 
-    It answers the call, or parks the thread and is called again when that wakes, or does nothing: then
-    the kernel makes the call. A call that is not `timed` takes no time and lets no other thread run, so
-    a run does not depend on how many files a program looks at while it loads its libraries.
+    It answers the call, or parks the thread and is called again when that wakes, or does nothing:
+    then the kernel makes the call. A call that is not `timed` takes no time and lets no other
+    thread run, so a run does not depend on how many files a program looks at while it loads its
+    libraries.
     """
 
     def mark(method: _Method) -> _Method:

@@ -55,7 +55,9 @@ class Tracer:
                     self._handlers[number] = (getattr(part, name), method.timed)
 
     def adopt(self, pid: int, program: Program) -> Thread:
-        """Take over a child that has asked to be traced and stops itself. Raises WorldMissing if it ends."""
+        """Take over a child that has asked to be traced and stops itself. Raises WorldMissing if it
+        ends.
+        """
         if not os.WIFSTOPPED(os.waitpid(pid, 0)[1]):
             raise no_simulator("it may not trace its programs (ptrace)")
         ptrace(linux.SET_OPTIONS, pid, None, _OPTIONS)
@@ -116,7 +118,9 @@ class Tracer:
 
     @handles("exit")
     def _exit(self, thread: Thread, *_: int) -> None:
-        """The first thread exits last: without it the descriptors of the others cannot be borrowed."""
+        """The first thread exits last: without it the descriptors of the others cannot
+        be borrowed.
+        """
         if thread.tid == thread.process.pid and len(thread.process.threads) > 1:
             self._scheduler.park(thread, NEVER)
             thread.suspended = True
@@ -132,7 +136,9 @@ class Tracer:
         self._ending = thread
 
     def _wait_among_deaths(self, thread: Thread) -> int:
-        """Wait for a thread whose process may end: the kernel reports its first thread after the others."""
+        """Wait for a thread whose process may end: the kernel reports its first thread after the
+        others.
+        """
         thread.signal, self._ending = 0, None
         while True:
             tid, status = os.waitpid(-1, linux.ALL_THREADS)

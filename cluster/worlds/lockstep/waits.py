@@ -55,8 +55,8 @@ def interrupt(scheduler: Scheduler, threads: Iterable[Thread]) -> None:
 def wake_futex(scheduler: Scheduler, by: Thread, address: int, count: int, *, shared: bool) -> int:
     """Wake up to `count` threads that wait for a futex; return how many.
 
-    Processes may have a shared futex at different addresses. So all are woken that wait at this place
-    of any page; programs must expect to be woken without a reason.
+    Processes may have a shared futex at different addresses. So all are woken that wait at this
+    place of any page; programs must expect to be woken without a reason.
     """
     table, key = (by.node.futexes, address & 0xFFF) if shared else (by.process.futexes, address)
     waiting, woken = table.get(key), 0
@@ -82,7 +82,9 @@ class Waits:
         return thread.began_ns + thread.node.clock.lasting(duration_ns)
 
     def when(self, thread: Thread, reading_ns: int, *, wall: bool) -> int:
-        """Return the time of the world at which a clock of the running thread shows `reading_ns`."""
+        """Return the time of the world at which a clock of the running thread
+        shows `reading_ns`.
+        """
         now_ns = self._clock[NOW]
         left_ns = reading_ns - now_ns - self._clock[WALL if wall else MONOTONIC]
         return now_ns + (left_ns if wall else thread.node.clock.lasting(left_ns))
@@ -267,7 +269,9 @@ class Waits:
             thread.rewrite({1: how | fcntl.LOCK_NB}, returned)
 
     def _repeat(self, thread: Thread, until_ns: int) -> None:
-        """Let a thread make the call that has just returned again, at this time or when it is woken."""
+        """Let a thread make the call that has just returned again, at this time or when it is
+        woken.
+        """
         thread.set({POINTER: thread.registers[POINTER] - 2, RESULT: thread.number})
         self._scheduler.park(thread, until_ns)
         thread.again, thread.streak = False, 0
@@ -286,13 +290,17 @@ def _milliseconds(timeout: int) -> int:
 
 
 def _masks(tid: int) -> list[int]:
-    """Return the signals that are pending for a thread and for its process, blocked, ignored and caught."""
+    """Return the signals that are pending for a thread and for its process, blocked, ignored and
+    caught.
+    """
     status = read_file(f"/proc/{tid}/status")
     return [int(word, 16) for word in status[status.index(b"SigPnd") :].split(None, 10)[1:10:2]]
 
 
 def _has_signal(thread: Thread, mask: int, wanted: int) -> bool:
-    """Return whether the kernel would end the thread's call for a signal. It prefers the first thread."""
+    """Return whether the kernel would end the thread's call for a signal. It prefers the first
+    thread.
+    """
     own, shared, blocked, ignored, caught = _masks(thread.tid)
     thread.signalled = bool(own | shared)
     if (own | shared) & wanted:
@@ -304,7 +312,9 @@ def _has_signal(thread: Thread, mask: int, wanted: int) -> bool:
 
 
 def _signals_read(thread: Thread, polled: Iterable[tuple[int, int]]) -> int:
-    """Return the signals that make one of these descriptors ready: only its owner can poll a signalfd."""
+    """Return the signals that make one of these descriptors ready: only its owner can poll a
+    signalfd.
+    """
     process = thread.process
     for descriptor, _ in polled if process.signals_read else ():
         about = f"/proc/{thread.tid}/fdinfo/{descriptor}"

@@ -1,4 +1,6 @@
-"""`SimulatedWorld`: a `SystemWorld` in the runner of a simulation, with the faults that only that has."""
+"""`SimulatedWorld`: a `SystemWorld` in the runner of a simulation, with the faults that only that
+has.
+"""
 
 from __future__ import annotations
 

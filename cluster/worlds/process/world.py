@@ -38,7 +38,9 @@ from cluster.worlds.world import Connection
 
 _SECOND_NS = 1_000_000_000
 _ADMIN_TIMEOUT_NS = 1 * _SECOND_NS
-"""How long a node may take to reply to the world itself. A stalled node handles the request later."""
+"""How long a node may take to reply to the world itself. A stalled node handles the
+request later.
+"""
 _PAUSED_TIMEOUT_NS = 50_000_000
 """How long a request may take to reach a paused node's socket, where it waits."""
 _STATUS_INTERVAL_S = 0.01
@@ -49,11 +51,15 @@ class ProcessOptions(msgspec.Struct, frozen=True, kw_only=True):
     """Options of worlds of real processes."""
 
     undo_log: bool = True
-    """Whether disks record unsynced data: slow, but needed for power losses and durability claims."""
+    """Whether disks record unsynced data: slow, but needed for power losses and
+    durability claims.
+    """
     start_timeout_ns: int = 30 * _SECOND_NS
     """How long a node may take to serve or end after its start."""
     parts: tuple[str, ...] = ("cluster.reference.machine.components", "Components")
-    """Module, callable and arguments that create the replica's `Components` (see `ProcessConfig`)."""
+    """Module, callable and arguments that create the replica's `Components`
+    (see `ProcessConfig`).
+    """
 
 
 class ProcessWorld(WallTimeline):

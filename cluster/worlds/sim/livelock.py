@@ -2,8 +2,8 @@
 
 A livelock costs a real cluster its processors. In simulation it would cost time and memory without
 limit while simulated time hardly passes. `LivelockGuard` compares the events of the kernel with
-simulated time, the number of nodes, their heartbeats and the requests of clients; the limits are far
-above what an overloaded but working cluster needs.
+simulated time, the number of nodes, their heartbeats and the requests of clients; the limits are
+far above what an overloaded but working cluster needs.
 """
 
 from __future__ import annotations
@@ -29,7 +29,9 @@ _SECOND_NS = 1_000_000_000
 
 
 class Livelock(Exception):
-    """The nodes keep each other busy without progress. The text names the most frequent messages."""
+    """The nodes keep each other busy without progress. The text names the most
+    frequent messages.
+    """
 
     def __init__(self, at_ns: int, what: str) -> None:
         super().__init__(what)

@@ -2,8 +2,8 @@
 delivery.
 
 Links are directed. A message may be lost, duplicated or delayed, and messages may overtake each
-other unless the link is `ordered`, since each delivery draws its own delay. A cut drops everything in
-one direction. A faulty link has a model of its own until `heal`. One options record with a
+other unless the link is `ordered`, since each delivery draws its own delay. A cut drops everything
+in one direction. A faulty link has a model of its own until `heal`. One options record with a
 documented field per probability is the idea of TigerBeetle's packet simulator.
 """
 
@@ -33,9 +33,18 @@ class _Link:
     """One directed link: the fields of its model, and its streams after their first draw."""
 
     __slots__ = (
-        "bad", "delay", "delay_min_ns", "drops_below", "fate", "lossy", "name", "newest_ns",
-        "ordered", "spread_ns", "twice_from",
-    )  # fmt: skip
+        "bad",
+        "delay",
+        "delay_min_ns",
+        "drops_below",
+        "fate",
+        "lossy",
+        "name",
+        "newest_ns",
+        "ordered",
+        "spread_ns",
+        "twice_from",
+    )
 
     def __init__(self, name: str, model: LinkModel) -> None:
         self.name = name

@@ -2,7 +2,8 @@
 
 This module starts nodes, injects faults and connects the other modules: `scheduler` decides when a
 node acts and how long that takes, `network` what happens to a message, `clients` carries requests,
-`SimDisk` simulates a disk, and `recorder` stores the trace. The nodes are those of `cluster.reference.node`.
+`SimDisk` simulates a disk, and `recorder` stores the trace. The nodes are those of
+`cluster.reference.node`.
 """
 
 from __future__ import annotations
@@ -96,10 +97,25 @@ class SimWorld:
 
     name = "sim"
     capabilities = frozenset(
-        {"kill", "power", "pause", "cut", "link-faults", "clock-rate", "disk-faults",
-         "crash-points", "inspect", "disk-dump", "membership", "simulated-time",
-         "cut-clients", "file-faults", "realtime", "disk-errors"}
-    )  # fmt: skip
+        {
+            "kill",
+            "power",
+            "pause",
+            "cut",
+            "link-faults",
+            "clock-rate",
+            "disk-faults",
+            "crash-points",
+            "inspect",
+            "disk-dump",
+            "membership",
+            "simulated-time",
+            "cut-clients",
+            "file-faults",
+            "realtime",
+            "disk-errors",
+        }
+    )
 
     def __init__(
         self,

@@ -1,5 +1,5 @@
-"""Parses hosts as users write them, ``user@host:port``, and completes them from the configuration of
-ssh.
+"""Parses hosts as users write them, ``user@host:port``, and completes them from the configuration
+of ssh.
 
 Pure.
 """

@@ -114,7 +114,8 @@ class AgentClient:
     def finish(self, folder: Path, prefix: str = "") -> None:
         """End the node, undo all changes of its host, and move its disk into `folder`. Blocks.
 
-        `prefix` is that of the node's commands. The caller appends the chunks of `DISK` in `folder`.
+        `prefix` is that of the node's commands. The caller appends the chunks of `DISK` in
+        `folder`.
         """
         self.call(f"{prefix}close")
         self.call(f"{prefix}pack", _PACK_TIMEOUT_S)

@@ -1,8 +1,8 @@
 """The messages between harness and agent on an SSH channel, and their encoding.
 
 Both ends use this module. A frame is a length of four bytes (big endian) and a message in
-MessagePack. The harness sends `Call` and `FileChunk`, the agent `Answer`, `FileChunk`, `NodeExit` and
-`ProgramEnd`. Messages arrive in order, so the output of a node comes before its end.
+MessagePack. The harness sends `Call` and `FileChunk`, the agent `Answer`, `FileChunk`, `NodeExit`
+and `ProgramEnd`. Messages arrive in order, so the output of a node comes before its end.
 """
 
 from __future__ import annotations

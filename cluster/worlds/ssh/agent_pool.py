@@ -147,7 +147,8 @@ def _check_distinct(agents: Sequence[AgentClient]) -> None:
     for agent in agents:
         if agent.address in seen:
             raise WorldMissing(
-                f"{seen[agent.address]} and {agent.place.written} are the same host, {agent.address}; "
+                f"{seen[agent.address]} and {agent.place.written} are the same host, "
+                f"{agent.address}; "
                 "each node needs its own"
             )
         seen[agent.address] = agent.place.written

@@ -21,7 +21,9 @@ from cluster.trace import Committed, Event, RoleChanged, Started
 
 _READINGS = 32
 _DRIFT_PPM = 100
-"""The greatest drift between the clocks of two machines; that of quartz clocks is about half of it."""
+"""The greatest drift between the clocks of two machines; that of quartz clocks is about half
+of it.
+"""
 _MILLION = 1_000_000
 
 _decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(Event)

@@ -47,7 +47,8 @@ Part = TypeVar("Part")
 class NodeCommands:
     """The commands for one node. Arguments and results can be encoded as MessagePack.
 
-    They raise WorldFailed and WorldMissing. For a new command add a method, and its name to `NAMES`.
+    They raise WorldFailed and WorldMissing. For a new command add a method, and its name to
+    `NAMES`.
     """
 
     NAMES: tuple[str, ...] = ("close", "cut_clients", "drops", "forget", "links", "open", "pack")
@@ -88,7 +89,9 @@ class NodeCommands:
         cut: list[tuple[str, str]],
         faults: list[tuple[str, str, dict[str, Any]]],
     ) -> None:
-        """Cut the links in `cut` and make those in `faults` bad; replaces earlier faults of links."""
+        """Cut the links in `cut` and make those in `faults` bad; replaces earlier faults
+        of links.
+        """
         bad = {
             (source, target): msgspec.convert(fault, LinkFault) for source, target, fault in faults
         }
@@ -110,7 +113,9 @@ class NodeCommands:
             await asyncio.to_thread(opened(self._links).let_in)
 
     async def pack(self) -> None:
-        """Send the node's disk, if it has one, as chunks of the file `DISK`. The node must be down."""
+        """Send the node's disk, if it has one, as chunks of the file `DISK`. The node must
+        be down.
+        """
         if not (self._folder / "data").exists():
             return
         packed = self._folder / DISK

@@ -75,7 +75,9 @@ class SshProcess(AwaitedProcess):
 
 
 class SshHost:
-    """The remote host of one node. Implements `Host`; `ask` calls any other command of the agent."""
+    """The remote host of one node. Implements `Host`; `ask` calls any other command of
+    the agent.
+    """
 
     def __init__(self, folder: Path, start_ns: int, lost: Callable[[str], None]) -> None:
         """`folder` is the node's folder of the run, `start_ns` our clock at the start of the run.
@@ -212,7 +214,9 @@ class SshSite:
         """
         self.hosts: dict[str, SshHost] = {}
         self.able: frozenset[str] = frozenset()
-        """Those of ``cut``, ``link-faults`` and ``limits`` that every host can do; set by `open`."""
+        """Those of ``cut``, ``link-faults`` and ``limits`` that every host can do; set
+        by `open`.
+        """
         self.clocks: dict[str, HostClock] = {}
         """The estimated clock of each node's host; kept after `close`."""
         self._reach = reach

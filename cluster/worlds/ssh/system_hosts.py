@@ -1,7 +1,8 @@
-"""Remote hosts for the nodes of a system. Implements `SystemHosts` of `cluster.worlds.system.hosts`.
+"""Remote hosts for the nodes of a system. Implements `SystemHosts` of
+`cluster.worlds.system.hosts`.
 
-An agent on each host carries out the commands (`cluster.worlds.ssh.system_commands`). The output of a
-program is copied to the run's folder while it runs, and the files of its disk at the end.
+An agent on each host carries out the commands (`cluster.worlds.ssh.system_commands`). The output of
+a program is copied to the run's folder while it runs, and the files of its disk at the end.
 """
 
 from __future__ import annotations

@@ -1,1 +1,3 @@
-"""The world of systems under test: `world` starts and breaks them, `connection` calls their clients."""
+"""The world of systems under test: `world` starts and breaks them, `connection` calls their
+clients.
+"""

@@ -10,8 +10,8 @@ is a request, and each line on its standard output the answer::
 Every other answer means that the outcome is unknown, and so does the end of the program. A client
 that is closed leaves its program to the next one, unless that still owes an answer.
 
-What the programs write to standard error is kept in one file (`keep_errors`); the error of a program
-that has ended quotes the lines that say most.
+What the programs write to standard error is kept in one file (`keep_errors`); the error of a
+program that has ended quotes the lines that say most.
 """
 
 from __future__ import annotations
@@ -44,7 +44,9 @@ _REASON = re.compile(r"error|(?<!above )exception(?! occurred)|fatal|panic", re.
 
 
 async def open_client(thread: CallThread, system: System, node: Node) -> Any:
-    """Return a client of `node`; calls that block run in `thread`. Raises what the system raises."""
+    """Return a client of `node`; calls that block run in `thread`. Raises what the
+    system raises.
+    """
     client = await call(thread, system.client, node)
     if not isinstance(client, (list, tuple)):
         return client
@@ -138,7 +140,9 @@ class _ClientProgram:
                 file.close()
 
     def _ask(self, method: str, *arguments: Any) -> Any:
-        """Carry out an operation. Raises Fail if it had no effect, and others if that is unknown."""
+        """Carry out an operation. Raises Fail if it had no effect, and others if that
+        is unknown.
+        """
         assert self._process.stdin is not None
         request = json.dumps({"method": method, "arguments": arguments})
         self._owes = True
@@ -152,7 +156,9 @@ class _ClientProgram:
         raise RuntimeError(str(answer.get("unknown", answer)))
 
     def _answer(self) -> dict[str, Any]:
-        """Return the next line. Raises ConnectionError if there is none, or no JSON object in it."""
+        """Return the next line. Raises ConnectionError if there is none, or no JSON object
+        in it.
+        """
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
         if not line:
@@ -168,7 +174,8 @@ class _ClientProgram:
         return answer
 
     def _reason(self) -> str:
-        """Return what the program wrote to standard error last: from the last line on that names an error.
+        """Return what the program wrote to standard error last: from the last line on that names an
+        error.
 
         Many languages write a stack, a hint or their version after it.
         """

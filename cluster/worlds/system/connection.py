@@ -33,8 +33,9 @@ class SystemConnection:
         succeeded: Callable[[int], None],
         writes_go: asyncio.Event | None = None,
     ) -> None:
-        """`succeeded` is called after each request that succeeded, with the CLOCK_MONOTONIC at which it
-        began. A `Fail` may mean that the node could not be reached. Writes wait for `writes_go`.
+        """`succeeded` is called after each request that succeeded, with the CLOCK_MONOTONIC at
+        which it began. A `Fail` may mean that the node could not be reached. Writes wait for
+        `writes_go`.
         """
         self.writes_go = writes_go
         self.node = node.name
@@ -97,7 +98,9 @@ class SystemConnection:
             thread.close()
 
     def _raise_defect(self, error: Exception) -> None:
-        """Raise `error` if the file of the system itself raised it and it says that code is wrong."""
+        """Raise `error` if the file of the system itself raised it and it says that code
+        is wrong.
+        """
         if not isinstance(error, _DEFECTS) or error.__traceback__ is None:
             return
         last = error.__traceback__

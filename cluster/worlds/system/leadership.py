@@ -1,5 +1,5 @@
-"""Who leads a system, as the system itself tells it, and since when: for the report, and for faults that aim at
-the leader or wait for a new one.
+"""Who leads a system, as the system itself tells it, and since when: for the report, and for faults
+that aim at the leader or wait for a new one.
 """
 
 from __future__ import annotations
@@ -31,7 +31,8 @@ class Leadership:
         self._ended = False
 
     async def leader(self, among: Collection[str] | None = None) -> str:
-        """Return the name of the leader; ``""`` if no node, or none `among` these, says that it leads.
+        """Return the name of the leader; ``""`` if no node, or none `among` these, says that it
+        leads.
 
         The newest leader is asked first: one that was cut off may still believe that it leads.
         """

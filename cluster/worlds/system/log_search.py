@@ -20,7 +20,10 @@ _SPELT_COLOUR = re.compile(rb"(?:\\u001[bB]|\\x1[bB]|\\033|#033)\[[0-9;]*m")
 _CONTROLS = bytes([*range(9), *range(11, 32), 127])
 _SPACES = bytes.maketrans(_CONTROLS, b" " * len(_CONTROLS))
 _PYTHON_THREAD = re.compile(
-    rf"({UNCAUGHT}.{{0,200}}:)(?=[ \"'}}]*\n(?:.*\n){{1,100}}?.{{0,200}}?\b(\w+(?:Error|Exception|\.error)(?::.*)?)$)",
+    (
+        rf"({UNCAUGHT}.{{0,200}}:)(?=[ \"'}}]*\n(?:.*\n"
+        r"){1,100}?.{0,200}?\b(\w+(?:Error|Exception|\.error)(?::.*)?)$)"
+    ),
     re.MULTILINE,
 )
 """Python names the thread that an exception ended before the stack, and the exception after it."""
@@ -68,7 +71,9 @@ def _undecorated(block: bytes) -> bytes:
 
 
 def _lines(block: bytes) -> list[str]:
-    """Return the lines of `block`; one about a thread of Python also has the exception that ended it."""
+    """Return the lines of `block`; one about a thread of Python also has the exception that ended
+    it.
+    """
     text = block.decode(errors="replace")
     if UNCAUGHT in text:
         text = _PYTHON_THREAD.sub(r"\1 \2", text)

@@ -75,7 +75,9 @@ class NodeSlot:
         return len(self.incarnations)
 
     def is_given_up(self, *, may_exit: bool) -> bool:
-        """Return whether waiting for the node is in vain; the program `may_exit` while it waits for peers."""
+        """Return whether waiting for the node is in vain; the program `may_exit` while it waits for
+        peers.
+        """
         if self.damaged and time.monotonic_ns() > self.began_ns + DAMAGED_START_NS:
             return True
         fails = self.failed_starts >= FAILED_STARTS_MAX and not self.served
@@ -103,7 +105,9 @@ class NodeSlot:
 
 
 def matches(slot: NodeSlot, patterns: Sequence[str]) -> Iterator[Logged]:
-    """Yield the first lines of a node's log that match one of `patterns`, with their incarnation."""
+    """Yield the first lines of a node's log that match one of `patterns`, with
+    their incarnation.
+    """
     if not patterns or not slot.incarnations or not slot.host.log.exists():
         return
     ends = [*(one.log_start for one in slot.incarnations[1:]), slot.host.log.stat().st_size]

@@ -54,8 +54,8 @@ def missing_program(name: str) -> str:
 
 
 def command_of(system: System, node: Node) -> list[str]:
-    """Return the command that runs `node` with its version of the program. Raises WorldFailed if a shell
-    starts the program under a name that is not known.
+    """Return the command that runs `node` with its version of the program. Raises WorldFailed if a
+    shell starts the program under a name that is not known.
     """
     words = system.command(node)
     if isinstance(words, str | bytes) or not isinstance(words, Iterable):
@@ -102,8 +102,8 @@ def _with_program(command: Sequence[str], program: str | Sequence[str]) -> list[
 
 
 def _in_shell(command: Sequence[str], name: str, program: str | Sequence[str]) -> list[str]:
-    """Return the `command` of a shell with `program` wherever it names the program `name`: as a word of its
-    own, or in the script.
+    """Return the `command` of a shell with `program` wherever it names the program `name`: as a
+    word of its own, or in the script.
     """
     words = [program] if isinstance(program, str) else [*program]
     named = re.compile(rf"(?<![\w./-]){re.escape(name)}(?![\w./-])") if name else None

@@ -87,7 +87,9 @@ async def await_first_start(system: System, slots: Sequence[NodeSlot]) -> None:
 
 
 def require_foreground(system: System, slots: Iterable[NodeSlot]) -> None:
-    """Raise SystemMistake if a command ended when its program was ready, as ``pg_ctl start`` does."""
+    """Raise SystemMistake if a command ended when its program was ready, as ``pg_ctl
+    start`` does.
+    """
     for slot in slots:
         if slot.went_to_background and not system.may_exit:
             raise _not_in_foreground(slot)
@@ -96,7 +98,8 @@ def require_foreground(system: System, slots: Iterable[NodeSlot]) -> None:
 def _not_in_foreground(slot: NodeSlot) -> SystemMistake:
     log = log_tail(slot.host.log).replace(LEFT_RUNNING, "").strip()
     return SystemMistake(
-        f"the program must stay in the foreground, but the command of {slot.node.name} ended with exit "
+        "the program must stay in the foreground, "
+        f"but the command of {slot.node.name} ended with exit "
         "code 0: switch off what makes it a daemon (such as --daemonize, --fork or &)"
         + (f". Its log ends:\n{log}" if log else "")
     )

@@ -472,7 +472,7 @@ class SystemWorld(WallTimeline):
         limits = self._limits.get(node, Limits())
         await self.limit(node, msgspec.structs.replace(limits, open_files=open_files))
 
-    # -- what only the reference cluster can do -----------------------------------------------------
+    # -- what only the reference cluster can do ----------------------------------------------------
 
     async def arm(self, node: str, order: CrashOrder) -> None:
         """Refuse: other programs have no crash points."""

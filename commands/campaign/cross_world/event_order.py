@@ -44,7 +44,9 @@ _WAIT_FOR_POINT = frozenset({"crash-point"})
 
 _TIMES_MS = ("election_timeout_ms", "heartbeat_ms")
 _SIMULATED = ("delay_min_ms", "delay_max_ms", "loss_percent", "duplication_percent")
-"""Options of simulated links. They have no meaning for real links, and a real run does not record them."""
+"""Options of simulated links. They have no meaning for real links, and a real run does not record
+them.
+"""
 
 
 class _Moment(msgspec.Struct, frozen=True):
@@ -113,7 +115,9 @@ def leader_in(trace: Sequence[Event], history: Sequence[Operation]) -> str:
 
 
 def _without_refused(history: Sequence[Operation]) -> list[Operation]:
-    """Return the history without operations that were refused for want of a leader: another world may have one."""
+    """Return the history without operations that were refused for want of a leader: another world
+    may have one.
+    """
     refused = {
         position
         for invoked, completed in _completions(history).items()
@@ -124,7 +128,9 @@ def _without_refused(history: Sequence[Operation]) -> list[Operation]:
 
 
 def _moments(history: Sequence[Operation], trace: Sequence[Event]) -> list[_Moment]:
-    """Return the events of the load in their new order; see the module for postponed invocations."""
+    """Return the events of the load in their new order; see the module for
+    postponed invocations.
+    """
     written = [
         event.at_ns
         for event in trace
@@ -221,7 +227,9 @@ def _transfer_to(node: str) -> FaultEntry:
 
 
 def _stretched(fault: FaultEntry, stretch: float) -> FaultEntry:
-    """Return the fault with its duration, and the time that it waits for a crash point, stretched."""
+    """Return the fault with its duration, and the time that it waits for a crash
+    point, stretched.
+    """
     times = {}
     if "duration_ns" in fault.value:
         times["duration_ns"] = round(fault.value["duration_ns"] * stretch)
@@ -240,7 +248,9 @@ def _pauses_s(steps: Sequence[ExactStep], faults: Sequence[FaultEntry]) -> float
 def _options(
     options: Mapping[str, Any], steps: Sequence[ExactStep], *, links: bool, stretch: float
 ) -> dict[str, Any]:
-    """Return the options of the new scenario; those of simulated links are kept only with `links`."""
+    """Return the options of the new scenario; those of simulated links are kept only
+    with `links`.
+    """
     kept = {name: value for name, value in options.items() if links or name not in _SIMULATED}
     timed = {name: max(1, round(kept[name] * stretch)) for name in _TIMES_MS if name in kept}
     return {"spares": 0, **kept, **timed, EXACT: [msgspec.to_builtins(step) for step in steps]}

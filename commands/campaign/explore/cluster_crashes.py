@@ -1,10 +1,10 @@
 """Crash a node of a running cluster at every write, fsync and rename, while clients write.
 
-A run without crashes gives the operations, from the ledgers of the disks: those of the leader and of a
-follower under load, or those of a node that starts again. Then further runs crash a node at one of them
-after the other. Each time the others must serve while it is down, it must serve again before the next
-crash, and at the end no acknowledged element may be missing. If elements are missing, the crash that is
-suspected is repeated in a run of its own.
+A run without crashes gives the operations, from the ledgers of the disks: those of the leader and
+of a follower under load, or those of a node that starts again. Then further runs crash a node at
+one of them after the other. Each time the others must serve while it is down, it must serve again
+before the next crash, and at the end no acknowledged element may be missing. If elements are
+missing, the crash that is suspected is repeated in a run of its own.
 """
 
 from __future__ import annotations
@@ -39,12 +39,14 @@ from nemesis.episodes.crash_points import file_kind
 from nemesis.ready import until_ready
 
 RATE_HZ = 50.0
-"""Operations per second of all clients together: at the end every element is read from every node."""
+"""Operations per second of all clients together: at the end every element is read from
+every node.
+"""
 RECORDED_S = 2.0
 """How long the operations under load are recorded."""
 RARE_S, RARE_SHARE = 30.0, 0.1
-"""If that has no rename, as a snapshot would: how long a second record waits for one, and its largest share
-of the budget.
+"""If that has no rename, as a snapshot would: how long a second record waits for one, and its
+largest share of the budget.
 """
 WARM_UP_S = 0.5
 """Load before the first crash, and before the record."""
@@ -67,8 +69,8 @@ def cluster_crashes(
     """Return the crashes before each operation in `records` (target -> what its disk did).
 
     Operations are counted for each kind of file, because no two runs write everything in the same
-    order. The first of each kind come first, and rare kinds before others, so that a limit leaves out what
-    differs least.
+    order. The first of each kind come first, and rare kinds before others, so that a limit leaves
+    out what differs least.
     """
     kinds = Counter(
         (target, record.operation, file_kind(record.path))
@@ -91,14 +93,16 @@ def verdict_of(checkers: Mapping[str, Mapping[str, Any]]) -> Valid:
 
 
 def crashes_in(history: Sequence[Operation]) -> list[Operation]:
-    """Return the completions of the crashes in `history`, up to the first one that found no node to crash."""
+    """Return the completions of the crashes in `history`, up to the first one that found no node to
+    crash.
+    """
     done = [one for one in history if one.process == NEMESIS and one.f == "disk-crash"][1::2]
     return [*takewhile(lambda one: one.value.get("nodes"), done)]
 
 
 def suspect(finding: Mapping[str, Any], history: Sequence[Operation]) -> int:
-    """Return which of `crashes_in` to suspect of a finding: the first one that ended after what it names,
-    such as the operation that added a lost element; else the last one.
+    """Return which of `crashes_in` to suspect of a finding: the first one that ended after what it
+    names, such as the operation that added a lost element; else the last one.
     """
     first = next(iter(finding.get("operations", ())), None)
     time_ns = finding.get("time_ns", 0) if first is None else history[first].time_ns
@@ -118,10 +122,12 @@ def explore_cluster(
     budget_s: float,
     progress: Callable[[int, int, int], None],
 ) -> OperationCrashes:
-    """Explore a running cluster for about `budget_s` seconds; `scenario` names system, workload and nodes.
+    """Explore a running cluster for about `budget_s` seconds; `scenario` names system, workload and
+    nodes.
 
-    With `restart` the operations are those of a node that starts again. `progress` gets the crashes done,
-    all crashes and the findings. Raises RunFailed if the system does not work without crashes.
+    With `restart` the operations are those of a node that starts again. `progress` gets the crashes
+    done, all crashes and the findings. Raises RunFailed if the system does not work without
+    crashes.
     """
     return _Exploration(scenario, store, start_time, restart=restart, power=power).explore(
         crashes_max, time.monotonic() + budget_s, progress
@@ -238,7 +244,9 @@ class _Exploration:
     def _keep(
         self, suspected: ClusterCrash, crash: Operation, finished: Finished, folder: RunFolder
     ) -> None:
-        """Keep the run that failed: `finished`, or one with this crash alone if that fails as well."""
+        """Keep the run that failed: `finished`, or one with this crash alone if that fails
+        as well.
+        """
         certain = _main_finding(finished)["checker"] == Rejoin.name
         crashes = len(crashes_in(finished.history))
         together = "" if certain or crashes == 1 else f" (in a run of {crashes} crashes)"
@@ -272,7 +280,9 @@ class _Exploration:
         return msgspec.structs.replace(self._scenario, faults=faults, time_limit_s=round(load_s, 1))
 
     def _run(self, scenario: Scenario, beside: Any = None) -> tuple[Finished, RunFolder]:
-        """Run `scenario` in a new folder. Raises RunFailed if the system did not start several times."""
+        """Run `scenario` in a new folder. Raises RunFailed if the system did not start several
+        times.
+        """
         while True:
             try:
                 with self._store.new_run(self._scenario.name, self._start_time) as folder:
@@ -293,7 +303,9 @@ def _renames(records: Mapping[str, list[LedgerRecord]]) -> dict[str, list[Ledger
 
 
 def _main_finding(finished: Finished) -> Mapping[str, Any]:
-    """Return the first finding of a run; a line of a log comes last, because its time is not known."""
+    """Return the first finding of a run; a line of a log comes last, because its time is
+    not known.
+    """
     return min(finished.results.evidence, key=lambda found: found["checker"] == LoggedErrors.name)
 
 

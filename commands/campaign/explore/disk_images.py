@@ -1,10 +1,10 @@
 """Boot every disk image that a power loss could leave at the crash points of one simulated run, and
 check each.
 
-A seed is run once. At the 1st, 2nd, 4th, 8th ... pass of each crash point of each node, counted anew
-after each cutover of data keys, a `DiskCapture` is taken: the disk, its unsynced writes, and what the
-node has promised to others. `cluster.worlds.sim.disk_images` lists the possible images. A node with
-the same components starts alone on each, is killed and starts again, and
+A seed is run once. At the 1st, 2nd, 4th, 8th ... pass of each crash point of each node, counted
+anew after each cutover of data keys, a `DiskCapture` is taken: the disk, its unsynced writes, and
+what the node has promised to others. `cluster.worlds.sim.disk_images` lists the possible images. A
+node with the same components starts alone on each, is killed and starts again, and
 `harness.checkers.durability.disk_images` checks what it recovered. The result says what was covered
 and what was not.
 """
@@ -47,7 +47,9 @@ FINDINGS_MAX = 20
 
 
 class DiskCapture(msgspec.Struct, frozen=True, kw_only=True):
-    """The state of a node at one pass of a crash point. `config` is that of the node's next start."""
+    """The state of a node at one pass of a crash point. `config` is that of the node's
+    next start.
+    """
 
     node: str
     group: int

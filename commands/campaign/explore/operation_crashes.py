@@ -60,8 +60,8 @@ class CrashFinding(msgspec.Struct, frozen=True):
 
 
 class OperationCrashes(msgspec.Struct, frozen=True, kw_only=True):
-    """What was covered. `operations` counts by kind what the run without crashes did, and `crashes` those
-    that had their turn.
+    """What was covered. `operations` counts by kind what the run without crashes did, and `crashes`
+    those that had their turn.
     """
 
     valid: Valid
@@ -81,7 +81,8 @@ class OperationCrashes(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def crashes_of(records: Iterable[LedgerRecord], *, power: bool) -> list[tuple[DiskCrash, str]]:
-    """Return the crashes before each operation in `records`, with its path, one for each state of the disk.
+    """Return the crashes before each operation in `records`, with its path, one for each state of
+    the disk.
 
     A kill loses nothing, so syncs make no difference to the disk that it leaves; with `power` they
     do.
@@ -102,7 +103,9 @@ def crashes_of(records: Iterable[LedgerRecord], *, power: bool) -> list[tuple[Di
 
 
 def last_error(log: str) -> str:
-    """Return the last line of `log` that names an error, or else its last line; at most `LINE_MAX` characters."""
+    """Return the last line of `log` that names an error, or else its last line; at most `LINE_MAX`
+    characters.
+    """
     lines = [line.strip() for line in log.splitlines() if line.strip()]
     errors = [line for line in lines if _ERROR.search(line)]
     line = (errors or lines or [""])[-1]
@@ -304,8 +307,8 @@ class _Trial:
             raise start_failure(name, self._system.nodes, problem, log_tail(self._host.log))
 
     async def _until_ready(self, limit_s: float) -> str:
-        """Wait until the node serves, ends, or `limit_s` are over; return why it does not serve, with the last
-        error in its log.
+        """Wait until the node serves, ends, or `limit_s` are over; return why it does not serve,
+        with the last error in its log.
         """
         deadline = time.monotonic() + limit_s
         while True:
@@ -338,7 +341,9 @@ class _Trial:
         return ""
 
     async def _examine(self, acknowledged: list[int], limit_s: float, *, setup: bool) -> str:
-        """Return what is wrong with a node that is ready: it must have all writes, and take more."""
+        """Return what is wrong with a node that is ready: it must have all writes, and
+        take more.
+        """
         deadline = time.monotonic() + limit_s
         while True:
             problem = await self._attempt(self._system.setup, [self._node]) if setup else ""
@@ -356,7 +361,9 @@ class _Trial:
             await asyncio.sleep(READY_INTERVAL_S)
 
     async def _write(self, count: int, first: int = 0) -> tuple[list[int], str]:
-        """Write numbers from `first` on; return the acknowledged ones, and the error that ended it."""
+        """Write numbers from `first` on; return the acknowledged ones, and the error that
+        ended it.
+        """
         acknowledged: list[int] = []
 
         async def write(client: Any) -> None:

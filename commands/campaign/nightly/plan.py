@@ -63,8 +63,8 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
 
 
 class _File(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """The whole file. `shrink` is the time for each failing run (``0s``: none), `keep` the age up to
-    which runs that passed are kept (empty: for ever), `webhook` an address for the summary.
+    """The whole file. `shrink` is the time for each failing run (``0s``: none), `keep` the age up
+    to which runs that passed are kept (empty: for ever), `webhook` an address for the summary.
     """
 
     name: Annotated[str, msgspec.Meta(pattern=_NAME, max_length=100)]

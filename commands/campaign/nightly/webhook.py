@@ -94,7 +94,9 @@ def _message(path: str, summary: str) -> dict[str, Any]:
 
 
 def _reason(error: object) -> str:
-    """Return fixed words or those of the operating system: those of Python's errors quote the address."""
+    """Return fixed words or those of the operating system: those of Python's errors quote the
+    address.
+    """
     if isinstance(error, TimeoutError):
         return f"it did not answer in {TIMEOUT_S:g} s"
     if isinstance(error, ssl.SSLCertVerificationError):

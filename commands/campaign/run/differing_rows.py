@@ -1,7 +1,7 @@
 """The rows in which the states of two replicas differ.
 
-A run records hashes of states, not the states. Where hashes differ, a simulated run is repeated from
-its tape, which gives the same run, and the rows are read at the entry in question.
+A run records hashes of states, not the states. Where hashes differ, a simulated run is repeated
+from its tape, which gives the same run, and the rows are read at the entry in question.
 """
 
 from __future__ import annotations
@@ -162,8 +162,8 @@ def _session(stored: bytes | None) -> tuple[Any, int]:
 
 
 def _writer(key: str, value: Any, log: GroupLog, index: int) -> int:
-    """Return the last entry up to `index` that wrote `value` to `key`, or appended its last element;
-    0 if there is none.
+    """Return the last entry up to `index` that wrote `value` to `key`, or appended its last
+    element; 0 if there is none.
     """
     wanted = (value, value[-1]) if isinstance(value, list) and value else (value,)
     entries = [

@@ -26,8 +26,8 @@ GUARANTEES: Final = {
 """The fact that shows that a guarantee was exercised -> the guarantee."""
 
 EARNING: Final = {"durability": "data", "poison": "rollback"}
-"""Options under which one run exercises every guarantee: restarts replay registrations onto their rows,
-and a rollback ends the run.
+"""Options under which one run exercises every guarantee: restarts replay registrations onto their
+rows, and a rollback ends the run.
 """
 
 
@@ -55,7 +55,9 @@ def standing_alone(scenario: Scenario) -> Scenario:
 
 
 def with_gaps(finished: Finished) -> Finished:
-    """Return the run with the guarantees that its valid results say nothing about, if there are any."""
+    """Return the run with the guarantees that its valid results say nothing about, if there are
+    any.
+    """
     gaps = not_exercised(finished.results)
     results = finished.results.replace(not_exercised=gaps) if gaps else finished.results
     return msgspec.structs.replace(finished, results=results)

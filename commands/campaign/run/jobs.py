@@ -43,15 +43,40 @@ from harness.store import RunFolder, Store, open_run
 __all__ = ["command_of", "prepare", "run_seed", "run_seeds", "store_finished"]
 
 _SHOWN = (
-    "valid", "workload", "world", "seeds", "seeds_unknown", "seeds_not_valid", "causes", "seed",
-    "fingerprint", "wall_s", "interrupted", "checkers", "command", "run", "report",
-    "system", "system_options", "program", "promise", "promise_source", "disk_rule",
-)  # fmt: skip
+    "valid",
+    "workload",
+    "world",
+    "seeds",
+    "seeds_unknown",
+    "seeds_not_valid",
+    "causes",
+    "seed",
+    "fingerprint",
+    "wall_s",
+    "interrupted",
+    "checkers",
+    "command",
+    "run",
+    "report",
+    "system",
+    "system_options",
+    "program",
+    "promise",
+    "promise_source",
+    "disk_rule",
+)
 """Parts of `_summary` that the summary of a simulated search has."""
 
 _OF_ALL_SEEDS = (
-    "valid", "seeds", "seeds_unknown", "seeds_not_valid", "causes", "facts", "seeds_with", "wall_s"
-)  # fmt: skip
+    "valid",
+    "seeds",
+    "seeds_unknown",
+    "seeds_not_valid",
+    "causes",
+    "facts",
+    "seeds_with",
+    "wall_s",
+)
 """Parts of a search's summary that the results of its most interesting run keep as ``search``."""
 
 
@@ -99,12 +124,13 @@ def run_seeds(
     scheduler: str = "",
     say: Say = ignore,
 ) -> Summary:
-    """Search many seeds, after `prepare`, store the interesting runs, and return the totals, also of an
-    interrupted search.
+    """Search many seeds, after `prepare`, store the interesting runs, and return the totals, also
+    of an interrupted search.
 
-    Seeds run in `jobs` processes (0: as many as this machine carries), or on the workers of a `scheduler`;
-    runs are stored here. The summary shows the first run with the verdict of the search. A valid search
-    shows the fresh run that replayed most, or the last if runs cannot be repeated.
+    Seeds run in `jobs` processes (0: as many as this machine carries), or on the workers of a
+    `scheduler`; runs are stored here. The summary shows the first run with the verdict of the
+    search. A valid search shows the fresh run that replayed most, or the last if runs cannot be
+    repeated.
     """
 
     def keep(attempt: Attempt) -> str:
@@ -144,14 +170,19 @@ def run_seeds(
 
 
 def _require_same_again(scenario: Scenario, found: Search, mode: SearchMode) -> None:
-    """Raise NotDeterministic if the stored run of the first failure, its second, differs from its first."""
+    """Raise NotDeterministic if the stored run of the first failure, its second, differs from its
+    first.
+    """
     first = found.first
     if first is not None and first.run and first.fingerprint:
         again = open_run(Path(first.run)).read_results().fingerprint
         if again != first.fingerprint:
             failed = _attempt_of(first, scenario, mode).scenario
             call = subject_of(scenario.system).first_different_call(failed)
-            problem = f"seed {first.seed} was not valid ({first.cause}), but its second run differs: {first.run}"
+            problem = (
+                f"seed {first.seed} was not valid ({first.cause}), but its second run differs: "
+                f"{first.run}"
+            )
             raise NotDeterministic(f"{problem}; {call}" if call else problem)
 
 
@@ -221,8 +252,9 @@ def _summary(found: Search, folder: RunFolder) -> Summary:
 
 
 def _summed_summary(scenario: Scenario, found: Search, folder: RunFolder) -> Summary:
-    """Return `_summary` with the facts and the coverage of all seeds in place of the details of one run,
-    and store both beside that run. A fact that is too rare over all seeds makes a valid search unknown.
+    """Return `_summary` with the facts and the coverage of all seeds in place of the details of one
+    run, and store both beside that run. A fact that is too rare over all seeds makes a valid search
+    unknown.
     """
     seeds, shown = len(found.briefs), _summary(found, folder)
     missing = [

@@ -49,7 +49,9 @@ CLUSTER_OPTIONS: dict[str, Any] = {
     "closing_operations": Count,
     "profile": str,
 }
-"""Options of the cluster and its world, for every workload; those that a scenario leaves out are drawn."""
+"""Options of the cluster and its world, for every workload; those that a scenario leaves out are
+drawn.
+"""
 
 
 def check_options(

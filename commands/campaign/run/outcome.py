@@ -27,7 +27,9 @@ __all__ = ["Finished", "environment", "final_state", "judge_run", "store_run"]
 
 
 class Finished(msgspec.Struct, frozen=True, kw_only=True):
-    """A run with its verdict. `results` is the content of results.json, `draws` that of the tape."""
+    """A run with its verdict. `results` is the content of results.json, `draws` that of
+    the tape.
+    """
 
     scenario: Scenario
     results: RunResult

@@ -55,7 +55,9 @@ class Needs(msgspec.Struct, frozen=True, kw_only=True):
     image: Callable[[Say], str]
     """Builds the image of its containers."""
     links: list[tuple[str, str]]
-    """What hosts must do to links (`link_fault_obstacle`), each with the start of its error message."""
+    """What hosts must do to links (`link_fault_obstacle`), each with the start of its error
+    message.
+    """
     abilities: frozenset[str]
     """What else hosts must have (`cluster.worlds.ssh.abilities`)."""
     root: bool = False
@@ -75,7 +77,8 @@ class Place(msgspec.Struct, frozen=True):
 
 
 def prepare_place(world: str, needs: Needs, say: Say, reach: SshAccess | None = None) -> None:
-    """Make `world` ready: build what it needs, remove what killed runs left, and report both to `say`.
+    """Make `world` ready: build what it needs, remove what killed runs left, and report both to
+    `say`.
 
     Without `reach` the environment says how to reach the hosts. Raises RunFailed, and UserMistake
     with the remedy.
@@ -88,7 +91,9 @@ def prepare_place(world: str, needs: Needs, say: Say, reach: SshAccess | None = 
 
 
 def make_world(plan: Plan, directory: Path, reach: SshAccess | None = None) -> ProcessWorld:
-    """Return a world for `plan` with its files in `directory`; nothing is started. Raises WorldFailed."""
+    """Return a world for `plan` with its files in `directory`; nothing is started. Raises
+    WorldFailed.
+    """
     scenario = plan.scenario
     compat = scenario.compat if plan.node.encryption else ""
     options: dict[str, Any] = {
@@ -106,7 +111,9 @@ def make_world(plan: Plan, directory: Path, reach: SshAccess | None = None) -> P
 def make_hosts(
     scenario: Scenario, system: System, directory: Path, reach: SshAccess | None, **options: Any
 ) -> SystemHosts:
-    """Return hosts for the nodes of `system`, with their files in `directory`; nothing is started."""
+    """Return hosts for the nodes of `system`, with their files in `directory`; nothing
+    is started.
+    """
     reach = reach or reach_from_environment(os.environ)
     return PLACES[scenario.world].make_hosts(scenario, system, directory, reach, options)
 
@@ -116,8 +123,8 @@ _images: dict[ImageSource, str] = {}
 
 
 def prepared_image(say: Say, source: ImageSource | None = None) -> str:
-    """Return the tag of the image from `source`, by default the image of the reference cluster; build it
-    if it is missing or outdated. Raises WorldMissing and WorldFailed.
+    """Return the tag of the image from `source`, by default the image of the reference cluster;
+    build it if it is missing or outdated. Raises WorldMissing and WorldFailed.
     """
     require_host()
     with closing(connect()) as client:
@@ -194,7 +201,9 @@ def _remote_hosts(
 
 
 def _check_hosts(needs: Needs, reach: SshAccess, say: Say) -> None:
-    """Connect to every host, copy the program there, and check that the host has what the run needs."""
+    """Connect to every host, copy the program there, and check that the host has what the run
+    needs.
+    """
     count = needs.nodes
     if not reach.hosts:
         raise UserMistake("the world ssh needs hosts: --hosts user@host:port,... or REPRISE_HOSTS")

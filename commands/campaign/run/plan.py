@@ -1,4 +1,5 @@
-"""Plan a run of the reference cluster: turn a scenario and a seed into a `Plan`. Nothing is started here.
+"""Plan a run of the reference cluster: turn a scenario and a seed into a `Plan`. Nothing is started
+here.
 
 What the scenario leaves open is drawn from the tape (stream ``plan``), so a seed stands for one
 exact run and each seed has its own mix of faults, replay mode, snapshot frequency and network
@@ -59,8 +60,8 @@ EXACT = "exact_operations"
 (`workloads.exact`).
 """
 CLOSING = "closing_operations"
-"""The option that lets so many operations of the workload's own load follow the listed ones, and then
-its final operations.
+"""The option that lets so many operations of the workload's own load follow the listed ones, and
+then its final operations.
 """
 
 ALWAYS = "crash-replay"
@@ -68,7 +69,9 @@ ALWAYS = "crash-replay"
 TIMING_MS = {"sim": (300, 60), "local": (1000, 100), "docker": (1000, 100), "ssh": (1000, 100)}
 """World -> election timeout and heartbeat interval in milliseconds. Real disks have slow fsyncs."""
 WAL_SEGMENT_BYTES = 8 * 1024
-"""About eighty entries: small enough that runs create and delete segments and restarts read little."""
+"""About eighty entries: small enough that runs create and delete segments and restarts
+read little.
+"""
 INTERVALS_S = (0.3, 0.7, 1.5, 3.0)
 """Seconds between the faults of one nemesis; drawn for each where a scenario names several."""
 FREQUENT_S = 0.2
@@ -157,7 +160,8 @@ def _refuse_impossible(scenario: Scenario) -> None:
     one_group = WORKLOADS[scenario.workload].one_group
     if scenario.groups > 1 and one_group:
         raise UserMistake(
-            f"groups: {scenario.workload} needs nodes with one group, not {scenario.groups}: {one_group}"
+            f"groups: {scenario.workload} needs nodes with one group, not {scenario.groups}: "
+            f"{one_group}"
         )
 
 
@@ -183,7 +187,8 @@ def _as_listed(scenario: Scenario, workload: Workload) -> tuple[Workload, Genera
     """
     if workload.client is NO_CLIENT:
         raise UserMistake(
-            f"{scenario.workload} has no client for the reference cluster: name a system with --system"
+            f"{scenario.workload} has no client for the reference cluster: "
+            "name a system with --system"
         )
     raw = scenario.options.get(EXACT)
     if raw is None:
@@ -209,8 +214,8 @@ def _swarm(draw: Stream, named: list[str], asked: Collection[str]) -> list[str]:
 
 
 def _made_of(scenario: Scenario, named: list[str], asked: list[str]) -> list[str]:
-    """Return the nemeses whose faults episodes have: those `named` beside them, or else the usual ones.
-    Raises UserMistake.
+    """Return the nemeses whose faults episodes have: those `named` beside them, or else the usual
+    ones. Raises UserMistake.
     """
     for name in asked:
         if name not in (EPISODES, *MADE_OF):

@@ -1,4 +1,6 @@
-"""Carry out one run on real nodes. Time is real; load and random faults still come from the tape."""
+"""Carry out one run on real nodes. Time is real; load and random faults still come from
+the tape.
+"""
 
 from __future__ import annotations
 

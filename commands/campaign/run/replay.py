@@ -25,7 +25,9 @@ class CannotReplay(UserMistake):
 
 
 def failure_of(run: RunFolder, purpose: str, error: type[UserMistake]) -> Cause:
-    """Return why `run` is invalid. Raises `error` if it has no failure for the `purpose`, a verb."""
+    """Return why `run` is invalid. Raises `error` if it has no failure for the `purpose`,
+    a verb.
+    """
     results = run.read_results()
     if cause := main_cause(results):
         return cause
@@ -47,7 +49,8 @@ def replay(
     Other code may run differently; then only the verdicts are compared.
 
     Returns ``identical``, both fingerprints, both verdicts, ``same_code``, ``differs`` (what is not
-    the same) and ``words`` (a sentence). Raises CannotReplay, NotARunFolder, ScenarioError, HistoryDamaged.
+    the same) and ``words`` (a sentence). Raises CannotReplay, NotARunFolder, ScenarioError,
+    HistoryDamaged.
     """
     scenario = load_scenario(folder.read_scenario(), known)
     if not scenario.simulated:
@@ -103,7 +106,10 @@ def _words(differs: list[str], other: dict[str, list[str]], fingerprint: str) ->
     if not differs:
         return f"identical: fingerprint {fingerprint}, history and trace byte for byte"
     if not other:
-        return f"not the same run: {', '.join(differs)} differ with equal code: it is not deterministic"
+        return (
+            f"not the same run: {', '.join(differs)} differ with equal code: "
+            "it is not deterministic"
+        )
     versions = ", ".join(f"{name} was {old}, is {new}" for name, (old, new) in other.items())
     verdict = "another verdict" if "verdict" in differs else "the same verdict"
     return f"{verdict}, but not the same run, because the versions differ ({versions})"

@@ -1,4 +1,5 @@
-"""Check before a run of the reference cluster that its options exist and that its world supports its faults.
+"""Check before a run of the reference cluster that its options exist and that its world supports
+its faults.
 
 A scenario that cannot run as written is refused; it is never weakened silently.
 """
@@ -25,7 +26,9 @@ class UnsupportedByWorld(UserMistake):
 
 
 def check_requirements(scenario: Scenario) -> None:
-    """Raise UserMistake if `scenario` cannot be planned or its world does not support what it needs."""
+    """Raise UserMistake if `scenario` cannot be planned or its world does not support what it
+    needs.
+    """
     check_options(scenario.options, scenario.workload, WORKLOADS[scenario.workload].options)
     check_listed_values(scenario.workload, scenario.options)
     if WORKLOADS[scenario.workload].encryption:
@@ -41,8 +44,10 @@ def check_requirements(scenario: Scenario) -> None:
     if missing:
         able = sorted(world for world, words in CAPABILITIES.items() if plan.needs <= words)
         raise UnsupportedByWorld(
-            f"the world {scenario.world!r} does not support {', '.join(missing)}, which the nemeses need; "
-            f"worlds that do: {', '.join(able) or 'none'}{_with_mounted_disks(scenario, plan.needs)}"
+            f"the world {scenario.world!r} does not support {', '.join(missing)}, "
+            "which the nemeses need; "
+            "worlds that do: "
+            f"{', '.join(able) or 'none'}{_with_mounted_disks(scenario, plan.needs)}"
         )
 
 

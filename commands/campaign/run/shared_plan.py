@@ -1,5 +1,6 @@
-"""What the plans of the reference cluster (`plan`) and of systems (`commands.campaign.systems.plan`)
-share: the names of nodes, random and exact faults, the phases of a run and the checkers of its faults.
+"""What the plans of the reference cluster (`plan`) and of systems
+(`commands.campaign.systems.plan`) share: the names of nodes, random and exact faults, the phases of
+a run and the checkers of its faults.
 """
 
 from __future__ import annotations
@@ -60,7 +61,9 @@ def possible_nemeses(abilities: frozenset[str], options: Mapping[str, Any]) -> l
 
 
 def expand_groups(named: Iterable[str], possible: list[str]) -> list[str]:
-    """Return each of the `named` nemeses once; ``all`` and ``survivable`` stand for `possible` ones."""
+    """Return each of the `named` nemeses once; ``all`` and ``survivable`` stand for `possible`
+    ones.
+    """
     possible = [name for name in possible if name != EPISODES]
     groups = {
         ALL_NEMESES: possible,
@@ -74,7 +77,9 @@ def random_packages(
     options: Mapping[str, Any],
     intervals_s: Mapping[str, float] = MappingProxyType({}),
 ) -> list[Package]:
-    """Return the named nemeses, each at its pace in `intervals_s` unless `options` has ``interval_s``."""
+    """Return the named nemeses, each at its pace in `intervals_s` unless `options` has
+    ``interval_s``.
+    """
     return [
         NEMESES[name](
             {"interval_s": intervals_s[name], **options} if name in intervals_s else options
@@ -87,7 +92,9 @@ def random_packages(
 def with_ending(
     packages: Sequence[Package], ending: Sequence[Nemesis], first: Collection[str] = ()
 ) -> Package:
-    """Compose `packages` and the nemeses that end a run. Those named in `first` strike at least once."""
+    """Compose `packages` and the nemeses that end a run. Those named in `first` strike at least
+    once.
+    """
     last = Composed([ExactNemesis(), ProcessNemesis(), *ending])
     return compose([*packages, Package(name="ending", nemesis=last, generator=None)], first=first)
 
@@ -104,7 +111,8 @@ def exact_package(scenario: Scenario, nodes: tuple[str, ...]) -> Package:
             raise UserMistake(f"faults[{number}]: {mistake}") from None
         if isinstance(entry.when, At) and entry.when.time_s >= scenario.time_limit_s:
             raise UserMistake(
-                f"faults[{number}]: at {entry.when.time_s:g} s the run is over (time_limit_s is {scenario.time_limit_s:g})"
+                f"faults[{number}]: at {entry.when.time_s:g} s the run is over (time_limit_s is "
+                f"{scenario.time_limit_s:g})"
             )
     ending = [{"f": "heal"}, {"f": "disarm"}]
     if any(entry.f in MembershipNemesis.fs for entry in scenario.faults):
@@ -121,7 +129,9 @@ def exact_package(scenario: Scenario, nodes: tuple[str, ...]) -> Package:
 
 
 def _are_timed_episodes(faults: Sequence[FaultEntry]) -> bool:
-    """Return whether all of `faults` must happen however late: an episode takes as long as it needs."""
+    """Return whether all of `faults` must happen however late: an episode takes as long as it
+    needs.
+    """
     timed = all(isinstance(fault.when, At) for fault in faults)
     return timed and any(fault.f == EPISODE for fault in faults)
 
@@ -141,8 +151,8 @@ def make_test(
 ) -> Test:
     """Return the test of `scenario`: load and faults, healing, final operations, and `ending`.
 
-    `strikes` has the operations of each nemesis that must strike. `clocks` takes part if a fault changes
-    wall clocks. `listed` is a load that the scenario spells out.
+    `strikes` has the operations of each nemesis that must strike. `clocks` takes part if a fault
+    changes wall clocks. `listed` is a load that the scenario spells out.
     """
     exact = exact_faults(scenario.faults) if scenario.faults else None
     limit_ns = round(scenario.time_limit_s * SECOND_NS)

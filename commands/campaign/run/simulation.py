@@ -1,4 +1,6 @@
-"""Carry out one simulated run. It is deterministic: the same scenario and seed give the same bytes."""
+"""Carry out one simulated run. It is deterministic: the same scenario and seed give the
+same bytes.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,9 @@ from harness.scenario import Scenario
 
 
 class _Online:
-    """Returns the verdict of the Raft invariants, which were checked after every event of the run."""
+    """Returns the verdict of the Raft invariants, which were checked after every event of
+    the run.
+    """
 
     name = RaftInvariants.name
 

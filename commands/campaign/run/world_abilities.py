@@ -1,4 +1,5 @@
-"""Which faults each world supports for the reference cluster, and which nemeses a scenario can therefore use.
+"""Which faults each world supports for the reference cluster, and which nemeses a scenario can
+therefore use.
 
 Extend `CAPABILITIES` when a world learns a new kind of fault; the world itself lists the same once
 it runs.

@@ -11,7 +11,9 @@ from harness.errors import RunFailed, UserMistake
 
 @contextmanager
 def world_errors(prefix: str = "") -> Iterator[None]:
-    """Raise UserMistake with `prefix` and the remedy for WorldMissing, and RunFailed for WorldFailed."""
+    """Raise UserMistake with `prefix` and the remedy for WorldMissing, and RunFailed for
+    WorldFailed.
+    """
     try:
         yield
     except WorldMissing as missing:

@@ -1,8 +1,8 @@
 """Measure how many of the seeded bugs are found: the regression test of the harness itself.
 
-Each bug has a scenario and a number of seeds (`cluster.reference.bugs.bug.BugScenario`). It counts as found when a
-run is invalid and one of the checkers that must catch this bug reports a violation; a violation of
-another kind does not count.
+Each bug has a scenario and a number of seeds (`cluster.reference.bugs.bug.BugScenario`). It counts
+as found when a run is invalid and one of the checkers that must catch this bug reports a violation;
+a violation of another kind does not count.
 
 A *blind* score uses a mixed search of the bug's workload instead, with nothing aimed at the bug.
 """
@@ -84,8 +84,8 @@ def search_bug(bug_id: str, budget_s: float | None) -> BugScore:
 def search_blind(
     bug_id: str, budget_s: float | None, size: Mapping[str, Any] = MappingProxyType({})
 ) -> BugScore:
-    """Run a mixed search of the bug's workload, with the `size` and first seed given, until one of the
-    right checkers finds the bug, or `BLIND_SEEDS` or `budget_s` seconds of CPU are used up.
+    """Run a mixed search of the bug's workload, with the `size` and first seed given, until one of
+    the right checkers finds the bug, or `BLIND_SEEDS` or `budget_s` seconds of CPU are used up.
     """
     bug = get(bug_id)
     if bug.scenario is None:
@@ -144,8 +144,8 @@ def score(
     blind: Mapping[str, Any] | None = None,
     workers: Workers | None = None,
 ) -> Score:
-    """Search for each of `bugs` that has a scenario, `jobs` at a time or on `workers`; `progress` is
-    called with each result. A `blind` score uses `search_blind`, with runs of this size.
+    """Search for each of `bugs` that has a scenario, `jobs` at a time or on `workers`; `progress`
+    is called with each result. A `blind` score uses `search_blind`, with runs of this size.
     """
     wanted = [bug.id for bug in bugs if bug.scenario is not None]
     scores: dict[str, BugScore] = {}

@@ -59,7 +59,8 @@ _one_at_a_time = threading.Lock()
 class _Call:
     """Unpickling this object carries out the call, and the call's result takes its place.
 
-    The scheduler then sees nothing but `pickle.loads` and bytes, and does not need the code of Reprise.
+    The scheduler then sees nothing but `pickle.loads` and bytes, and does not need the code of
+    Reprise.
     """
 
     def __init__(self, *call: Any) -> None:
@@ -118,8 +119,8 @@ class DaskPool:
     def submit(
         self, function: Callable[..., Returned], /, *arguments: Any, **named: Any
     ) -> Future[Returned]:
-        """Have a worker call `function`. If workers die with the call again and again, its result is
-        BrokenProcessPool, as from a process pool.
+        """Have a worker call `function`. If workers die with the call again and again, its result
+        is BrokenProcessPool, as from a process pool.
         """
         task = _Task(pickle.dumps(_Call(function, arguments, named)))
         with self._lock:

@@ -28,7 +28,9 @@ from harness.errors import RunFailed
 from harness.history.operation import Operation
 
 WATCHED_MAX: Final = 3
-"""How often a run is watched: the first ones may by chance equal the run that it is compared with."""
+"""How often a run is watched: the first ones may by chance equal the run that it is
+compared with.
+"""
 
 _ROOT: Final = Path(__file__).resolve().parents[3]
 

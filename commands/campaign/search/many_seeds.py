@@ -1,5 +1,5 @@
-"""The search loop: run seeds of one scenario until enough runs are made, the budget is used up, or a
-run is invalid.
+"""The search loop: run seeds of one scenario until enough runs are made, the budget is used up, or
+a run is invalid.
 
 Run number n has the scenario's seed plus n. A run whose verdict is unknown proved nothing: it is
 counted, and the search goes on. A *wide* search also draws the settings that nobody chose
@@ -96,7 +96,8 @@ class Search(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a search.
 
     `valid` is explained in `verdict_of`; `facts` are summed over all runs. `first` is the first run
-    with that verdict, None for a valid search. `interrupted` says whether the user ended the search.
+    with that verdict, None for a valid search. `interrupted` says whether the user ended the
+    search.
     """
 
     valid: Valid
@@ -198,9 +199,10 @@ def search(
 
     `progress(done, not_valid)` is called after each run, `keep(attempt)` for the first run of each
     cause; it returns the run's folder. With a `memory` an earlier search continues. `workers`
-    replace the `jobs` processes of this machine. A `runner` runs seeds that are not simulated. Ctrl-C ends the search; the result covers the runs
-    made so far, if there are any. Raises NotDeterministic, WorkerDied, the errors of an invalid plan,
-    and UserMistake if not even one run ended in time.
+    replace the `jobs` processes of this machine. A `runner` runs seeds that are not simulated.
+    Ctrl-C ends the search; the result covers the runs made so far, if there are any. Raises
+    NotDeterministic, WorkerDied, the errors of an invalid plan, and UserMistake if not even one run
+    ended in time.
     """
     began_s = time.monotonic() - memory.spent_s
     runs = _Progress(scenario, seeds, mode, memory)

@@ -132,8 +132,8 @@ def run_attempts(
     They run on `jobs` processes of this machine, or on `workers`, which stop with the last. The
     caller must have recorded a result when it asks for the next one. Attempts of a `steered` search
     depend on these records, so their number in progress is always the same. `until(attempt)` is the
-    time (`time.time`) at which to end it. Raises OutOfTime then, after yielding a later attempt that has
-    failed meanwhile; also WorkerDied and NotDeterministic.
+    time (`time.time`) at which to end it. Raises OutOfTime then, after yielding a later attempt
+    that has failed meanwhile; also WorkerDied and NotDeterministic.
     """
     stop = RawValue(c_bool) if jobs > 1 and not workers else None
     pool = workers or (worker_pool(jobs, stop) if jobs > 1 else None)
@@ -159,7 +159,8 @@ def run_attempts(
                 raise
             except BrokenProcessPool as error:
                 raise WorkerDied(
-                    f"a worker process died while it ran seed {attempt.scenario.seed} or one of the next"
+                    f"a worker process died while it ran seed {attempt.scenario.seed} or one of "
+                    "the next"
                 ) from error
             yield reached
     finally:

@@ -1,8 +1,8 @@
 """Profiles: the kinds of run that a search of the reference cluster draws from, one for each seed.
 
-A profile says which faults strike and at what pace; most seeds have episodes. All other settings are
-drawn independently of it (`commands.campaign.search.settings`). Neither says anything about a particular
-bug, and the cluster must survive them all. What the user chose stays.
+A profile says which faults strike and at what pace; most seeds have episodes. All other settings
+are drawn independently of it (`commands.campaign.search.settings`). Neither says anything about a
+particular bug, and the cluster must survive them all. What the user chose stays.
 
 Most runs are short: trouble that is frequent shows soon, and two short runs draw twice.
 """
@@ -50,7 +50,9 @@ def _episodes(draw: Stream) -> Changes:
 
 
 def _damage(draw: Stream) -> Changes:
-    """An episode in which the log of one node is damaged. Snapshots are rare, so that it has one."""
+    """An episode in which the log of one node is damaged. Snapshots are rare, so that it
+    has one.
+    """
     return {
         "nodes": 3,
         "groups": pick(draw, 1, 2, 2),
@@ -66,7 +68,9 @@ def _usual(draw: Stream) -> Changes:
 
 
 def _storm(draw: Stream) -> Changes:
-    """One or two kinds of fault several times a second, or some of all that a cluster must survive."""
+    """One or two kinds of fault several times a second, or some of all that a cluster
+    must survive.
+    """
     crashes = pick(draw, "kill", "power", "crash-replay")
     nemesis = pick(
         draw,
@@ -113,7 +117,9 @@ def _quiet(draw: Stream) -> Changes:
 
 
 def _replays(draw: Stream) -> Changes:
-    """Clients hardly write, so nodes that restart replay all changes of data keys since the last write."""
+    """Clients hardly write, so nodes that restart replay all changes of data keys since the last
+    write.
+    """
     load = {"read_percent": pick(draw, 98, 100), "cas_percent": 0, "step_ms": 100}
     replay = {"durability": "data", "snapshot_threshold": 1000, "interval_s": 0.7, "calm_s": CALM_S}
     nemesis = [pick(draw, "kill", "power")]
@@ -232,9 +238,9 @@ def draw_profile(scenario: Scenario, chosen: AbstractSet[str], draw: Stream) -> 
     """Return `scenario` with one profile and drawn settings, except its own options and the fields
     `chosen`.
 
-    A scenario that names its faults, or lists its operations, stays as it is. Where a search must show
-    facts of the usual faults, two of three seeds have those. The life cycle of data keys needs all
-    members, and a damaged one may be lost.
+    A scenario that names its faults, or lists its operations, stays as it is. Where a search must
+    show facts of the usual faults, two of three seeds have those. The life cycle of data keys needs
+    all members, and a damaged one may be lost.
     """
     if scenario.nemesis or scenario.faults or EXACT in scenario.options:
         return scenario

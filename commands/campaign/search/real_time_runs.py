@@ -1,8 +1,8 @@
 """The seeds of a search whose runs take place in real time, and cannot be repeated exactly.
 
-Each run is stored while it runs. Those that did not pass stay, and so does the newest that passed of each
-workload. A seed that is unknown runs once more: a busy machine may have been the cause. Runs mostly wait, so
-several take place side by side (`commands.campaign.search.seed_hosts`).
+Each run is stored while it runs. Those that did not pass stay, and so does the newest that passed
+of each workload. A seed that is unknown runs once more: a busy machine may have been the cause.
+Runs mostly wait, so several take place side by side (`commands.campaign.search.seed_hosts`).
 """
 
 from __future__ import annotations
@@ -38,8 +38,9 @@ GRACE: Final = 0.06
 
 
 def fitted(scenario: Scenario, left_s: float) -> Scenario | None:
-    """Return `scenario` with a load of at most `left_s`; None if it cannot be that short. Only a kind of
-    run that a search drew is shortened. Its episodes, which may outlast the time limit, end then too.
+    """Return `scenario` with a load of at most `left_s`; None if it cannot be that short. Only a
+    kind of run that a search drew is shortened. Its episodes, which may outlast the time limit, end
+    then too.
     """
     has_episodes = PROFILE in scenario.options and EPISODES in scenario.nemesis
     if has_episodes and LOAD_MIN_S <= left_s < EPISODE_MAX_S + scenario.time_limit_s:
@@ -58,7 +59,9 @@ def _besides_load_s(measured_s: Sequence[float]) -> float:
 
 
 class RealTimeRuns:
-    """A `commands.campaign.search.parallel_runs.SeedRunner`; `run` runs a scenario and stores it in a store."""
+    """A `commands.campaign.search.parallel_runs.SeedRunner`; `run` runs a scenario and stores it in
+    a store.
+    """
 
     def __init__(self, run: Callable[[Scenario, Store], Summary], store: Store) -> None:
         self._run = run
@@ -69,11 +72,11 @@ class RealTimeRuns:
     def results(
         self, decide: Callable[[], Attempt | None], jobs: int, end_s: float, workers: Workers | None
     ) -> Generator[AttemptResult, None, None]:
-        """Yield the results of attempts as they end. They run `jobs` at a time (0: as many as this machine
-        has room for), or on `workers`.
+        """Yield the results of attempts as they end. They run `jobs` at a time (0: as many as this
+        machine has room for), or on `workers`.
 
-        An attempt begins only if there is time for it until `end_s` (`time.time`), and is cut off soon
-        after that. Neither holds for the first of a search.
+        An attempt begins only if there is time for it until `end_s` (`time.time`), and is cut off
+        soon after that. Neither holds for the first of a search.
         """
         cut_s = end_s + GRACE * (end_s - time.time())
         besides_s: list[float] = []
@@ -104,7 +107,9 @@ class RealTimeRuns:
                     return
 
     def settle(self, result: AttemptResult, recorded: Sequence[RunBrief]) -> None:
-        """See `SeedRunner`. Raises RunFailed if the first run did not start, or `LOST_MAX` did not."""
+        """See `SeedRunner`. Raises RunFailed if the first run did not start, or `LOST_MAX`
+        did not.
+        """
         if result.failure:
             self._lost += 1
             if not result.attempt.number or self._lost >= max(LOST_MAX, len(recorded) // 10):
@@ -121,7 +126,9 @@ def newest_passed(briefs: Sequence[RunBrief]) -> list[Path]:
 
 
 def carry_out(run: Callable[[Scenario], Summary], attempt: Attempt, until: float) -> AttemptResult:
-    """Run `attempt`. A second run, if there is time for it until `until`, replaces one that is unknown."""
+    """Run `attempt`. A second run, if there is time for it until `until`, replaces one that is
+    unknown.
+    """
     scenario, began_s = attempt.scenario, time.time()
     try:
         found = run(scenario)

@@ -1,4 +1,6 @@
-"""Where the real-time seeds of a search run: in this process, in a process each, or on dask's workers."""
+"""Where the real-time seeds of a search run: in this process, in a process each, or on dask's
+workers.
+"""
 
 from __future__ import annotations
 
@@ -64,7 +66,9 @@ class SeedHosts(Protocol):
 
 
 def seed_hosts(run: Run, store: Store, jobs: int, workers: Workers | None) -> SeedHosts:
-    """Return `workers` or `jobs` processes (0: as many as there is room for) that `run` into `store`."""
+    """Return `workers` or `jobs` processes (0: as many as there is room for) that `run` into
+    `store`.
+    """
     if workers is not None:
         return _OnWorkers(run, store, workers)
     store = _StoreOfWholeRuns(store.root)
@@ -114,7 +118,9 @@ class _Here:
 
 
 def idle_share(before: str, after: str) -> float:
-    """Return the share of the time between two first lines of ``/proc/stat`` in which processors were idle."""
+    """Return the share of the time between two first lines of ``/proc/stat`` in which processors
+    were idle.
+    """
     ticks = [int(b) - int(a) for a, b in zip(before.split()[1:9], after.split()[1:9], strict=True)]
     return ticks[3] / max(1, sum(ticks))
 
@@ -185,7 +191,9 @@ class _Processes:
 def _in_process(
     call: Callable[[], AttemptResult], writer: Connection, files: Any, environment: dict[str, str]
 ) -> None:
-    """Send the result of `call`, or what it raised. SIGTERM and the end of the parent act like Ctrl-C."""
+    """Send the result of `call`, or what it raised. SIGTERM and the end of the parent act like
+    Ctrl-C.
+    """
     os.setpgid(0, 0)
     os.environ.clear()
     os.environ.update(environment)

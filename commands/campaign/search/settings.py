@@ -1,7 +1,9 @@
-"""Draw the size of a run and the settings of its nodes, network and workload, now and then at an extreme.
+"""Draw the size of a run and the settings of its nodes, network and workload, now and then at an
+extreme.
 
-What is not drawn here keeps the moderate values that every plan draws (`commands.campaign.run.plan`). A
-seed has few extremes, so that they seldom keep each other from having an effect.
+What is not drawn here keeps the moderate values that every plan draws
+(`commands.campaign.run.plan`). A seed has few extremes, so that they seldom keep each other from
+having an effect.
 """
 
 from __future__ import annotations
@@ -19,7 +21,9 @@ Item = TypeVar("Item")
 
 _LINKS: Final = ("loss_percent", "delay_min_ms", "delay_max_ms")
 _APPENDS: Final = ("append_bytes_max", "appends_in_flight_max")
-"""Many small appends overtake each other, and each refusal makes the leader send all of them again."""
+"""Many small appends overtake each other, and each refusal makes the leader send all of
+them again.
+"""
 _SETTINGS: Final[tuple[tuple[int, tuple[str, ...], Sequence[tuple[Any, ...]]], ...]] = (
     (50, ("election_timeout_ms", "heartbeat_ms"), [(100, 40), (150, 40), (150, 70), (600, 60)]),
     (15, ("delay_min_ms", "delay_max_ms"), [(1, 1), (1, 60), (20, 25)]),
@@ -71,8 +75,8 @@ def draw_fields(draw: Stream, workload: WorkloadEntry) -> dict[str, Any]:
 def draw_options(
     draw: Stream, workload: WorkloadEntry, own: Mapping[str, Any], profile: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """Return drawn options, those of the `profile` and the user's `own`; later ones win. Options that
-    must fit each other are replaced together.
+    """Return drawn options, those of the `profile` and the user's `own`; later ones win. Options
+    that must fit each other are replaced together.
     """
     drawn: dict[str, Any] = {}
     for percent, names, values in _SETTINGS:

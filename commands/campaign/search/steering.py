@@ -6,8 +6,10 @@ a rare cell it also has the first such run, with its scenario and the draws of i
 is one of:
 
 * *fresh*: everything is drawn;
-* *again*: scenario and plan of a run that reached a rare cell; everything else (timing, lost messages) is drawn anew;
-* *altered*: as *again*, but one group of settings (size, load, timing, faults) is that of the fresh attempt.
+* *again*: scenario and plan of a run that reached a rare cell; everything else (timing, lost
+  messages) is drawn anew;
+* *altered*: as *again*, but one group of settings (size, load, timing, faults) is that of the fresh
+  attempt.
 
 Rare cells that were seldom tried come first. The share of each kind follows the number of cells
 that its recent runs opened, with a minimum for each: fresh runs open most cells at first, the
@@ -40,7 +42,9 @@ PLAN_STREAMS: Final = ("plan", "swarm")
 """The streams from which a run's plan is drawn, before anything happens in the run."""
 
 _RARE_RUNS: Final = 3
-"""A cell is rare if at most this many runs reached it; each attempt to reach it again allows one more."""
+"""A cell is rare if at most this many runs reached it; each attempt to reach it again allows one
+more.
+"""
 _KINDS: Final[tuple[How, ...]] = ("fresh", "again", "altered")
 _FLOOR: Final = 0.2
 """The minimum share of each kind of attempt."""

@@ -39,7 +39,9 @@ class Workers(Protocol):
 
 
 def worker_pool(jobs: int, stop: c_bool | None = None) -> ProcessPoolExecutor:
-    """Return a pool of `jobs` processes, see `initialise_worker`. They see the shared flag `stop`."""
+    """Return a pool of `jobs` processes, see `initialise_worker`. They see the shared
+    flag `stop`.
+    """
     context, given = multiprocessing.get_context("forkserver"), (*registered_files(), stop)
     return ProcessPoolExecutor(jobs, context, initialise_worker, given)
 
@@ -70,8 +72,8 @@ def initialise_worker(
 
 @contextmanager
 def noted_interrupts(*, wanted: bool) -> Iterator[list[int]]:
-    """Yield a list of the signals that raise KeyboardInterrupt meanwhile. Python drops that exception if
-    it falls into a finalizer, so a long loop must also look here.
+    """Yield a list of the signals that raise KeyboardInterrupt meanwhile. Python drops that
+    exception if it falls into a finalizer, so a long loop must also look here.
     """
     noted: list[int] = []
 

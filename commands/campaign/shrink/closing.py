@@ -20,11 +20,11 @@ LENGTHS = (0, 8, 64)
 
 
 def closed(failing: Sequence[RecordedSchedule], cause: Cause, *, seeded: bool) -> RecordedSchedule:
-    """Return the smallest of the `failing` schedules, which become ever smaller, that still fails for
-    `cause` with an end; the smallest as it is if there is none.
+    """Return the smallest of the `failing` schedules, which become ever smaller, that still fails
+    for `cause` with an end; the smallest as it is if there is none.
 
-    A `seeded` bug can be taken out, so the end is the shortest with which the run is then valid. For
-    any other bug it is the longest.
+    A `seeded` bug can be taken out, so the end is the shortest with which the run is then valid.
+    For any other bug it is the longest.
     """
     fallback = None
     for schedule in _from_the_end(failing):

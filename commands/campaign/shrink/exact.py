@@ -2,8 +2,8 @@
 by replays.
 
 The run is written down exactly (`recorded_schedule`), reduced as long as it fails alike
-(`minimiser`, `trials`), given an end (`closing`), repeated up to `REPLAYS` times, and compared with the closest passing run.
-An interrupted job continues at the next call.
+(`minimiser`, `trials`), given an end (`closing`), repeated up to `REPLAYS` times, and compared with
+the closest passing run. An interrupted job continues at the next call.
 """
 
 from __future__ import annotations
@@ -122,8 +122,10 @@ def _reduce(
         failing = trials.first([schedule]) or trials.first(with_seeds(schedule, FIRST_SEEDS))
         if failing is None:
             raise CannotShrink(
-                f"with its schedule written down, the run does not fail alike under any of {FIRST_SEEDS} seeds: "
-                "its failure depends on the timing of single messages; reprise replay shows it again"
+                "with its schedule written down, "
+                f"the run does not fail alike under any of {FIRST_SEEDS} seeds: "
+                "its failure depends on the timing of single messages; "
+                "reprise replay shows it again"
             )
         found(failing)
         minimise(failing, trials.first, found)

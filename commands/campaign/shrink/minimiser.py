@@ -73,7 +73,9 @@ def _apply_sweep(
     ask: TryCandidates,
     found: Callable[[RecordedSchedule], None],
 ) -> RecordedSchedule:
-    """Leave out halves, quarters ... single parts, for each size once from the end to the beginning."""
+    """Leave out halves, quarters ... single parts, for each size once from the end to the
+    beginning.
+    """
     size = (sweep.count(schedule) + 1) // 2
     while size >= 1:
         end = sweep.count(schedule)

@@ -75,7 +75,9 @@ def calmer(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
 
 
 class Sweep(msgspec.Struct, frozen=True):
-    """Parts that can be left out: how many a schedule has, and the schedule without a range of them."""
+    """Parts that can be left out: how many a schedule has, and the schedule without a range of
+    them.
+    """
 
     count: Callable[[RecordedSchedule], int]
     without: Callable[[RecordedSchedule, slice], RecordedSchedule]
@@ -130,7 +132,9 @@ def fewer_clients(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
 
 
 def shorter_values(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
-    """Shorten transactions: a value that is a list of lists loses one of them, but never the last."""
+    """Shorten transactions: a value that is a list of lists loses one of them, but never
+    the last.
+    """
     for position, step in enumerate(schedule.steps):
         parts = step.value
         if (
@@ -257,7 +261,9 @@ def _at_s(fault: FaultEntry) -> float:
 
 
 def _order(part: ExactStep | FaultEntry) -> tuple[bool, float]:
-    """Return the position of a step or fault in the schedule; last steps come after everything else."""
+    """Return the position of a step or fault in the schedule; last steps come after everything
+    else.
+    """
     return (part.last, part.at_s) if isinstance(part, ExactStep) else (False, _at_s(part))
 
 
@@ -273,7 +279,9 @@ def _squeezed(moments: Sequence[float], gap_s: float) -> dict[float, float]:
 def _moved(
     schedule: RecordedSchedule, moved: Mapping[float, float], *, last: bool = False
 ) -> RecordedSchedule:
-    """Return the schedule with new times, sorted again. Times of last steps change only with `last`."""
+    """Return the schedule with new times, sorted again. Times of last steps change only with
+    `last`.
+    """
     steps = [
         replace(step, at_s=moved.get(step.at_s, step.at_s)) if last or not step.last else step
         for step in schedule.steps

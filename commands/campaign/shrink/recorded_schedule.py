@@ -29,7 +29,9 @@ _LAST_READ = {"registry": "read-rows"}
 """Workload with further operations after the final reads -> the last of these reads."""
 
 _OF_RANDOM_FAULTS = ("nemesis", "nemesis_interval_s", EXACT, CLOSING)
-"""Drawn values that are not options of a schedule: it has exact faults and lists its operations itself."""
+"""Drawn values that are not options of a schedule: it has exact faults and lists its operations
+itself.
+"""
 
 _HEALING = "resume"
 """The operation with which the healing of every run begins (`commands.campaign.run.plan`)."""
@@ -125,7 +127,9 @@ def healing_position(history: Sequence[Operation]) -> int:
 
 
 def nemesis_invocations(history: Sequence[Operation]) -> list[int]:
-    """Return the positions of the nemesis's invocations; each of its other events is a completion."""
+    """Return the positions of the nemesis's invocations; each of its other events is
+    a completion.
+    """
     return [position for position, event in enumerate(history) if event.process == NEMESIS][::2]
 
 

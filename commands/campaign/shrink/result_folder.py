@@ -17,7 +17,8 @@ from harness.store import RunFolder, write_atomically
 
 _TEST = '''"""The smallest run that fails with {words!r}, written by ``reprise shrink``.
 
-It fails until the failure is fixed. Run it with ``./reprise test {name}``, or with pytest where Reprise is installed.
+It fails until the failure is fixed.
+Run it with ``./reprise test {name}``, or with pytest where Reprise is installed.
 """
 
 import reprise
@@ -29,7 +30,8 @@ def test_the_failure_is_gone(tmp_path):
     """The scenario (operations: {operations}, faults: {faults}, nodes: {nodes}) is valid."""
     result = reprise.run(scenario=SCENARIO, store=tmp_path)
 
-    assert result.valid is True, "\\n".join(f"{{one['checker']}}: {{one['what']}}" for one in result.findings)
+    findings = [f"{{one['checker']}}: {{one['what']}}" for one in result.findings]
+    assert result.valid is True, "\\n".join(findings)
 '''
 
 

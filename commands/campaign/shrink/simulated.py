@@ -1,8 +1,9 @@
-"""Shrink a failing run of a simulated system. One run decides about a candidate, because it repeats exactly.
+"""Shrink a failing run of a simulated system. One run decides about a candidate, because it repeats
+exactly.
 
-The faults are written down with their times (`recorded_faults`), and then left out (`smaller_scenarios`).
-Each change moves all later system calls, so a candidate is tried with several seeds when nothing fails
-with the first. An interrupted job continues at the next call.
+The faults are written down with their times (`recorded_faults`), and then left out
+(`smaller_scenarios`). Each change moves all later system calls, so a candidate is tried with
+several seeds when nothing fails with the first. An interrupted job continues at the next call.
 """
 
 from __future__ import annotations
@@ -30,7 +31,9 @@ from harness.records.shrunk import Shrunk
 from harness.scenario import Scenario, dump_scenario
 
 FIRST_SEEDS = 8
-"""With so many seeds the written faults are tried; if none fails, the run keeps its random faults."""
+"""With so many seeds the written faults are tried; if none fails, the run keeps its
+random faults.
+"""
 SEEDS = (1, 3)
 """Seeds for each candidate, round by round."""
 REPLAYS = 2
@@ -90,9 +93,11 @@ def shrink_simulated(
     jobs: int,
     progress: Callable[[int, str], None],
 ) -> dict[str, Any]:
-    """Shrink `failure` for about `budget_s` seconds, write the result to ``shrunk`` and return the summary.
+    """Shrink `failure` for about `budget_s` seconds, write the result to ``shrunk`` and return the
+    summary.
 
-    `starts` are the scenario of the run, and that of an earlier result if there is one. Raises CannotShrink.
+    `starts` are the scenario of the run, and that of an earlier result if there is one. Raises
+    CannotShrink.
     """
     began_s, best, ended = time.monotonic(), list[Finished](), "complete"
     before = _size(failure.scenario, failure.run.read_history().operations)

@@ -26,8 +26,8 @@ SHORTER = 0.9
 def smaller_scenarios(scenario: Scenario) -> Iterator[Scenario]:
     """Yield smaller versions of `scenario`, in the order in which to try them.
 
-    Partitions are aimed at the leader first: many failures need a leader that is cut off. One version
-    differs in nothing else, and is not smaller.
+    Partitions are aimed at the leader first: many failures need a leader that is cut off. One
+    version differs in nothing else, and is not smaller.
     """
     aimed = msgspec.structs.replace(scenario, faults=[_at_leader(one) for one in scenario.faults])
     if aimed != scenario:

@@ -1,9 +1,9 @@
 """Shrink a failing run of a system by repeats, within a budget of time.
 
-Other programs are not deterministic, so one failure proves little: a smaller scenario is taken only if it
-fails several times in a row (`fails_reliably`), and the result must fail in nine of ten runs, or in every one
-of at least five if the budget is short. If it does not, the scenario before it is tried, and so on. The
-result is a run in the folder ``shrunk``.
+Other programs are not deterministic, so one failure proves little: a smaller scenario is taken only
+if it fails several times in a row (`fails_reliably`), and the result must fail in nine of ten runs,
+or in every one of at least five if the budget is short. If it does not, the scenario before it is
+tried, and so on. The result is a run in the folder ``shrunk``.
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
 
 IN_A_ROW = 3
-"""Failures without a miss that a smaller scenario needs; two more for a miss. A scenario that fails in half
-of its runs passes this once in six times, one that fails in 95 % nine times in ten.
+"""Failures without a miss that a smaller scenario needs; two more for a miss. A scenario that fails
+in half of its runs passes this once in six times, one that fails in 95 % nine times in ten.
 """
 
 PROOF, PROOF_MIN = 10, 5
@@ -62,8 +62,8 @@ def fails_reliably(fails: Callable[[], bool]) -> bool:
 
 
 class _Shrinking:
-    """The state of one job. `found` are the scenarios that fail reliably, the smallest last; the first is that
-    of the failed run.
+    """The state of one job. `found` are the scenarios that fail reliably, the smallest last; the
+    first is that of the failed run.
     """
 
     def __init__(
@@ -103,8 +103,9 @@ class _Shrinking:
         return self.used_s + sum(runs_s) + (IN_A_ROW + PROOF) * max(runs_s)
 
     def shrink(self, folder: RunFolder) -> tuple[Scenario, int, int] | None:
-        """Return the smallest scenario that `is_proved`, its failures and runs; one of the failed runs is kept
-        in `folder`. If there is none, and no earlier result in `folder`, return the last one that failed at all.
+        """Return the smallest scenario that `is_proved`, its failures and runs; one of the failed
+        runs is kept in `folder`. If there is none, and no earlier result in `folder`, return the
+        last one that failed at all.
         """
         earlier = folder.results.exists()
         result = None
@@ -127,7 +128,9 @@ class _Shrinking:
             runs_min = 0
 
     def _smaller(self) -> Scenario | None:
-        """Return a smaller version of the newest scenario that fails reliably, if there is time to find one."""
+        """Return a smaller version of the newest scenario that fails reliably, if there is time to
+        find one.
+        """
         self.left_out = []
         for candidate in smaller_scenarios(self.found[-1]):
             if candidate in self._refused:
@@ -143,7 +146,9 @@ class _Shrinking:
         return None
 
     def _reserve(self, runs: int, candidate: Scenario) -> None:
-        """Raise _BudgetUsed unless there is time for `runs` of `candidate`, and for the proof of the result."""
+        """Raise _BudgetUsed unless there is time for `runs` of `candidate`, and for the proof of
+        the result.
+        """
         result = self.found[-1] if self._is_result(self.found[-1]) else candidate
         needed_s = runs * self.run_s(candidate) + PROOF_MIN * self.run_s(result)
         if self.used_s + needed_s > self._budget_s:
@@ -170,8 +175,8 @@ class _Shrinking:
     def _prove(
         self, scenario: Scenario, runs_max: int, folder: RunFolder, *, certain: bool
     ) -> tuple[int, int]:
-        """Return the failures and runs of `scenario`; it stops when two have passed. Keep a failed run in
-        `folder`: the first, or if `certain`, the one that proves the scenario.
+        """Return the failures and runs of `scenario`; it stops when two have passed. Keep a failed
+        run in `folder`: the first, or if `certain`, the one that proves the scenario.
         """
         kept = runs_max - runs_max // PROOF if certain else 1
         runs = failed = 0
@@ -193,7 +198,8 @@ def shrink_system(
     progress: Progress,
     clock: Callable[[], float] = time.monotonic,
 ) -> dict[str, Any]:
-    """Shrink `failure` for about `budget_s` seconds, write the result to ``shrunk`` and return the summary.
+    """Shrink `failure` for about `budget_s` seconds, write the result to ``shrunk`` and return the
+    summary.
 
     An earlier result is shrunk further. `progress(tried, words)` is called after every run. Raises
     UserMistake if nothing smaller was found.
@@ -232,7 +238,8 @@ def shrink_system(
 def _why_nothing(shrinking: _Shrinking, run: RunFolder) -> str:
     """Return why there is nothing smaller than `run`, and what to do."""
     tried = (
-        f"{run.path}: nothing smaller fails reliably: {shrinking.failed} of {shrinking.tried} runs of smaller "
+        f"{run.path}: nothing smaller fails reliably: "
+        f"{shrinking.failed} of {shrinking.tried} runs of smaller "
         f"scenarios failed, in {shrinking.used_s:.0f} s"
     )
     if not shrinking.left_out:

@@ -49,8 +49,8 @@ def fails_alike(scenario: Scenario, cause: Cause) -> bool:
 
 
 def verdict_without_bug(scenario: Scenario) -> Valid:
-    """Return the verdict of `scenario` without its seeded bug and with the repaired rules; False if it
-    cannot be run to its end.
+    """Return the verdict of `scenario` without its seeded bug and with the repaired rules; False if
+    it cannot be run to its end.
     """
     try:
         return simulate(msgspec.structs.replace(scenario, bug="", compat="")).results.valid
@@ -59,7 +59,9 @@ def verdict_without_bug(scenario: Scenario) -> Valid:
 
 
 def needs_bug(scenario: Scenario, cause: Cause | None = None) -> bool:  # noqa: ARG001 - the first release took it
-    """Return whether `scenario` has a seeded bug, or the original rules, and is not invalid without."""
+    """Return whether `scenario` has a seeded bug, or the original rules, and is not invalid
+    without.
+    """
     return bool(scenario.bug or scenario.compat) and verdict_without_bug(scenario) is not False
 
 

@@ -1,1 +1,3 @@
-"""What is tested: `interface` is all that commands know of it, and `catalogue` chooses an implementation."""
+"""What is tested: `interface` is all that commands know of it, and `catalogue` chooses an
+implementation.
+"""

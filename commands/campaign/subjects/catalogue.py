@@ -1,4 +1,6 @@
-"""Choose the `Subject` of a scenario: the one place that tells the reference cluster from a system."""
+"""Choose the `Subject` of a scenario: the one place that tells the reference cluster from
+a system.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,8 @@ from harness.toml_reader import read_toml
 
 
 def subject_of(system: str | None, sizes: Mapping[str, Mapping[str, Any]] = USUAL) -> Subject:
-    """Return the subject for the key ``system`` of a scenario, None if it has none. Nothing is loaded yet.
+    """Return the subject for the key ``system`` of a scenario, None if it has none. Nothing is
+    loaded yet.
 
     `sizes` are the default sizes of the reference cluster by world.
     """
@@ -37,10 +40,11 @@ def subject_of_run(run: RunFolder) -> Subject:
 
 
 def scenario_from_file(scenario: Scenario, path: Path) -> Scenario:
-    """Return the scenario in the file `path`, with the defaults of its subject where it has no value.
+    """Return the scenario in the file `path`, with the defaults of its subject where it has no
+    value.
 
-    A system's file is found beside the scenario, and paths in its options are relative to it. Raises
-    UserMistake.
+    A system's file is found beside the scenario, and paths in its options are relative to it.
+    Raises UserMistake.
     """
     system = found_system(scenario.system, path.parent)
     subject = subject_of(system)

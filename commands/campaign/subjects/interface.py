@@ -1,7 +1,8 @@
 """`Subject`: what a scenario tests, as every command sees it.
 
-Commands never ask which kind they have. If they need something that differs between the kinds, add a
-method here. Whether a run repeats exactly depends on its world (`Scenario.simulated`), not on the kind.
+Commands never ask which kind they have. If they need something that differs between the kinds, add
+a method here. Whether a run repeats exactly depends on its world (`Scenario.simulated`), not on the
+kind.
 """
 
 from __future__ import annotations
@@ -40,7 +41,9 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of a replay or of shrinking: its `summary` for ``--json``, and the same as `text`."""
+    """The result of a replay or of shrinking: its `summary` for ``--json``, and the same
+    as `text`.
+    """
 
     summary: dict[str, Any]
     text: str
@@ -94,10 +97,14 @@ class Subject(Protocol):
         """Return the workload of ``reprise run`` if the user names none."""
 
     def usual_size(self, world: str, hosts: int = 0) -> Mapping[str, Any]:
-        """Return the default nodes, clients, rate and time in `world`, which has so many `hosts`."""
+        """Return the default nodes, clients, rate and time in `world`, which has so
+        many `hosts`.
+        """
 
     def file_defaults(self) -> Mapping[str, Any]:
-        """Return what a scenario file gets for missing keys, where that is not the default of `Scenario`."""
+        """Return what a scenario file gets for missing keys, where that is not the default of
+        `Scenario`.
+        """
         return {}
 
     def with_whole_paths(self, options: dict[str, Any], folder: Path) -> dict[str, Any]:
@@ -105,12 +112,16 @@ class Subject(Protocol):
         return options
 
     def check(self, scenario: Scenario) -> None:
-        """Raise UserMistake if `scenario` cannot run as written, as far as that shows before a start."""
+        """Raise UserMistake if `scenario` cannot run as written, as far as that shows before a
+        start.
+        """
 
     # Run it.
 
     def needs_namespaces(self, world: str) -> bool:
-        """Return whether this process must be root, at least in a user namespace, to run in `world`."""
+        """Return whether this process must be root, at least in a user namespace, to run in
+        `world`.
+        """
         return False
 
     def needs(self, scenario: Scenario, say: Say) -> Needs:
@@ -123,7 +134,9 @@ class Subject(Protocol):
         """Return what the workload runs on, for the line of progress."""
 
     def execute(self, scenario: Scenario, folder: RunFolder, reach: SshAccess | None) -> Finished:
-        """Plan, run and judge `scenario` in its world, with its files in `folder`. Raises RunFailed."""
+        """Plan, run and judge `scenario` in its world, with its files in `folder`. Raises
+        RunFailed.
+        """
 
     # Search.
 
@@ -132,19 +145,25 @@ class Subject(Protocol):
         return True
 
     def workloads(self, scenario: Scenario, prepare: Callable[[Scenario], None]) -> list[str]:
-        """Return the workloads of a search that names none; `prepare` makes the world of a scenario ready."""
+        """Return the workloads of a search that names none; `prepare` makes the world of a scenario
+        ready.
+        """
         raise UserMistake("no workload: name one, or give --scenario")
 
     def went_through(
         self, scenario: Scenario, facts: Mapping[str, Any]
     ) -> tuple[dict[str, int], list[str]]:
-        """Return what a search with these summed facts went through, and what never happened in it."""
+        """Return what a search with these summed facts went through, and what never happened
+        in it.
+        """
         return {}, []
 
     def draw_settings(
         self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool
     ) -> Scenario:
-        """Return `scenario` with what one seed of a search draws; the fields `chosen` by the user stay."""
+        """Return `scenario` with what one seed of a search draws; the fields `chosen` by the user
+        stay.
+        """
         return scenario
 
     def simulate(
@@ -163,11 +182,15 @@ class Subject(Protocol):
         return self.simulate(scenario, recorded=recorded)
 
     def first_different_call(self, scenario: Scenario) -> str:
-        """Simulate twice and say at which system call the runs differ; ``""``: it makes no such calls."""
+        """Simulate twice and say at which system call the runs differ; ``""``: it makes no such
+        calls.
+        """
         return ""
 
     def needed_facts(self, scenario: Scenario, seeds: int) -> Mapping[str, int]:
-        """Return the smallest sums of facts with which a simulated search of so many seeds passes."""
+        """Return the smallest sums of facts with which a simulated search of so many
+        seeds passes.
+        """
         return {}
 
     # Repeat a stored run.

@@ -1,5 +1,5 @@
-"""The reference cluster as a `Subject`. It runs in every world, and is searched, replayed and shrunk in
-simulation.
+"""The reference cluster as a `Subject`. It runs in every world, and is searched, replayed and
+shrunk in simulation.
 """
 
 from __future__ import annotations
@@ -50,7 +50,9 @@ _LINKS: Final = {
     "cut-clients": ("cut", "clients cannot be cut off: "),
     "link-faults": ("link-faults", "links cannot be made bad: "),
 }
-"""What a fault needs -> its entry in `Needs.links`. The nodes cut the links between them by themselves."""
+"""What a fault needs -> its entry in `Needs.links`. The nodes cut the links between them by
+themselves.
+"""
 
 
 class ReferenceCluster(Subject):
@@ -108,7 +110,9 @@ class ReferenceCluster(Subject):
         return draw_profile(scenario, chosen, tape.stream("profile"))
 
     def needed_facts(self, scenario: Scenario, seeds: int) -> Mapping[str, int]:
-        """Few seeds, and a scenario that chooses its own faults, need only what a single run needs."""
+        """Few seeds, and a scenario that chooses its own faults, need only what a single
+        run needs.
+        """
         needed = needed_replays(scenario)
         if seeds >= MANY_SEEDS and not scenario.nemesis and not scenario.faults:
             needed |= WORKLOADS[scenario.workload].over_many

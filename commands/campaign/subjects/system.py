@@ -1,5 +1,6 @@
-"""A system (``--system``) as a `Subject`. In real time its failures are replayed and shrunk by repeats, in
-simulation exactly. Its default faults and their pace are in `commands.campaign.systems.faults`.
+"""A system (``--system``) as a `Subject`. In real time its failures are replayed and shrunk by
+repeats, in simulation exactly. Its default faults and their pace are in
+`commands.campaign.systems.faults`.
 """
 
 # ruff: noqa: PLC0415 - the simulator can be imported on Linux only, and workers need no pages
@@ -101,7 +102,8 @@ class SystemUnderTest(Subject):
         system = system_with_options(load_system(scenario.system), scenario)
         for name in unknown_placeholders(system, scenario)[:_WARNINGS_MAX]:
             say(
-                f"{scenario.system}: {{{name}}} is no placeholder, so the program gets it as it stands; "
+                f"{scenario.system}: {{{name}}} is no placeholder, "
+                "so the program gets it as it stands; "
                 f"placeholders: {', '.join(NAMES)}, n1, n2 ... and options"
             )
         needed = system_faults(scenario, system).package.needs
@@ -208,7 +210,9 @@ def _prepared_failure(job: Job) -> Failure:
 
 
 def _concluded(summary: dict[str, Any], text: str, *, confirmed: bool) -> Conclusion:
-    """Return the conclusion of repeats; their `summary` names the scenario of the one that was kept."""
+    """Return the conclusion of repeats; their `summary` names the scenario of the one that was
+    kept.
+    """
     from reports.loading import write_report
 
     return Conclusion(

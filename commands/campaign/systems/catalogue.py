@@ -1,6 +1,7 @@
 """Find a system by name or file, and check its options.
 
-The names are in `cluster.systems.catalogue`. A file is Python with a subclass of `System`, or TOML (`cluster.systems.described`).
+The names are in `cluster.systems.catalogue`. A file is Python with a subclass of `System`, or TOML
+(`cluster.systems.described`).
 """
 
 from __future__ import annotations
@@ -36,8 +37,10 @@ _PYTHON = re.compile(
 )
 _COMPOSE = re.compile(rb"^(?:\xef\xbb\xbf)?services:|^\s*\"services\"\s*:", re.MULTILINE)
 _INSTEAD_OF_COMPOSE = (
-    "Reprise starts the nodes itself, so write mydb.toml with [system] and the service's image, command "
-    "and port, the number of nodes, and a protocol or client; then run it with --system ./mydb.toml "
+    "Reprise starts the nodes itself, so write mydb.toml with [system] and the service's image, "
+    "command "
+    "and port, the number of nodes, and a protocol or client; "
+    "then run it with --system ./mydb.toml "
     "--world docker (see docs/containers-and-ssh.md)"
 )
 
@@ -68,7 +71,9 @@ def absolute_paths(options: Any, folder: Path) -> Any:
 
 
 def is_file(name: str, folder: Path = Path()) -> bool:
-    """Return whether `name` is the path of a file, perhaps in `folder`, rather than a registered name."""
+    """Return whether `name` is the path of a file, perhaps in `folder`, rather than a registered
+    name.
+    """
     if name.lower().endswith(_SUFFIXES) or "/" in name:
         return True
     return os.path.isfile(folder / name) and name not in system_names()  # noqa: PTH113 - never raises
@@ -98,7 +103,9 @@ def load_system(name: str, instead: str = "name another system") -> type[System]
 
 
 def with_options(kind: type[System], given: Mapping[str, Any]) -> System:
-    """Return the system with these options. Raises UserMistake for an unknown one or a wrong value."""
+    """Return the system with these options. Raises UserMistake for an unknown one or a
+    wrong value.
+    """
     require_client(kind, name_of(kind))
     checked = {name: _option(kind, name, value) for name, value in given.items()}
     for name, declared in kind.options.items():

@@ -1,8 +1,8 @@
 """Check how a system's client reports a lost reply: the outcome is unknown then, and nothing else.
 
-Each method is called again and again; the first time its first reply is lost, then its second, until
-it has no more. Each time the connection breaks; at the reply that confirms the effect, the client is
-also left waiting. Another client looks what took effect.
+Each method is called again and again; the first time its first reply is lost, then its second,
+until it has no more. Each time the connection breaks; at the reply that confirms the effect, the
+client is also left waiting. Another client looks what took effect.
 """
 
 from __future__ import annotations
@@ -276,7 +276,9 @@ def lint_system(system: System, folder: Path) -> tuple[list[MethodLint], list[st
 async def _lint_hooks(
     system: System, nodes: Sequence[Node], has: Collection[str]
 ) -> list[MethodLint]:
-    """Call the methods without arguments; return those that are missing or that no node carries out."""
+    """Call the methods without arguments; return those that are missing or that no node carries
+    out.
+    """
     found = []
     for method in (*sorted({*has} & {"local_state", "newest_revision"}), *system.maintenance):
         failure = f"maintenance names {method}, but the client has no such method"

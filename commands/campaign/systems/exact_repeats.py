@@ -45,8 +45,8 @@ def replay_exactly(job: Job, times: int) -> Conclusion:
 
 
 def look_into(job: Job, until_s: float | None, calls_of: str | None) -> Conclusion:
-    """Replay the run up to `until_s` seconds of its load, and keep its files as they are then, with the
-    system calls of the node `calls_of`.
+    """Replay the run up to `until_s` seconds of its load, and keep its files as they are then, with
+    the system calls of the node `calls_of`.
     """
     scenario, results = _stored_scenario(job, job.run), job.run.read_results()
     nodes = [*results.nodes, "clients"]

@@ -41,8 +41,8 @@ _FILES_OF_A_RUN = ("scenario.toml", "results.json", "nodes", "hosts")
 
 
 def found_system(system: str, folder: Path) -> str:
-    """Return the name of a system. A file is looked for in `folder`, which may hold the copy that a run
-    made, then in the current folder. Raises UserMistake if it is in neither.
+    """Return the name of a system. A file is looked for in `folder`, which may hold the copy that a
+    run made, then in the current folder. Raises UserMistake if it is in neither.
     """
     if not is_file(system, folder) and not is_file(system):
         return system
@@ -59,7 +59,9 @@ def _name_of_copy(system: str) -> str:
 
 
 def check_system(scenario: Scenario) -> None:
-    """Raise UserMistake if the scenario cannot run as written, as far as that shows before a start."""
+    """Raise UserMistake if the scenario cannot run as written, as far as that shows before
+    a start.
+    """
     kind = load_system(scenario.system)
     if scenario.simulated:
         with world_errors():
@@ -76,7 +78,8 @@ def check_system(scenario: Scenario) -> None:
         )
     if scenario.nodes > 1 and kind.leader is System.leader and _needs_leader(scenario):
         raise UserMistake(
-            f"the faults wait for a leader or aim at one, but {name_of(kind)} does not tell who leads: "
+            "the faults wait for a leader or aim at one, "
+            f"but {name_of(kind)} does not tell who leads: "
             "give it the method leader(nodes) in Python, or name a node"
         )
     system = system_with_options(kind, scenario)

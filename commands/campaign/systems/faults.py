@@ -31,8 +31,8 @@ from nemesis.package import Package
 from nemesis.upgrade import UpgradeNemesis
 
 INTERVALS_S = {"kill": 2.0, "power": 2.0, "pause": 2.0, "partition": 2.0, "upgrade": 1.0}
-"""The pace of the default faults (`System.faults`): the mean seconds between two faults of each nemesis.
-Other nemeses keep their own pace; the option ``interval_s`` sets one for all.
+"""The pace of the default faults (`System.faults`): the mean seconds between two faults of each
+nemesis. Other nemeses keep their own pace; the option ``interval_s`` sets one for all.
 """
 
 _VERBS = {
@@ -76,7 +76,9 @@ def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> Syste
 
 
 def _scope(scenario: Scenario, system: System, names: Collection[str]) -> Scope:
-    """Return what episodes may do: what the nemeses do that are named beside them, or else the system's own."""
+    """Return what episodes may do: what the nemeses do that are named beside them, or else the
+    system's own.
+    """
     able = abilities(scenario.nodes, world=scenario.world)
     allowed = [name for name in names if name != EPISODES] or system.faults
     verbs = [verb for name, verb in _VERBS.items() if name in allowed]

@@ -1,7 +1,7 @@
 """The kind of run that each seed of a system's search is. Nothing is run here.
 
-Kinds follow each other in a fixed round, so that a search of few seeds has the important ones. Rate,
-clients, values and the system's own safe settings are drawn. What the user chose stays.
+Kinds follow each other in a fixed round, so that a search of few seeds has the important ones.
+Rate, clients, values and the system's own safe settings are drawn. What the user chose stays.
 """
 
 from __future__ import annotations
@@ -21,27 +21,67 @@ from nemesis.timed import TIMED
 Item = TypeVar("Item")
 
 CLUSTER_ROUND: Final = (
-    EPISODES, "one node", EPISODES, "full speed", EPISODES, "dense", EPISODES,
-    "more nodes", EPISODES, "one node", EPISODES, "quiet", EPISODES,
-)  # fmt: skip
+    EPISODES,
+    "one node",
+    EPISODES,
+    "full speed",
+    EPISODES,
+    "dense",
+    EPISODES,
+    "more nodes",
+    EPISODES,
+    "one node",
+    EPISODES,
+    "quiet",
+    EPISODES,
+)
 SINGLE_ROUND: Final = (EPISODES, "full speed", EPISODES, "dense", "full speed", EPISODES, "quiet")
-"""For programs that are no cluster. The lengths are primes, so that each workload meets each kind."""
+"""For programs that are no cluster. The lengths are primes, so that each workload meets
+each kind.
+"""
 TRANSACTION_ROUND: Final = (
-    EPISODES, "full speed", "full speed", "dense", "full speed", EPISODES, "full speed",
-)  # fmt: skip
-"""For their transactions: isolation fails under contention, and other workloads show what crashes lose."""
+    EPISODES,
+    "full speed",
+    "full speed",
+    "dense",
+    "full speed",
+    EPISODES,
+    "full speed",
+)
+"""For their transactions: isolation fails under contention, and other workloads show what crashes
+lose.
+"""
 SIMULATED_ROUND: Final = (
-    EPISODES, TIMED, EPISODES, "one node", TIMED, EPISODES, "dense",
-    EPISODES, EPISODES, "more nodes", EPISODES, "full speed", "quiet",
-)  # fmt: skip
+    EPISODES,
+    TIMED,
+    EPISODES,
+    "one node",
+    TIMED,
+    EPISODES,
+    "dense",
+    EPISODES,
+    EPISODES,
+    "more nodes",
+    EPISODES,
+    "full speed",
+    "quiet",
+)
 SIMULATED_SINGLE_ROUND: Final = (
-    EPISODES, "full speed", EPISODES, "dense", TIMED, EPISODES, "quiet",
-)  # fmt: skip
+    EPISODES,
+    "full speed",
+    EPISODES,
+    "dense",
+    TIMED,
+    EPISODES,
+    "quiet",
+)
 SIMULATED_SHARE, SIMULATED_HZ_MAX = 0.3, 1000.0
-"""Of the drawn rates: a simulation costs processor time for each operation, and none for waiting."""
+"""Of the drawn rates: a simulation costs processor time for each operation, and none
+for waiting.
+"""
 DAMAGE: Final = "damage"
-"""With ``--nemesis all`` every third seed of a cluster has nothing but damaged files. Its values are large,
-because damage matters most to data that has left the log.
+"""With ``--nemesis all`` every third seed of a cluster has nothing but damaged files. Its values
+are large, because damage matters most to data that has left the log.
 """
 
 RATES_HZ: Final = (100.0, 300.0, 300.0, 1000.0)
@@ -62,7 +102,8 @@ def _round_of(scenario: Scenario) -> Sequence[str]:
 def draw_kind(
     scenario: Scenario, system: type[System], chosen: AbstractSet[str], draw: Stream
 ) -> Scenario:
-    """Return `scenario` as the kind of run that its seed stands for; the fields `chosen` and its options stay.
+    """Return `scenario` as the kind of run that its seed stands for; the fields `chosen` and its
+    options stay.
 
     Nemeses that are named one by one strike in every seed, as they are; so do those of an upgrade.
     """

@@ -38,8 +38,8 @@ NAME_RULE = "names"
 """The option for how disks keep file names, see `PowerDisk`."""
 
 LAST_READS_SHARE = 4
-"""How long the last reads may take, in time limits for each node: a client that can only read single
-keys reads as many as were written, twice.
+"""How long the last reads may take, in time limits for each node: a client that can only read
+single keys reads as many as were written, twice.
 """
 
 FINAL_OPERATIONS_MAX = 16
@@ -104,8 +104,8 @@ def plan_system(
     methods: Collection[str],
     first_start_ns: int = 0,
 ) -> SystemPlan:
-    """Return the plan of `scenario` for a system whose client has `methods`, and whose first start took
-    `first_start_ns`. Raises UserMistake.
+    """Return the plan of `scenario` for a system whose client has `methods`, and whose first start
+    took `first_start_ns`. Raises UserMistake.
     """
     variant = variant_for(scenario.workload, methods)
     options = _options(scenario, tape, variant, system)

@@ -1,7 +1,7 @@
 """Write down a recorded run of a system as a scenario with exact faults. Nothing is run here.
 
-Each fault strikes at its time since the start of the load, in the recorded order. The load is that of
-the scenario: as many clients, as many operations a second and the same mix, but not the same
+Each fault strikes at its time since the start of the load, in the recorded order. The load is that
+of the scenario: as many clients, as many operations a second and the same mix, but not the same
 operations one by one, because no two runs of another program take the same time.
 """
 
@@ -23,7 +23,9 @@ from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
 from nemesis.catalogue import ARGUMENTS, OPERATIONS
 
 _ROLES = ("leader", "follower")
-"""Targets that are found again in each run if its leader is known; all others are the nodes that were hit."""
+"""Targets that are found again in each run if its leader is known; all others are the nodes that
+were hit.
+"""
 
 
 def written_down(
@@ -34,8 +36,8 @@ def written_down(
 ) -> Scenario:
     """Return the scenario that repeats a run of `scenario` with this `history` and `trace`.
 
-    `drawn` is what the run drew (``plan`` in its results). Raises UserMistake for faults of a user's
-    own nemesis, which no scenario can name.
+    `drawn` is what the run drew (``plan`` in its results). Raises UserMistake for faults of a
+    user's own nemesis, which no scenario can name.
     """
     options = {**{name: value for name, value in drawn.items() if name != "nemesis"}}
     scenario = msgspec.structs.replace(scenario, options={**scenario.options, **options})
@@ -57,7 +59,8 @@ def _fault(
     invoked = history[position]
     if invoked.f not in OPERATIONS:
         raise UserMistake(
-            f"the fault {invoked.f!r} is of a nemesis of your own, which cannot be repeated exactly; "
+            f"the fault {invoked.f!r} is of a nemesis of your own, "
+            "which cannot be repeated exactly; "
             f"run the scenario again: {CALLED} run --scenario"
         )
     value = dict(invoked.value or {})

@@ -1,8 +1,8 @@
 """Repeat a failing run of a system, and count how often it fails again for the same cause.
 
-Other programs are not deterministic, so a repeat proves nothing on its own; `replay` says how many of
-several failed. One of the repeats that failed is kept in the folder ``replayed`` of the run; if none
-failed, one is kept in ``passed``, and an earlier ``replayed`` stays.
+Other programs are not deterministic, so a repeat proves nothing on its own; `replay` says how many
+of several failed. One of the repeats that failed is kept in the folder ``replayed`` of the run; if
+none failed, one is kept in ``passed``, and an earlier ``replayed`` stays.
 """
 
 from __future__ import annotations
@@ -32,14 +32,18 @@ TIMES = 10
 """How often a run is repeated, unless the user says otherwise."""
 
 ENOUGH = 5
-"""So many failures without a miss are answer enough: at a rate below 1 in 2 they happen once in 32."""
+"""So many failures without a miss are answer enough: at a rate below 1 in 2 they happen once
+in 32.
+"""
 
 LOST_MAX = 3
 """So many runs of one job may end without a verdict, because the system did not start."""
 
 
 class Failure(msgspec.Struct, frozen=True, kw_only=True):
-    """The failure of a recorded run: the scenario that repeats it, its cause, and the finding in words."""
+    """The failure of a recorded run: the scenario that repeats it, its cause, and the finding in
+    words.
+    """
 
     run: RunFolder
     scenario: Scenario
@@ -121,8 +125,8 @@ def recorded_failure(run: RunFolder, known: Known, reach: SshAccess | None = Non
 def repeat_failure(
     failure: Failure, *, times: int | None, progress: Callable[[int, int], None]
 ) -> dict[str, Any]:
-    """Repeat a failure `times` times and return the summary; `progress(runs, failed)` is called after
-    each.
+    """Repeat a failure `times` times and return the summary; `progress(runs, failed)` is called
+    after each.
 
     Without `times` it is `TIMES`, or `ENOUGH` if each of these fails.
     """

@@ -1,7 +1,8 @@
 """The runner of a simulated system: its first guest, with the world, the clients and the faults.
 
-`commands.campaign.systems.simulation` starts this module as a `cluster.worlds.lockstep.server`. It sends
-a `Task`, and gets what was `Observed` or an error back. Arguments name modules that are loaded once for all runs.
+`commands.campaign.systems.simulation` starts this module as a `cluster.worlds.lockstep.server`. It
+sends a `Task`, and gets what was `Observed` or an error back. Arguments name modules that are
+loaded once for all runs.
 """
 
 from __future__ import annotations

@@ -65,7 +65,9 @@ def run_simulator(
     load: bool = True,
     **wanted: Any,
 ) -> Ending:
-    """Simulate `scenario`; `wanted` are fields of `Simulation`. Raises UserMistake and RunFailed."""
+    """Simulate `scenario`; `wanted` are fields of `Simulation`. Raises UserMistake
+    and RunFailed.
+    """
     versions: dict[str, str] = {}
 
     def ask(command: Sequence[str]) -> str:
@@ -106,9 +108,11 @@ def simulate_system(
     folder: RunFolder | None = None,
     twice: bool = False,
 ) -> Finished:
-    """Simulate `scenario` and judge the run; `folder` gets its files. Raises UserMistake and RunFailed.
+    """Simulate `scenario` and judge the run; `folder` gets its files. Raises UserMistake and
+    RunFailed.
 
-    A failure is run `twice` if asked; if the second run differs, it stays one, with a finding about that.
+    A failure is run `twice` if asked; if the second run differs, it stays one, with a finding about
+    that.
     """
     if folder is not None:
         scenario = store_scenario(scenario, folder)
@@ -141,7 +145,9 @@ def simulate_system(
 
 
 def client_methods(scenario: Scenario) -> frozenset[str]:
-    """Start the system of `scenario` and return the names that its client has. Raises UserMistake and RunFailed."""
+    """Start the system of `scenario` and return the names that its client has. Raises UserMistake
+    and RunFailed.
+    """
     ending = run_simulator(scenario, load=False)
     if ending.result is None:
         raise UserMistake(
@@ -175,7 +181,9 @@ def _version(command: tuple[str, ...], _path: str | None) -> str:
 
 
 def _environment(scenario: Scenario, ending: Ending) -> dict[str, str]:
-    """Return what a run depends on besides Reprise: kernel, processor, and the hashes of the programs."""
+    """Return what a run depends on besides Reprise: kernel, processor, and the hashes of the
+    programs.
+    """
     found = {"kernel": platform.release(), "processor": _processor()}
     for path in sorted(map(Path, ending.executed)):
         with suppress(OSError, ValueError):

@@ -33,7 +33,8 @@ def supported_workloads(scenario: Scenario, prepare: Callable[[Scenario], None])
             workloads.append(workload)
     if not workloads:
         raise UserMistake(
-            f"the client of {scenario.system} supports no workload: give it read and write, or name a "
+            f"the client of {scenario.system} supports no workload: give it read and write, "
+            "or name a "
             "workload of your own"
         )
     return workloads

@@ -12,14 +12,18 @@ from harness.errors import UserMistake, allowed_names
 from harness.scenario import Scenario
 
 VERSIONS = "versions"
-"""The option with other versions than those of the system: ``old=PROGRAM,new=PROGRAM`` or a table."""
+"""The option with other versions than those of the system: ``old=PROGRAM,new=PROGRAM`` or
+a table.
+"""
 
 FIRST_VERSIONS = "first_versions"
 """The option with the versions of n1, n2 ... at the start, for a mixed cluster: ``old,new``."""
 
 
 def set_versions(system: System, scenario: Scenario) -> None:
-    """Give `system` the versions of the scenario's options. Raises UserMistake if one cannot run."""
+    """Give `system` the versions of the scenario's options. Raises UserMistake if one
+    cannot run.
+    """
     given = scenario.options.get(VERSIONS)
     if given is not None:
         system.versions = _table(given)
@@ -31,7 +35,8 @@ def set_versions(system: System, scenario: Scenario) -> None:
 
 
 def first_versions(system: System, scenario: Scenario) -> list[str]:
-    """Return the version of each node at the start; the last one given is that of all further nodes.
+    """Return the version of each node at the start; the last one given is that of all further
+    nodes.
 
     Empty: the system has no versions. Raises UserMistake.
     """

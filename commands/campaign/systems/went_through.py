@@ -11,8 +11,8 @@ from cluster.systems.system import System
 def went_through(
     facts: Mapping[str, Any], system: type[System], nodes: int
 ) -> tuple[dict[str, int], list[str]]:
-    """Return how often each thing happened according to the summed `facts`, and a sentence for each that
-    never did.
+    """Return how often each thing happened according to the summed `facts`, and a sentence for each
+    that never did.
     """
     episodes = facts.get("episodes", {})
     told = system.leader is not System.leader
@@ -32,7 +32,10 @@ def went_through(
         (
             "files made, renamed or deleted under load",
             episodes.get("files replaced", 0),
-            "no file was made, renamed or deleted under load: perhaps no snapshot was taken (attribute draws)",
+            (
+                "no file was made, renamed or deleted under load: "
+                "perhaps no snapshot was taken (attribute draws)"
+            ),
         ),
         *[
             (f"calls of {name}", episodes.get(f"maintenance {name}", 0), f"{name} never succeeded")

@@ -1,5 +1,5 @@
-"""Locks: linearizable, released by anybody or only by the holder, who may take a reentrant one again;
-and locks with fencing tokens.
+"""Locks: linearizable, released by anybody or only by the holder, who may take a reentrant one
+again; and locks with fencing tokens.
 """
 
 from __future__ import annotations

@@ -36,7 +36,9 @@ def _are_messages(pairs: list[Any]) -> bool:
     return True
 
 
-MOVES = Form("a list of sends [send, key, value] and polls [poll, {key: [[offset, value] ...]}]", _is_moves)  # fmt: skip
+MOVES = Form(
+    "a list of sends [send, key, value] and polls [poll, {key: [[offset, value] ...]}]", _is_moves
+)
 
 _MOVE = OperationSpec(
     argument=WHOLE, result=WHOLE, invoked=MOVES, completed=MOVES, completed_always=True

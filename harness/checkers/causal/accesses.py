@@ -1,4 +1,5 @@
-"""Turns a history of registers into reads and writes by session, each read with the write that it saw.
+"""Turns a history of registers into reads and writes by session, each read with the write that it
+saw.
 
 Operations: ``write`` v, ``read`` -> v, ``read-init`` -> v (Jepsen's causal); with several
 registers, v is [key, value]. A crashed write may have happened, so it is included. Crashed reads
@@ -45,7 +46,9 @@ class Accesses(msgspec.Struct, frozen=True, kw_only=True):
         return [access for access, saw in enumerate(self.saw) if saw == WRITE]
 
     def before(self, access: int) -> list[int]:
-        """Return what directly precedes an access: the previous one of its session, the write it saw."""
+        """Return what directly precedes an access: the previous one of its session, the write it
+        saw.
+        """
         return [before for before in (self.previous[access], self.saw[access]) if before >= 0]
 
     def words(self, access: int) -> str:

@@ -26,11 +26,15 @@ Integers = npt.NDArray[np.int64]
 Rows = npt.NDArray[np.uint16 | np.uint32]
 
 BLOCK_BYTES = 1 << 28
-"""Memory for the clocks of one block: 1,280 sessions of 100,000 accesses, if none writes 65,536 times."""
+"""Memory for the clocks of one block: 1,280 sessions of 100,000 accesses, if none writes 65,536
+times.
+"""
 
 
 READS_AT_ONCE = 1024
-"""Reads compared with all sessions in one step, so that temporary columns fit the processor's cache."""
+"""Reads compared with all sessions in one step, so that temporary columns fit the processor's
+cache.
+"""
 
 
 class NewerWrites(msgspec.Struct, frozen=True):
@@ -67,7 +71,9 @@ class Clocks:
         order: Sequence[int],
         further: Mapping[int, list[int]] | None = None,
     ) -> None:
-        """`order` sorts the accesses to include topologically; `further` has additional predecessors."""
+        """`order` sorts the accesses to include topologically; `further` has additional
+        predecessors.
+        """
         self._accesses = accesses
         self.order = order
         self._further = further or {}
@@ -96,7 +102,9 @@ class Clocks:
         self._cached: tuple[int, Rows] | None = None
 
     def extended(self, order: Sequence[int], further: Mapping[int, list[int]]) -> Clocks:
-        """Return the clocks of the same accesses in another `order`, with `further` predecessors."""
+        """Return the clocks of the same accesses in another `order`, with
+        `further` predecessors.
+        """
         clocks = copy(self)
         clocks.order = order
         clocks._further, clocks._cached = further, None  # noqa: SLF001 - a copy of this object
@@ -105,7 +113,9 @@ class Clocks:
         return clocks
 
     def rows(self, first: int) -> Rows:
-        """Return the clocks of all accesses for the block of columns at `first`; the last row is zero."""
+        """Return the clocks of all accesses for the block of columns at `first`; the last row is
+        zero.
+        """
         if self._cached is not None and self._cached[0] == first:
             return self._cached[1]
         width = min(self._block, self.columns - first)
@@ -132,7 +142,9 @@ class Clocks:
         return iter(range(0, self.columns, self._block))
 
     def overtaking(self, reads: Integers) -> NewerWrites:
-        """Return the newer writes that `reads` missed; each read saw a write or the initial value."""
+        """Return the newer writes that `reads` missed; each read saw a write or the
+        initial value.
+        """
         found = []
         for first in self.blocks():
             index, rows = self._index(first), self.rows(first)

@@ -36,7 +36,9 @@ class CausalConsistency:
     def __init__(
         self, level: Level = "consistency", *, keyed: bool = False, passed_max: int = PASSED_MAX
     ) -> None:
-        """`keyed`: values are [key, value]; `passed_max`: budget of the level ``check_causal_memory``."""
+        """`keyed`: values are [key, value]; `passed_max`: budget of the level
+        ``check_causal_memory``.
+        """
         self._level = level
         self._keyed = keyed
         self._passed_max = passed_max

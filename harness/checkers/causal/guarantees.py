@@ -149,7 +149,9 @@ class _Constraints:
         self._first_hub = len(accesses) + len(accesses.keys)
         self.hubs = 0
         self.compared = 0
-        """Accesses with an earlier operation in their session that the guarantee compares them with."""
+        """Accesses with an earlier operation in their session that the guarantee compares them
+        with.
+        """
         self.reasons: dict[tuple[int, int], Reason] = {}
         self.chains: list[tuple[int, int]] = []
         self._name = guarantee
@@ -214,7 +216,9 @@ class _Constraints:
                 self._require(hub, access, read, access)
 
     def _read_your_writes(self, own: list[int]) -> None:
-        """Require all own writes before a read to precede its version, except that version itself."""
+        """Require all own writes before a read to precede its version, except that
+        version itself.
+        """
         hubs: list[int] = []
         writes: list[int] = []
         index: dict[int, int] = {}

@@ -66,8 +66,8 @@ def _of_session(
     clocks: Clocks,
     rounds: Iterator[int],
 ) -> Pattern | None:
-    """Return the first pattern of a session, given its accesses `own`; `edges` and `clocks` are those
-    of the causal order.
+    """Return the first pattern of a session, given its accesses `own`; `edges` and `clocks` are
+    those of the causal order.
     """
     past: dict[int, None] = {}
     order = clocks.order

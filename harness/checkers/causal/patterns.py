@@ -55,7 +55,8 @@ def causal_order(accesses: Accesses) -> Ordered:
 def causal_consistency_patterns(
     accesses: Accesses,
 ) -> tuple[list[Pattern], Clocks | None, NewerWrites | None]:
-    """Return the patterns that causal consistency forbids, clocks, and newer writes that reads missed.
+    """Return the patterns that causal consistency forbids, clocks, and newer writes that reads
+    missed.
 
     The latter two are None if the causal order has a cycle.
     """

@@ -53,7 +53,9 @@ Logged = Callable[[Operation], Request | None]
 
 
 def logged_register(operation: Operation) -> Request | None:
-    """Return the request that ``write`` [key, value] or ``cas`` [key, [old, new]] puts into the log."""
+    """Return the request that ``write`` [key, value] or ``cas`` [key, [old, new]] puts into the
+    log.
+    """
     op = _LOG_OP.get(operation.f)
     if op is None:
         return None
@@ -63,7 +65,9 @@ def logged_register(operation: Operation) -> Request | None:
 
 
 class Durability:
-    """Checks durability. `logged` maps the operations of a workload to their requests in the log."""
+    """Checks durability. `logged` maps the operations of a workload to their requests in
+    the log.
+    """
 
     name = "durability"
     needs_trace = True
@@ -205,13 +209,17 @@ class _TraceCheck:
         store = self._store(event)
         base = event.snapshot_index if event.restored else max(event.have, event.snapshot_index)
         if event.have > event.last_index and not damaged:
-            what = f"{event.node} has applied index {event.have}, but its log ends at {event.last_index}"
+            what = (
+                f"{event.node} has applied index {event.have}, "
+                f"but its log ends at {event.last_index}"
+            )
             self._violation("store-matches-applied-index", what, event, index=event.have)
         model = self._models.get(event.group)
         needed = model.last_change(base) if model is not None else 0
         if needed > event.row_horizon and not damaged:
             what = (
-                f"{event.node} has applied index {base}, but its store lacks the row change of entry "
+                f"{event.node} has applied index {base}, "
+                "but its store lacks the row change of entry "
                 f"{needed} (newest: {event.row_horizon})"
             )
             self._violation("store-matches-applied-index", what, event, index=needed)
@@ -251,7 +259,8 @@ class _TraceCheck:
             if actual_index is not None and actual_index < expected_index:
                 actual = f"the row of entry {actual_index}" if actual_index else "no row"
                 what = (
-                    f"{event.node} had {actual} before entry {event.index}, although the row of entry "
+                    f"{event.node} had {actual} before entry {event.index}, "
+                    "although the row of entry "
                     f"{expected_index} was durable there"
                 )
                 self._violation("store-matches-applied-index", what, event)
@@ -309,7 +318,8 @@ class _LostOperations:
             self.synced += self._ledgers.synced(*entries.pop(0)) != []
         else:
             what = (
-                f"{operation.f} of {operation.value!r} was acknowledged by {operation.node or 'a node'}, "
+                f"{operation.f} of {operation.value!r} was acknowledged by "
+                f"{operation.node or 'a node'}, "
                 "but no committed entry holds it"
             )
             self._lost(what, operation)
@@ -318,7 +328,10 @@ class _LostOperations:
         self.acknowledged += 1
         value = operation.value
         registration = Registration(value["dek_id"], value["full_node_id"], value["epoch"])
-        named = f"epoch {value['epoch']} of {writer_name(value['full_node_id'])} under key {value['dek_id']}"
+        named = (
+            f"epoch {value['epoch']} of {writer_name(value['full_node_id'])} under key "
+            f"{value['dek_id']}"
+        )
         indexes = self._registrations.get(registration)
         if indexes is None:
             what = f"the registration of {named} was acknowledged, but no committed entry holds it"

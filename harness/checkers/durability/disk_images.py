@@ -38,7 +38,8 @@ class AcknowledgedState(msgspec.Struct, frozen=True, kw_only=True):
     `entries`: index -> (term, crc of the data) of the log as far as it was acknowledged or reported
     durable, up to `up_to`; there are none at or below `snapshot`. `vote` is the candidate that got
     the vote in `vote_term`. `rows`: row -> index of its newest durable version in this incarnation;
-    `keys` is that of the keystore. `epochs`: data key -> last epoch that the node has used under it.
+    `keys` is that of the keystore. `epochs`: data key -> last epoch that the node has used under
+    it.
     """
 
     term: int
@@ -160,7 +161,10 @@ class ImageChecker:
         )
         known = self._hashes.get((seen.group, applied))
         if not problems and at_applied and known not in (None, store["state_hash"] or known):
-            what = f"the store says applied {applied} and holds another state than the cluster had there"
+            what = (
+                f"the store says applied {applied} and holds another state than the cluster "
+                "had there"
+            )
             problems.append(("store-matches-applied-index", what))
         return problems
 

@@ -32,7 +32,9 @@ PROMISES: dict[str, tuple[str, str]] = {
     "inst.peers_saved": ("D8", "peers.json"),
     "inst.after_restore": ("D9", "store"),
 }
-"""Crash point -> the durable write that comes before it, and its path below the folder of the group."""
+"""Crash point -> the durable write that comes before it, and its path below the folder of the
+group.
+"""
 
 _SYNCS = frozenset({"fsync", "fsync_dir"})
 
@@ -102,7 +104,8 @@ class LedgerChecker:
             return
         self._reported[report] = None
         what = (
-            f"{node} passed {mark.path} at entry {index}, where {durable_id} must be durable, while the ledger of its "
+            f"{node} passed {mark.path} at entry {index}, where {durable_id} must be durable, "
+            "while the ledger of its "
             f"disk shows (record {mark.sequence}): {'; '.join(missing)}"
         )
         self.broken.append(
@@ -126,5 +129,8 @@ class LedgerChecker:
         self.images += 1
         lines = compare(found, image.surviving())
         if lines:
-            what = f"after a power loss the disk of {node} is not what its ledger says: {'; '.join(lines)}"
+            what = (
+                f"after a power loss the disk of {node} is not what its ledger says: "
+                f"{'; '.join(lines)}"
+            )
             self.differences.append(finding(self._checker, "disk", what, node=node))

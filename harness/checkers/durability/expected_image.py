@@ -123,7 +123,9 @@ class LedgerImage:
         return found
 
     def unsynced(self, path: str) -> list[str]:
-        """Return one line for everything at or below `path` that a power loss would remove now, sorted."""
+        """Return one line for everything at or below `path` that a power loss would remove now,
+        sorted.
+        """
         lines: list[str] = []
         directory = self._root
         *above, last = path.split("/")
@@ -148,7 +150,7 @@ class LedgerImage:
                 lines.append(f"{where}: bytes {first}..{end} not fsynced")
         return sorted(lines)
 
-    # -- one operation each -----------------------------------------------------------------------------
+    # -- one operation each ------------------------------------------------------------------------
 
     def _create(self, record: LedgerRecord) -> None:
         directory, name = self._directory_and_name(record.path)
@@ -225,7 +227,7 @@ class LedgerImage:
                 node.failed = False
         self._files = {number: file for number, file in self._files.items() if file in survivors}
 
-    # -- lookup -------------------------------------------------------------------------------------------
+    # -- lookup ------------------------------------------------------------------------------------
 
     def _directory_and_name(self, path: str) -> tuple[_Directory, str]:
         above, _, name = path.rpartition("/")
@@ -263,7 +265,9 @@ def compare(found: dict[str, tuple[int, int]], owed: dict[str, tuple[int, int]])
 def _walk(
     top: _File | _Directory, path: str, *, durable: bool
 ) -> Iterator[tuple[str, _File | _Directory]]:
-    """Yield everything below `top`, whose path is `path`: as a power loss leaves it, or as it is now."""
+    """Yield everything below `top`, whose path is `path`: as a power loss leaves it, or as it is
+    now.
+    """
     if isinstance(top, _File):
         return
     for name, node in (top.durable if durable else top.now).items():

@@ -17,7 +17,8 @@ linearizability is local (Herlihy & Wing 1990).
 * `vectors`, `vector_kernel`, `vector_search`, `vector_segments`: the compiled search for
   transactions on several registers.
 * `search_driver`: chooses between these searches for each key.
-* `unknown_start`: excerpts, whose initial state is unknown. `reentrant`: locks that are taken again.
+* `unknown_start`: excerpts, whose initial state is unknown. `reentrant`: locks that are taken
+  again.
 * `certificate`, `verify`: an order of all operations that proves a valid verdict.
 * `segments`, `counterexample`: a few operations that prove an invalid one.
 """

@@ -48,7 +48,9 @@ class Kind(IntEnum):
     REMOVE = 7
     """Remove `value` from a queue or stack; `NIL` if it was empty."""
     ACQUIRE = 8
-    """Acquire a lock for owner `value`. If all owners are `NIL`, any process may release the lock."""
+    """Acquire a lock for owner `value`. If all owners are `NIL`, any process may release
+    the lock.
+    """
     RELEASE = 9
     """Release a lock that owner `value` holds."""
     READ_MANY = 10

@@ -57,7 +57,9 @@ PLAIN_ROWS_MAX = 100_000
 """Operations up to which a history is given to plain Python first."""
 
 _STEPS_PER_ROW = 8
-"""Steps that a key may take in any case for each of its operations; without backtracking it takes one."""
+"""Steps that a key may take in any case for each of its operations; without backtracking it takes
+one.
+"""
 
 _listeners: list[Callable[[], None]] = []
 """Called when compilation begins."""
@@ -111,7 +113,9 @@ def can_compile() -> bool:
 
 
 def compile_now() -> bool:
-    """Use compiled code from now on. Return False if there is no compiler, or it cannot be loaded."""
+    """Use compiled code from now on. Return False if there is no compiler, or it cannot
+    be loaded.
+    """
     if can_compile():
         try:
             if _state.fetch:
@@ -208,5 +212,7 @@ def delete_stale_cache(folder: Path) -> None:
 
 
 def column(numbers: Column) -> Any:
-    """Return `numbers` in the fastest form for kernels: a plain list if they run as plain Python."""
+    """Return `numbers` in the fastest form for kernels: a plain list if they run as
+    plain Python.
+    """
     return numbers if _state.compiles else numbers.tolist()

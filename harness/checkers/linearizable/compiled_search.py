@@ -142,7 +142,9 @@ def _search_with_retries(
     steps_max: int,
     room_max: int,
 ) -> None:
-    """Search the keys `left`, and retry those that run out of memory with more, up to `room_max`."""
+    """Search the keys `left`, and retry those that run out of memory with more, up
+    to `room_max`.
+    """
 
     def search(left: Column, room: int, slots: int) -> Column:
         table = Table(

@@ -31,10 +31,11 @@ STATE, LOW, HIGH, WROTE, TRAIL, SCORE, USED = range(7)
     DEAD_AT,
     FORGETS,
 ) = range(11)
-"""Indexes of `SearchMemory.now`: number of open steps; nodes of the trail; serial numbers of the current
-return and configuration; columns of a row; steps tried, configurations compared, and the limit
-for both; free slots; returns before the dead end; whether the use of crashed steps was
-forgotten."""
+"""Indexes of `SearchMemory.now`: number of open steps; nodes of the trail; serial numbers of the
+current return and configuration; columns of a row; steps tried, configurations compared, and the
+limit for both; free slots; returns before the dead end; whether the use of crashed steps was
+forgotten.
+"""
 
 NOW_PLACES = 11
 
@@ -151,7 +152,9 @@ def take_matching_reads(room: SearchMemory, near: OpenSteps, rows: Any, base: in
 
 @compiled
 def crashed_steps_used(room: SearchMemory, rows: Any, base: int, kind: int) -> int:
-    """Return how many crashed steps of a class a configuration has used; 0 if they are not counted."""
+    """Return how many crashed steps of a class a configuration has used; 0 if they are
+    not counted.
+    """
     if room.now[WIDTH] == USED:
         return 0
     return int(rows[base + USED + kind // FIELDS] >> (_FIELD_BITS * (kind % FIELDS))) & USED_MOST

@@ -119,7 +119,9 @@ def _fill(calls: Calls, rows: Column) -> _KeyResult:
 
 
 def _overfull_from(opens: Column, closes: Column, amounts: list[int], last: int) -> int:
-    """Return the last gap from which on, up to the gap `last`, more increments are forced than fit."""
+    """Return the last gap from which on, up to the gap `last`, more increments are forced
+    than fit.
+    """
     inside = np.bincount(opens[closes <= last], minlength=last + 1)[: last + 1]
     surplus = np.cumsum((inside - np.array(amounts[: last + 1]))[::-1])
     return last - int(np.argmax(surplus > 0))
@@ -155,7 +157,9 @@ def _fill_by_deadline(
     amounts: list[int],
     reads: list[list[int]],
 ) -> _KeyResult:
-    """Fill the gaps in order by earliest deadline; `reads` come after the gap with the same number."""
+    """Fill the gaps in order by earliest deadline; `reads` come after the gap with the
+    same number.
+    """
     available: list[tuple[int, int, int]] = []
     order: list[int] = []
     next_add = 0

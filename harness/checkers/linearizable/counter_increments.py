@@ -139,7 +139,9 @@ class _Combinations:
     def _choices(
         self, waiting: Waiting, used: Used, remaining: int
     ) -> Iterator[tuple[Waiting, Used, Add]]:
-        """Yield the possible next increments. The last one is tried first, so crashed ones come first."""
+        """Yield the possible next increments. The last one is tried first, so crashed ones come
+        first.
+        """
         bound = waiting[0].returned if waiting else INFINITY
         first_of_amount: dict[int, int] = {}
         for position, add in enumerate(waiting):

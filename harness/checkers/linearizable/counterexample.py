@@ -129,7 +129,9 @@ def find_counterexample(calls: Calls, model: str) -> CounterexampleRows:
 
 
 def _has_dead_end(calls: Calls, model: str) -> tuple[bool, int]:
-    """Return whether just-in-time linearization from all states reaches a dead end, and the cost."""
+    """Return whether just-in-time linearization from all states reaches a dead end, and
+    the cost.
+    """
     from harness.checkers.linearizable.jit_driver import CONVICTING, linearize_just_in_time  # noqa: PLC0415
 
     if not len(calls):
@@ -206,8 +208,8 @@ def _minimal_segment(calls: Calls, model: str, positions: Column) -> Column | No
 
 
 def _minimised(calls: Calls, closed: Callable[[Column], Column], test: Test) -> Column:
-    """Remove rows as long as the rest has no linearization; `with_needed_writes` adds the rows that must stay
-    with them.
+    """Remove rows as long as the rest has no linearization; `with_needed_writes` adds the rows that
+    must stay with them.
     """
     kept = np.arange(len(calls))
     part_size = len(kept)
@@ -230,7 +232,9 @@ def _minimised(calls: Calls, closed: Callable[[Column], Column], test: Test) -> 
 
 
 def _not_linearizable(calls: Calls, model: str, budget: Budget) -> tuple[bool, int]:
-    """Return whether no key of `calls` has a linearization, as far as `budget` allows, and the cost."""
+    """Return whether no key of `calls` has a linearization, as far as `budget` allows, and the
+    cost.
+    """
     if not len(calls):
         return False, 0
     found = search_each_key(calls, model, budget)

@@ -55,12 +55,16 @@ class Steps(NamedTuple):
     edge_from: Any
     edge_to: Any
     mark: Any
-    """Two random numbers for each step, definite ones first, for the hash of the set of taken steps."""
+    """Two random numbers for each step, definite ones first, for the hash of the set of taken
+    steps.
+    """
     other_mark: Any
 
 
 class Encoded(msgspec.Struct, frozen=True, kw_only=True):
-    """Steps, the row of each step (definite ones first), and the number of keys, states and classes."""
+    """Steps, the row of each step (definite ones first), and the number of keys, states and
+    classes.
+    """
 
     steps: Steps
     rows: Column
@@ -95,8 +99,9 @@ def encode(calls: Calls, model: str) -> Encoded:
     by_key = np.argsort(calls.key, kind="stable")
     definite_rows = by_key[definite[by_key]]
     crashed = np.flatnonzero(~definite & changes)
-    crashed_rows = crashed[np.lexsort((calls.called[crashed], step_class[crashed],
-                                  calls.key[crashed]))]  # fmt: skip
+    crashed_rows = crashed[
+        np.lexsort((calls.called[crashed], step_class[crashed], calls.key[crashed]))
+    ]
     return Encoded(
         steps=_columns(
             calls, transitions, step_class.astype(np.int64), definite_rows, crashed_rows

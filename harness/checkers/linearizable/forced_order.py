@@ -13,7 +13,9 @@ from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Fl
 
 _TABLE_FACTOR = 4
 _TABLE_MIN = 1024
-"""A table of keys times values may be this many times longer than the history, or have this length."""
+"""A table of keys times values may be this many times longer than the history, or have
+this length.
+"""
 
 
 def horizon(calls: Calls) -> int:

@@ -4,8 +4,8 @@ A value is inserted once and removed at most once; both operations are in one li
 pairing narrows the times: an insertion has taken effect when its value was removed, and a removal
 cannot take effect before the insertion was called. A value that stays gets a removal after
 everything. A crashed insertion counts if its value was removed. A crashed removal may have removed
-any value that stayed: the earliest ones are tried with the values that were inserted first. So a key with
-both can be valid, but an invalid result is not certain and the monitor does not apply.
+any value that stayed: the earliest ones are tried with the values that were inserted first. So a
+key with both can be valid, but an invalid result is not certain and the monitor does not apply.
 """
 
 import msgspec
@@ -122,7 +122,9 @@ def _contradictions(
 
 
 def can_be_empty(values: Values) -> Flags:
-    """Return for each removal that found the container empty whether it can have been empty then."""
+    """Return for each removal that found the container empty whether it can have been
+    empty then.
+    """
     held = np.flatnonzero(values.insert_returned < values.remove_called)
     held = held[np.argsort(values.insert_returned[held])]
     return uncovered(

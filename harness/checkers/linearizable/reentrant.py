@@ -17,8 +17,9 @@ REENTRANT = "reentrant-mutex"
 
 
 class Holds(msgspec.Struct, frozen=True):
-    """For each row: whether it is `inner`, so that its owner has the lock before and after it, and its
-    `turn`, the row at which its owner last began with no holds. `inner` counts only if `certain`.
+    """For each row: whether it is `inner`, so that its owner has the lock before and after it, and
+    its `turn`, the row at which its owner last began with no holds. `inner` counts only if
+    `certain`.
     """
 
     inner: Flags

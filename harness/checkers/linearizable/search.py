@@ -37,7 +37,9 @@ class Budget(msgspec.Struct, frozen=True):
 
 
 _CONFIGURATION_BYTES, _ITEM_BYTES = 600, 32
-"""Approximate memory for a configuration, and for each item of its state; sets need more than tuples."""
+"""Approximate memory for a configuration, and for each item of its state; sets need more than
+tuples.
+"""
 
 
 def _bytes_of(state: State) -> int:

@@ -3,9 +3,9 @@
 Objects with small states and registers that are accessed together have compiled searches
 (`search_kernel`, `vector_kernel`), and registers and locks also just-in-time linearization;
 everything else uses the plain search (`search`). Compiled searches run as plain Python first, which
-settles most histories before anything is compiled (see `compiled`). An illegal verdict of a compiled search rests on a
-hash, so it is confirmed with other random marks. Two consistent errors would need a collision in
-256 bits.
+settles most histories before anything is compiled (see `compiled`). An illegal verdict of a
+compiled search rests on a hash, so it is confirmed with other random marks. Two consistent errors
+would need a collision in 256 bits.
 """
 
 from typing import Any
@@ -90,7 +90,9 @@ def search_each_key(calls: Calls, model: str, budget: Budget) -> KeyResults:
 
 
 def converted_budget(budget: Budget, model: str) -> Budget:
-    """Return `budget`, which counts steps of compiled searches, converted for searches in plain Python."""
+    """Return `budget`, which counts steps of compiled searches, converted for searches in plain
+    Python.
+    """
     if is_usable() and model in (*COMPILED_MODELS, VECTORS):
         return budget
     return msgspec.structs.replace(

@@ -69,7 +69,9 @@ class Work(NamedTuple):
     return of these steps."""
     deadline: Any
     frame_length: Any
-    """Depth -> length of the trail at that choice, the state, and the rank of the last step tried."""
+    """Depth -> length of the trail at that choice, the state, and the rank of the last
+    step tried.
+    """
     frame_state: Any
     frame_last: Any
     now: Any
@@ -135,8 +137,14 @@ def _take(steps: Steps, work: Work, step: int) -> None:
     else:
         kind = steps.crash_of[step - definite]
         _update_counts(
-            steps, work, steps.crash_need[kind], steps.crash_lead[kind], steps.crash_append[kind], 0, -1
-        )  # fmt: skip
+            steps,
+            work,
+            steps.crash_need[kind],
+            steps.crash_lead[kind],
+            steps.crash_append[kind],
+            0,
+            -1,
+        )
         work.crash_taken[kind] += 1
     now[_HASH] ^= steps.mark[step]
     now[_OTHER_HASH] ^= steps.other_mark[step]
@@ -164,8 +172,14 @@ def _undo(steps: Steps, work: Work, length: int) -> None:
             kind = steps.crash_of[step - definite]
             work.crash_taken[kind] -= 1
             _update_counts(
-                steps, work, steps.crash_need[kind], steps.crash_lead[kind], steps.crash_append[kind], 0, 1
-            )  # fmt: skip
+                steps,
+                work,
+                steps.crash_need[kind],
+                steps.crash_lead[kind],
+                steps.crash_append[kind],
+                0,
+                1,
+            )
 
 
 @compiled
@@ -267,9 +281,13 @@ def _is_dead(steps: Steps, work: Work, key: int, state: int) -> bool:
             step_of_kind = steps.class_begin[kind] + work.crash_taken[kind]
             if step_of_kind < steps.class_begin[kind + 1]:
                 open_states -= _unmark_wanted(
-                    steps, work, steps.crash_lead[kind], steps.crash_append[kind],
-                    steps.crash_called[step_of_kind], stamp,
-                )  # fmt: skip
+                    steps,
+                    work,
+                    steps.crash_lead[kind],
+                    steps.crash_append[kind],
+                    steps.crash_called[step_of_kind],
+                    stamp,
+                )
     return open_states > 0
 
 
@@ -295,7 +313,9 @@ def _unmark_wanted(
 def _next_crashed_step(
     steps: Steps, work: Work, key: int, state: int, last: int, bound: int, sink: int
 ) -> int:
-    """Return the next crashed step worth trying, in order of calls; they come after all definite ones."""
+    """Return the next crashed step worth trying, in order of calls; they come after all definite
+    ones.
+    """
     best, best_call = NOTHING, INFINITY
     for kind in range(steps.crash_begin[key], steps.crash_begin[key + 1]):
         at = steps.class_begin[kind] + work.crash_taken[kind]

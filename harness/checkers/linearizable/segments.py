@@ -6,8 +6,8 @@ the object may be in any state there. Of operations that were open at the cut on
 and like those of crashed operations they may or may not take effect. All this only removes
 constraints, so a segment without a linearization from any state proves that the history has none.
 
-Rows may be removed from a segment if no remaining row can have seen their effect (`RowVisibility`): a
-linearization of all rows without them is then one of the rest.
+Rows may be removed from a segment if no remaining row can have seen their effect (`RowVisibility`):
+a linearization of all rows without them is then one of the rest.
 """
 
 import msgspec
@@ -93,7 +93,9 @@ def history_until(calls: Calls, position: int) -> Calls:
 
 
 def segment(calls: Calls, model: str, cut: int) -> tuple[Column, Calls]:
-    """Return the rows of the segment of one key that begins at position `cut`, and the segment itself."""
+    """Return the rows of the segment of one key that begins at position `cut`, and the segment
+    itself.
+    """
     crossing = calls.called < cut
     changes = _transitions(calls, model).lead >= 0
     definite = calls.returned < INFINITY
@@ -146,8 +148,13 @@ def _with_first(calls: Calls, kind: Kind, value: int) -> Calls:
     """Return the rows with an additional operation before all of them."""
     later = _shifted(calls)
     fixed = {
-        "called": 0, "returned": 1, "key": 0, "kind": int(kind), "value": value, "value_to": NIL,
-    }  # fmt: skip
+        "called": 0,
+        "returned": 1,
+        "key": 0,
+        "kind": int(kind),
+        "value": value,
+        "value_to": NIL,
+    }
     return Calls(
         **{name: np.concatenate([[number], getattr(later, name)]) for name, number in fixed.items()}
     )

@@ -28,7 +28,9 @@ from harness.checkers.linearizable.paired_values import (
 )
 
 WORK_MAX = 200_000_000
-"""Maximum number of values visited in all rounds; keys not settled by then are left to the search."""
+"""Maximum number of values visited in all rounds; keys not settled by then are left to
+the search.
+"""
 
 
 def judge_stack(calls: Calls) -> MonitorResult:

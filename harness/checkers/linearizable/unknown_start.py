@@ -1,9 +1,9 @@
 """Checks an excerpt of a history: the state in which each key began is unknown.
 
 Only the operations that can come first see that state, so few states are worth trying. Each is a
-`Start`: operations before the history that produce it. A key is linearizable if it is so after one of
-its starts. All keys try their first start together, then the rest their second, and so on, with the
-monitors and searches that `judge` has for any history.
+`Start`: operations before the history that produce it. A key is linearizable if it is so after one
+of its starts. All keys try their first start together, then the rest their second, and so on, with
+the monitors and searches that `judge` has for any history.
 """
 
 from __future__ import annotations
@@ -43,8 +43,8 @@ class _Step(msgspec.Struct, frozen=True):
 
 
 class Start(msgspec.Struct, frozen=True):
-    """One initial state of a key. The rows `seen_by` suggest it, `dropped` ones change nothing after
-    it, and `amount` is taken off all reads of a counter.
+    """One initial state of a key. The rows `seen_by` suggest it, `dropped` ones change nothing
+    after it, and `amount` is taken off all reads of a counter.
     """
 
     steps: Sequence[_Step] = ()
@@ -98,7 +98,9 @@ def judge_from_any_start(calls: Calls, model: str, budget: Budget) -> Judgement:
 def _explained(
     calls: Calls, rows: Column, start: Start, model: str, budget: Budget
 ) -> tuple[tuple[int, ...], bool, int]:
-    """Return a counterexample for one start of a key, whether it holds for all, and its last row."""
+    """Return a counterexample for one start of a key, whether it holds for all, and its
+    last row.
+    """
     key = int(calls.key[rows[0]])
     begun, origin = _begun(calls, {key: rows}, {key: start})
     found = judge(begun, model, budget)
@@ -116,7 +118,9 @@ def _explained(
 def _begun(
     calls: Calls, rows: Mapping[int, Column], starts: Mapping[int, Start]
 ) -> tuple[Calls, Column]:
-    """Return the keys of `starts`, each after its start, and the row of `calls` or -1 for each row."""
+    """Return the keys of `starts`, each after its start, and the row of `calls` or -1 for
+    each row.
+    """
     kept = [np.delete(rows[key], list(start.dropped)) for key, start in starts.items()]
     origin = np.sort(np.concatenate(kept))
     later = calls.select(origin)
@@ -254,7 +258,9 @@ def _counter_starts(calls: Calls) -> _Starts:
 
 
 def _lock_starts(calls: Calls, *, reentrant: bool = False) -> _Starts:
-    """Yield a free lock, and one held by an owner that can release it before anybody else succeeds."""
+    """Yield a free lock, and one held by an owner that can release it before anybody
+    else succeeds.
+    """
     yield Start()
     limit = int(calls.value_to.max()) if reentrant else 1
     definite, releases = calls.returned < INFINITY, calls.kind == Kind.RELEASE

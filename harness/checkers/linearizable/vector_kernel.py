@@ -118,7 +118,9 @@ def _is_free(steps: Steps, work: Work, step: int) -> bool:
 
 @compiled
 def _blocks_others(steps: Steps, work: Work, step: int) -> bool:
-    """Return whether a step overwrites a pair that another step needs and no remaining step writes."""
+    """Return whether a step overwrites a pair that another step needs and no remaining
+    step writes.
+    """
     for at in range(steps.put_begin[step], steps.put_begin[step + 1]):
         pair = steps.put[at]
         overwritten = work.state[steps.register[pair]]

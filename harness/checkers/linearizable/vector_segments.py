@@ -2,10 +2,10 @@
 `vectors`.
 
 At the start of the segment each register may have any value. A read of a value that was not written
-inside shows what the register had (`with_initial_writes`). Where it is not certain that this was the initial
-value (the value was written outside and inside, or two such values are read), the read is ignored.
-Operations that were open at the start may or may not have taken effect, and their reads are
-ignored. All this only removes constraints, so a segment without a linearization proves that the
+inside shows what the register had (`with_initial_writes`). Where it is not certain that this was
+the initial value (the value was written outside and inside, or two such values are read), the read
+is ignored. Operations that were open at the start may or may not have taken effect, and their reads
+are ignored. All this only removes constraints, so a segment without a linearization proves that the
 whole history has none.
 """
 

@@ -42,7 +42,9 @@ class Steps(NamedTuple):
     register: Any
     """Pair -> its register."""
     mark: Any
-    """Two random numbers for each step and each pair, for the hash of the taken steps and the state."""
+    """Two random numbers for each step and each pair, for the hash of the taken steps and the
+    state.
+    """
     other_mark: Any
     pair_mark: Any
     other_pair_mark: Any

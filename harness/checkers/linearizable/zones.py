@@ -251,7 +251,9 @@ def _chains(
 
 
 def _zones(blocks: _Blocks) -> tuple[Column, Column, Column, Flags]:
-    """Return the roots, the ends of their zones on the line of all keys, and which zones are forward."""
+    """Return the roots, the ends of their zones on the line of all keys, and which zones are
+    forward.
+    """
     roots = np.flatnonzero(blocks.present)
     first, last = blocks.first_return[roots], blocks.last_call[roots]
     key = blocks.key_of[roots]
@@ -261,7 +263,9 @@ def _zones(blocks: _Blocks) -> tuple[Column, Column, Column, Flags]:
 
 
 def _zone_conflicts(blocks: _Blocks) -> tuple[Column, Column]:
-    """Return the roots whose zones violate the second or third condition, and these pairs of roots."""
+    """Return the roots whose zones violate the second or third condition, and these pairs
+    of roots.
+    """
     roots, left, right, forward = _zones(blocks)
     forward_zones = np.flatnonzero(forward)
     forward_zones = forward_zones[np.argsort(left[forward_zones])]

@@ -1,7 +1,7 @@
 """Checks reads at a timestamp against the versions in the committed log.
 
-* A read at timestamp t returns the newest version of each key that is not later than t, at every node
-  and however often it is repeated; nothing if that version is a tombstone or has expired.
+* A read at timestamp t returns the newest version of each key that is not later than t, at every
+  node and however often it is repeated; nothing if that version is a tombstone or has expired.
 * A read without a given timestamp sees every write that was acknowledged before it was invoked, and
   is not older than an earlier read.
 * Commit timestamps increase along the log and are not above the leased ceiling.
@@ -111,7 +111,8 @@ class _History:
             self._seen = max(self._seen, timestamp)
             if timestamp < needed:
                 what = (
-                    f"{operation.node} read at {timestamp}, which misses what was acknowledged or read "
+                    f"{operation.node} read at {timestamp}, "
+                    "which misses what was acknowledged or read "
                     f"before, up to {needed}"
                 )
                 self._violation("linearizability", what, operation)
@@ -124,7 +125,8 @@ class _History:
         if value != expected:
             source = "nothing" if version is None else f"entry {version.index}"
             what = (
-                f"{operation.node} read {value!r} from {key} at {timestamp}; {source} committed up to "
+                f"{operation.node} read {value!r} from {key} at {timestamp}; "
+                f"{source} committed up to "
                 f"then says {expected!r}"
             )
             self._violation("reads-match-versions", what, operation)

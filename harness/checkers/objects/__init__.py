@@ -1,1 +1,3 @@
-"""Checkers of single data structures: bank, counter, lock, queue, set and others, one module each."""
+"""Checkers of single data structures: bank, counter, lock, queue, set and others, one
+module each.
+"""

@@ -18,7 +18,9 @@ Ordered = tuple[list[int], list[int]]
 
 
 def topological_order(count: int, edges: Iterable[tuple[int, int]]) -> Ordered:
-    """Return nodes 0 to `count` - 1 in an order that fits all `edges` (before, after), or a cycle."""
+    """Return nodes 0 to `count` - 1 in an order that fits all `edges` (before, after), or
+    a cycle.
+    """
     after: list[list[int]] = [[] for _ in range(count)]
     predecessors = [0] * count
     for source, target in edges:
@@ -64,7 +66,9 @@ def _short_cycle(after: dict[int, list[int]]) -> list[int]:
 def _shorter_cycle(
     start: int, after: dict[int, list[int]], length: int, visits: int
 ) -> tuple[list[int], int]:
-    """Return a cycle through `start` with fewer than `length` nodes, or [], and the nodes visited."""
+    """Return a cycle through `start` with fewer than `length` nodes, or [], and the
+    nodes visited.
+    """
     previous: dict[int, int] = {}
     frontier = [start]
     for _ in range(length - 1):

@@ -54,7 +54,9 @@ class Bank:
         *,
         negative_balances: bool = False,
     ) -> None:
-        """`total` and `accounts` are the known values; without them they are taken from the reads."""
+        """`total` and `accounts` are the known values; without them they are taken from
+        the reads.
+        """
         self._total = total
         self._accounts = frozenset(accounts)
         self._negative_balances = negative_balances
@@ -124,7 +126,9 @@ class Bank:
 
 
 def balances_of(value: dict[Any, Any] | list[Any]) -> dict[Any, Any]:
-    """Return the balances in a read by account; in a list of balances, positions are the accounts."""
+    """Return the balances in a read by account; in a list of balances, positions are
+    the accounts.
+    """
     if isinstance(value, dict):
         return value
     if all(isinstance(pair, list) and len(pair) == 2 for pair in value):

@@ -1,9 +1,9 @@
 """Checks a counter whose increments are positive and differ: every read is a sum of increments.
 
-A read has all that were acknowledged before it, some of those that ran beside it, and some of those with
-an unknown outcome; their part never shrinks. So an increment that counts twice is found although the
-read is within the bounds. Sets of sums are the bits of an integer: no order is searched for, and the
-time hardly depends on how many outcomes are unknown.
+A read has all that were acknowledged before it, some of those that ran beside it, and some of those
+with an unknown outcome; their part never shrinks. So an increment that counts twice is found
+although the read is within the bounds. Sets of sums are the bits of an integer: no order is
+searched for, and the time hardly depends on how many outcomes are unknown.
 """
 
 from collections.abc import Sequence
@@ -59,7 +59,9 @@ def _no_sum(adds: Sequence[Paired], reads: Sequence[Paired]) -> tuple[str, Paire
     unknown: list[int] = []
     certain = least = 0
     parts = any_part = 1
-    """What unknown increments may have added: so far, counted from `least`; and in any combination."""
+    """What unknown increments may have added: so far, counted from `least`; and in
+    any combination.
+    """
     for read in reads:
         while waiting and waiting[-1].called < read.returned:
             add = waiting.pop()

@@ -100,7 +100,9 @@ class LongFork:
 def _classified(
     operations: list[Paired],
 ) -> tuple[dict[Any, tuple[Any, Paired]], list[str], list[_Reading]]:
-    """Return register -> (value, write), the reasons why the history cannot be checked, and the reads."""
+    """Return register -> (value, write), the reasons why the history cannot be checked, and the
+    reads.
+    """
     writes: dict[Any, tuple[Any, Paired]] = {}
     twice: dict[str, None] = {}
     readings: list[_Reading] = []
@@ -123,7 +125,9 @@ def _classified(
 
 
 def _forks(readings: list[_Reading]) -> Iterable[tuple[_Reading, _Reading]]:
-    """Yield neighbouring reads of the same registers that each saw a write which the other missed."""
+    """Yield neighbouring reads of the same registers that each saw a write which the
+    other missed.
+    """
     groups: dict[frozenset[Any], list[_Reading]] = {}
     for reading in readings:
         groups.setdefault(reading.registers, []).append(reading)

@@ -92,5 +92,8 @@ def _why(first: Paired, second: Paired) -> str:
     for key, value in _values(first).items():
         if value is not None and more.get(key) is not None and value < more[key]:
             of = "" if key is None else f" of {key!r}"
-            return f"process {first.process} saw {value}{of} before process {second.process} saw {more[key]}"
+            return (
+                f"process {first.process} saw {value}{of} before process {second.process} saw "
+                f"{more[key]}"
+            )
     return f"process {first.process} saw {first.result!r} before it saw {second.result!r}"

@@ -1,5 +1,5 @@
-"""Checks the revisions that a system returns: each write has its own, above all that were known when it
-began, at whichever node. A read of the revision returns no less than was known.
+"""Checks the revisions that a system returns: each write has its own, above all that were known
+when it began, at whichever node. A read of the revision returns no less than was known.
 """
 
 from typing import Any

@@ -94,7 +94,9 @@ class _Elements:
         self._scan_backwards(reads)
 
     def _scan_forwards(self, adds: list[Paired], reads: list[tuple[Paired, list[Any]]]) -> None:
-        """Find the first read of each element, and unexpected and duplicated elements, by return."""
+        """Find the first read of each element, and unexpected and duplicated elements,
+        by return.
+        """
         invoked: dict[Any, None] = {}
         unread = set(self.elements)
         next_add = 0

@@ -1,4 +1,5 @@
-"""Finds the anomalies of a log, one function for each (names and definitions of jepsen.tests.kafka).
+"""Finds the anomalies of a log, one function for each (names and definitions of
+jepsen.tests.kafka).
 
 * *inconsistent-offsets*: two messages were observed at one offset;
 * *duplicate*: one message was observed at two offsets;
@@ -72,7 +73,10 @@ def _lost_write(log: Log) -> Iterator[LogAnomaly]:
             writer = log.writers.get(key, {}).get(value)
             if place > bound or value in shown or writer is None or not log.effective(writer):
                 continue
-            what = f"{thawed(value)!r} was sent to {key} but never polled, although the later {thawed(furthest)!r} was"
+            what = (
+                f"{thawed(value)!r} was sent to {key} but never polled, "
+                f"although the later {thawed(furthest)!r} was"
+            )
             evidence = [writer.operation, shown[furthest].operation]
             yield LogAnomaly("lost-write", what, key, [thawed(value)], evidence)
 
@@ -201,7 +205,9 @@ def _step(
     messages: tuple[Message, Message],
     by: tuple[LogOperation, LogOperation],
 ) -> Iterator[LogAnomaly]:
-    """Yield the finding for two messages out of sequence; `name` has a gap for ``nonmonotonic-``."""
+    """Yield the finding for two messages out of sequence; `name` has a gap
+    for ``nonmonotonic-``.
+    """
     order = log.orders[key]
     delta = order.first[messages[1].value] - order.first[messages[0].value]
     values = [thawed(message.value) for message in messages]
@@ -219,7 +225,9 @@ def _step(
 
 
 def _across_polls(log: Log) -> Iterator[LogAnomaly]:
-    """Find skips and steps backwards between successive operations of a process that polled a key."""
+    """Find skips and steps backwards between successive operations of a process that polled
+    a key.
+    """
     last: dict[int, dict[str, LogOperation]] = {}
     for operation in log.operations:
         known = last.setdefault(operation.operation.process, {})

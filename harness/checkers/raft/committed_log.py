@@ -6,8 +6,8 @@ module decodes log entries. Contradictions are returned as a `Conflict`, and the
 them.
 
 An entry is identified by (index, term): by Raft's log matching property this determines the entry
-and all entries before it (Ongaro & Ousterhout 2014, section 5.3). So each entry stores the term of its
-predecessor, and a `Committed` event commits the whole path to the root. A node may crash after
+and all entries before it (Ongaro & Ousterhout 2014, section 5.3). So each entry stores the term of
+its predecessor, and a `Committed` event commits the whole path to the root. A node may crash after
 writing an entry and before reporting it; such gaps are `UNKNOWN`, never guessed.
 """
 
@@ -62,7 +62,9 @@ class Conflict(msgspec.Struct, frozen=True, gc=False):
 
 
 class Peer:
-    """The log of one node as far as the trace reports it: `terms` by index, and the `last` index."""
+    """The log of one node as far as the trace reports it: `terms` by index, and the
+    `last` index.
+    """
 
     __slots__ = ("last", "terms")
 
@@ -91,7 +93,9 @@ class LostLogTail(msgspec.Struct, frozen=True, gc=False):
 
 
 class GroupLog:
-    """All entries that any node of one raft group ever appended, and the committed path through them."""
+    """All entries that any node of one raft group ever appended, and the committed path through
+    them.
+    """
 
     __slots__ = (
         "commit",
@@ -150,7 +154,9 @@ class GroupLog:
         return conflict
 
     def commit_to(self, index: int, term: int) -> Conflict | None:
-        """Mark the path to (index, term) as committed; return a conflict if another path already is."""
+        """Mark the path to (index, term) as committed; return a conflict if another path already
+        is.
+        """
         if index <= self.commit:
             known = self.committed.get(index, term)
             return None if known == term else Conflict("commit", index, term, known)

@@ -2,8 +2,8 @@
 
 The checks of quorums count by what a node reports, so they rest on these rules:
 
-* The configuration in force is the newest in the log, committed or not (thesis section 4.1); that of
-  a snapshot is the newest up to its index.
+* The configuration in force is the newest in the log, committed or not (thesis section 4.1); that
+  of a snapshot is the newest up to its index.
 * A leader begins a change when the last one is committed, and an entry of its own term (Ongaro,
   raft-dev 2015). Otherwise two majorities need not overlap.
 """
@@ -52,7 +52,9 @@ class ConfigurationRules:
                 )
 
     def proposed(self, event: Appended, holders: Callable[[int, int], list[str]]) -> None:
-        """Check the changes among a leader's new entries; `holders` says who has an entry on disk."""
+        """Check the changes among a leader's new entries; `holders` says who has an entry
+        on disk.
+        """
         for index, term, data in event.entries:
             before = data[:1] == _TAG and self._following(index - 1, term)
             if not before:
@@ -62,7 +64,8 @@ class ConfigurationRules:
             if needed > self._log.commit and not before.has(holders(needed, term)):
                 which = "the change before" if before.index > own else "the first of its term"
                 what = (
-                    f"{event.node}, leader of term {term}, changed the members in entry {index} before "
+                    f"{event.node}, leader of term {term}, "
+                    f"changed the members in entry {index} before "
                     f"entry {needed}, {which}, was committed"
                 )
                 self._report("one change at a time", what, event)

@@ -87,7 +87,8 @@ class DecisionRules:
             if configuration.index == event.configuration:
                 if not configuration.has(event.acknowledged):
                     what = (
-                        f"{event.node}, leader of term {term}, committed entry {event.index}, which "
+                        f"{event.node}, leader of term {term}, committed entry {event.index}, "
+                        "which "
                         f"only {', '.join(event.acknowledged) or 'no node'} had acknowledged"
                     )
                     self._report("commit by quorum", what, event)

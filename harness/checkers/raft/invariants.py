@@ -5,8 +5,8 @@ over. Observing must take microseconds. So only terms and indexes are kept per n
 else comes from the tree of entries in `committed_log`: since log matching is checked on every
 append, comparing the last entry is enough to compare the whole path.
 
-* From the paper (Ongaro & Ousterhout 2014, figure 3 and sections 5.2 to 5.4): election safety, leader
-  append-only, log matching, leader completeness, state machine safety.
+* From the paper (Ongaro & Ousterhout 2014, figure 3 and sections 5.2 to 5.4): election safety,
+  leader append-only, log matching, leader completeness, state machine safety.
 * A leader commits only what a quorum of its configuration has on disk. This requires events of
   different nodes in causal order.
 * The commit index of a node never decreases within one incarnation.
@@ -71,7 +71,9 @@ class _Member(Peer):
         self.durable_term = 0
 
     def holds(self, index: int, term: int) -> bool:
-        """Return whether the log has the entry (index, term) on disk, as far as the trace reports it."""
+        """Return whether the log has the entry (index, term) on disk, as far as the trace reports
+        it.
+        """
         return self.durable_last >= index and self.terms.get(index, term) in (term, UNKNOWN)
 
 
@@ -247,8 +249,10 @@ class RaftInvariants:
                 break
         if configurations:
             what = (
-                f"{event.node}, leader of term {term}, committed entry {index} without a majority of "
-                f"{', '.join(configurations[-1].voters)}: {', '.join(holders) or 'no node'} had it on disk"
+                f"{event.node}, leader of term {term}, "
+                f"committed entry {index} without a majority of "
+                f"{', '.join(configurations[-1].voters)}: "
+                f"{', '.join(holders) or 'no node'} had it on disk"
             )
             self._violation("commit by quorum", what, event)
 
@@ -407,7 +411,9 @@ class RaftInvariants:
         index, term, known = conflict.index, conflict.term, conflict.known_term
         what = {
             "data": f"{event.node} and a peer have different data in entry {index} of term {term}",
-            "history": f"before entry {index}, {event.node} has term {term} and a peer term {known}",
+            "history": (
+                f"before entry {index}, {event.node} has term {term} and a peer term {known}"
+            ),
             "commit": f"{event.node} reports an entry of term {term} as committed at {index}, "
             f"where one of term {known} already is",
         }[conflict.kind]

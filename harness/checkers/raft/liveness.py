@@ -49,7 +49,9 @@ UNDONE_BY = {
     "limit": "",
     "limit-files": "",
 }
-"""Lasting fault -> the action that undoes it; ``""`` if the fault lasts until the end of the run."""
+"""Lasting fault -> the action that undoes it; ``""`` if the fault lasts until the end of
+the run.
+"""
 
 _WORLD_EVENTS = frozenset({Fault, Started, Stopped})
 """Events that the world causes."""
@@ -64,7 +66,9 @@ class Liveness:
     needs_trace = True
 
     def __init__(self, limit_ns: int = RECOVERY_LIMIT_NS) -> None:
-        """Create the checker. `limit_ns` is the time after the heal within which nodes must catch up."""
+        """Create the checker. `limit_ns` is the time after the heal within which nodes must catch
+        up.
+        """
         self._limit_ns = limit_ns
 
     def check(self, run: Run) -> Verdict:
@@ -123,7 +127,8 @@ class Liveness:
             else "before the run ended, which was before the time limit"
         )
         what = (
-            f"{node} had not applied entry {goal}, committed when the last fault was undone, {end}; "
+            f"{node} had not applied entry {goal}, committed when the last fault was undone, "
+            f"{end}; "
             f"it was at {state.applied.get(replica, 0)}, and no fault remained that held it back"
         )
         fields = {"node": node, "group": group, "index": goal, "time_ns": healed_ns}
@@ -142,7 +147,9 @@ class _EndState:
     def __init__(self, trace: Sequence[Event], healed_ns: int) -> None:
         self.applied: dict[_Replica, int] = {}
         self._reached: dict[_Replica, list[tuple[int, int]]] = {}
-        """(node, group) -> (time, applied index) since the heal, each index higher than the one before."""
+        """(node, group) -> (time, applied index) since the heal, each index higher than the one
+        before.
+        """
         self._committed: dict[int, int] = {}
         self._configurations: dict[int, Reconfigured] = {}
         """Group -> the newest applied configuration, or the initial one. One that is not

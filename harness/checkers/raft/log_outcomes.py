@@ -1,8 +1,8 @@
 """Decides from the committed log whether operations with unknown outcome took effect.
 
-The history alone cannot tell; the log of the reference cluster can. An operation with unknown outcome is
-the last of its process, so its request is identified by the name of the client and the number of
-numbered requests that the process had made; the content must match too.
+The history alone cannot tell; the log of the reference cluster can. An operation with unknown
+outcome is the last of its process, so its request is identified by the name of the client and the
+number of numbered requests that the process had made; the content must match too.
 
 * A put or append whose request is committed took effect, exactly once thanks to sessions.
 * An operation whose request is nowhere in the log never took effect, if every committed entry is

@@ -68,7 +68,9 @@ def members_at(trace: Sequence[Event], group: int, index: int, nodes: Sequence[s
 
 @once_per_trace
 def joined_by_change(trace: Sequence[Event]) -> dict[tuple[str, int], None]:
-    """Return the (node, group) that were not members yet when they first reported their configuration."""
+    """Return the (node, group) that were not members yet when they first reported their
+    configuration.
+    """
     first: dict[tuple[str, int], Reconfigured] = {}
     for event in rare_events(trace):
         if type(event) is Reconfigured:

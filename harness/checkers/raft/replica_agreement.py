@@ -165,4 +165,6 @@ _HASH_EVENTS: dict[type, tuple[str, str]] = {
         "installed a snapshot at entry {index} with another state",
     ),
 }
-"""Event with a state hash -> the invariant that a mismatch violates, and the text of the finding."""
+"""Event with a state hash -> the invariant that a mismatch violates, and the text of
+the finding.
+"""

@@ -116,7 +116,9 @@ class ReplicaState:
         self.halted_at = 0
         """Index at which this incarnation halted; 0 if it did not."""
         self.judged_halt = False
-        """Whether the halt was checked already; it is reported twice, as `Applied` and as `Halted`."""
+        """Whether the halt was checked already; it is reported twice, as `Applied` and
+        as `Halted`.
+        """
         self.poisoned_at = 0
         """Index at which every later incarnation must halt too; 0 if none."""
         self.must_halt = False
@@ -193,7 +195,9 @@ class ReplicaState:
         self.stop_cause = event.cause
 
     def local_cause(self, index: int, error_class: str) -> str:
-        """Return the injected fault that excuses a halt at `index` with `error_class`, or ``""``."""
+        """Return the injected fault that excuses a halt at `index` with `error_class`,
+        or ``""``.
+        """
         if self.store_error is not None and self.store_error.index == index:
             return self.store_error.point
         if self.row_corrupt and error_class == "RegistryValueMalformed":

@@ -2,8 +2,8 @@
 entry.
 
 A start fails if the node halts or exits with an error before it applied anything new, that is, at
-the same entry as the previous start. A halt that an injected fault caused may repeat; so may one that
-the scenario expects (option ``expect_halt``), unless the node has other Raft groups to serve.
+the same entry as the previous start. A halt that an injected fault caused may repeat; so may one
+that the scenario expects (option ``expect_halt``), unless the node has other Raft groups to serve.
 """
 
 from typing import Any
@@ -40,7 +40,9 @@ class RestartLoop:
     needs_trace = True
 
     def check(self, run: Run) -> Verdict:
-        """See `Checker`; facts ``starts``, ``failing_starts_in_a_row``; reads option ``expect_halt``."""
+        """See `Checker`; facts ``starts``, ``failing_starts_in_a_row``; reads option
+        ``expect_halt``.
+        """
         loops = {node: _FailingStarts() for node in run.nodes}
         crashes = LastCrash()
         evidence: list[dict[str, Any]] = []

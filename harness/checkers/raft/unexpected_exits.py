@@ -37,7 +37,9 @@ class UnexpectedExits:
         was_broken: dict[str, bool] = {}
         """Node -> whether its disk was broken at any time in the current incarnation."""
         damaged: dict[str, bool] = {}
-        """Node -> whether files of its disk were damaged. Healing the disk does not restore them."""
+        """Node -> whether files of its disk were damaged. Healing the disk does not
+        restore them.
+        """
         corrupt: dict[str, bool] = {}
         """Node -> whether a row of its store was corrupted on purpose, and not repaired yet."""
         crashes = LastCrash()
@@ -63,7 +65,10 @@ class UnexpectedExits:
                     facts["errors_forced"] += 1
                 elif event.cause == "error":
                     facts["errors_unforced"] += 1
-                    what = f"{node} ended with exit code {event.exit_code}{crashes.words(node, event)}: {event.message}"
+                    what = (
+                        f"{node} ended with exit code "
+                        f"{event.exit_code}{crashes.words(node, event)}: {event.message}"
+                    )
                     point = crashes.of(node)
                     evidence.append(
                         finding(self.name, "no-unexpected-failure", what, event, crash_point=point)

@@ -4,9 +4,10 @@ For each `Applied` and `Halted` event the reference model says what must happen,
 store of that node was ahead of the log. docs/checkers.md states the rules.
 
 The model has the repaired behaviour, so a cluster with the original one, which halts on a replayed
-older registration (the seeded bug HZ-1), is invalid. With the option ``expect_halt`` (``rollback``, ``collision``,
-``malformed``, ``kek``) the scenario poisons the cluster on purpose with ``propose_raw``. The run is
-then valid if exactly that halt happened, and unknown if the poison was not committed.
+older registration (the seeded bug HZ-1), is invalid. With the option ``expect_halt`` (``rollback``,
+``collision``, ``malformed``, ``kek``) the scenario poisons the cluster on purpose with
+``propose_raw``. The run is then valid if exactly that halt happened, and unknown if the poison was
+not committed.
 
 Enough voters must halt that the others are no quorum. More cannot be required: a node that halted
 no longer sends messages, and its last ones may be lost. Half of an even number of voters can then
@@ -151,7 +152,8 @@ class _RunCheck:
             if event.cause == "stop" and replica.must_halt and not replica.halted_at:
                 index = replica.poisoned_at
                 what = (
-                    f"{node} restarted with entry {index} committed, at which it had halted before, "
+                    f"{node} restarted with entry {index} committed, "
+                    "at which it had halted before, "
                     f"and did not halt again"
                 )
                 self._violation("no-entry-skipped", what, node=node, group=group, index=index)
@@ -186,7 +188,8 @@ class _RunCheck:
         error = replica.store_error
         if error is not None and error.index == event.index:
             what = (
-                f"{event.node} took decision {event.decision} at entry {event.index} although its store "
+                f"{event.node} took decision {event.decision} at entry {event.index} although its "
+                "store "
                 f"failed there ({error.point})"
             )
             self._violation("storage-fault-halts", what, event)
@@ -239,8 +242,10 @@ class _RunCheck:
         if decision == "noop":
             if wrote or event.row_writes or event.row_after != event.row_before:
                 what = (
-                    f"{event.node} changed the row of {self._writer_text(event)} at entry {event.index} "
-                    f"({event.decision}, {event.row_writes} writes), where epoch {event.epoch_entry} over "
+                    f"{event.node} changed the row of {self._writer_text(event)} at entry "
+                    f"{event.index} "
+                    f"({event.decision}, {event.row_writes} writes), "
+                    f"where epoch {event.epoch_entry} over "
                     f"epoch {version.last_epoch} must change nothing"
                 )
                 self._violation("replay-changes-nothing", what, event)
@@ -256,13 +261,16 @@ class _RunCheck:
     def _check_key_change(
         self, event: Applied, expected: Expectation, replica: ReplicaState
     ) -> None:
-        """Compare a change of data keys with the model. A replay over a newer store does nothing."""
+        """Compare a change of data keys with the model. A replay over a newer store
+        does nothing.
+        """
         allowed = {expected.decision}
         if replica.is_replay(event) or event.index <= replica.horizon:
             allowed |= {"noop"} if expected.decision == "keys" else {"noop", "rejected"}
         if event.decision not in allowed:
             what = (
-                f"{event.node} decided {event.decision} at entry {event.index}, a change of data keys; "
+                f"{event.node} decided {event.decision} at entry {event.index}, "
+                "a change of data keys; "
                 f"the model says {expected.decision}"
             )
             self._violation("state-matches-log", what, event)
@@ -300,7 +308,8 @@ class _RunCheck:
             return None
         older = before in (b"", *model.rows_before(expected.key, event.index))
         what = (
-            f"{event.node} had row {before.hex() or 'none'} for {self._writer_text(event)} before entry "
+            f"{event.node} had row {before.hex() or 'none'} for {self._writer_text(event)} before "
+            "entry "
             f"{event.index}; the model says {expected.before.row.hex() or 'none'}"
         )
         self._violation("rows-never-go-back" if older else "state-matches-log", what, event)
@@ -362,8 +371,10 @@ class _RunCheck:
             equal_epoch = event.epoch_entry == event.epoch_row
             replaying = "replaying" if replica.is_replay(event) else "applying"
             what = (
-                f"{event.node} halted at entry {event.index} ({event.error_class}) while {replaying} "
-                f"the registration of {self._writer_text(event)} at epoch {event.epoch_entry} over a row at "
+                f"{event.node} halted at entry {event.index} ({event.error_class}) while "
+                f"{replaying} "
+                f"the registration of {self._writer_text(event)} at epoch {event.epoch_entry} "
+                "over a row at "
                 f"epoch {event.epoch_row}; the model says no halt"
             )
         self._violation(
@@ -371,7 +382,9 @@ class _RunCheck:
         )
 
     def _check_expected_halts(self) -> str:
-        """Compare the poison in the logs with the scenario; return the missing stimulus, or ``""``."""
+        """Compare the poison in the logs with the scenario; return the missing stimulus,
+        or ``""``.
+        """
         expected = self._run.options.get("expect_halt") or ""
         poisons = [(group, model.halt) for group, model in self._models.items() if model.halt]
         for group, poison in poisons:
@@ -402,8 +415,10 @@ class _RunCheck:
         if members.has_without(halted):
             voters = [node for node in halted if node in members.voters]
             what = (
-                f"entry {poison.index} ({kind}) was committed, but only {len(voters)} of {len(members.voters)} "
-                f"voters halted at it ({', '.join(sorted(voters)) or 'none'}), and the others are a quorum"
+                f"entry {poison.index} ({kind}) was committed, "
+                f"but only {len(voters)} of {len(members.voters)} "
+                f"voters halted at it ({', '.join(sorted(voters)) or 'none'}), "
+                "and the others are a quorum"
             )
             self._violation(_INVARIANT_OF_KIND[kind], what, **fields)
 
@@ -422,7 +437,8 @@ class _RunCheck:
                 actual_rows = sorted(state["rows"].values())
                 if expected_rows != actual_rows:
                     what = (
-                        f"{node} ends at entry {state['applied']} with registry rows {actual_rows}, "
+                        f"{node} ends at entry {state['applied']} with registry rows "
+                        f"{actual_rows}, "
                         f"the model says {expected_rows}"
                     )
                     fields: dict[str, Any] = {
@@ -454,7 +470,9 @@ class _RunCheck:
 
 
 def _concurrent_registrations(run: Run) -> int:
-    """Return the number of ``register`` operations invoked while another one of the same row was open."""
+    """Return the number of ``register`` operations invoked while another one of the same row was
+    open.
+    """
     open_rows: dict[int, tuple[int, int]] = {}
     concurrent = 0
     for operation in run.history:

@@ -173,7 +173,8 @@ class _RunCheck:
         first = self._users.setdefault(place, event)
         if (first.node, first.incarnation) != (event.node, event.incarnation):
             what = (
-                f"{event.node} (start {event.incarnation}) encrypts under data key {event.dek_id} with "
+                f"{event.node} (start {event.incarnation}) encrypts under data key "
+                f"{event.dek_id} with "
                 f"epoch {event.epoch}, which {first.node} (start {first.incarnation}) has used: "
                 "nonces repeat"
             )
@@ -184,7 +185,8 @@ class _RunCheck:
     def _check_log(self) -> None:
         for index in self._log.unreadable[:1]:
             what = (
-                f"entry {index} and {len(self._log.unreadable) - 1} more behind the raft cutover at "
+                f"entry {index} and {len(self._log.unreadable) - 1} more behind the raft "
+                "cutover at "
                 f"{self._log.raft_cutover} are not encrypted with a data key of the log"
             )
             self._violation("entries-encrypted", what, index=index)
@@ -209,7 +211,8 @@ class _RunCheck:
                 and not self._awaits_member(failed[-1].error or "")
             ):
                 what = (
-                    f"{name} did not succeed within {RECOVERY_LIMIT_NS // SECOND_NS} s after the last "
+                    f"{name} did not succeed within {RECOVERY_LIMIT_NS // SECOND_NS} s after "
+                    "the last "
                     f"fault ({len(failed)} tried): {failed[-1].error}"
                 )
                 self._violation("cluster-recovers", what)
@@ -256,7 +259,8 @@ class _RunCheck:
         if clear:
             name = bytes.fromhex(clear[0]).decode(errors="replace")
             what = (
-                f"{node} stores {name!r} and {len(clear) - 1} more rows in cleartext, written after "
+                f"{node} stores {name!r} and {len(clear) - 1} more rows in cleartext, "
+                "written after "
                 f"{cutover}"
             )
             self._violation(
@@ -276,8 +280,8 @@ class _RunCheck:
 
 
 def _last_writes(log: GroupLog, applied: int) -> dict[str, int]:
-    """Return the last entry up to `applied` that certainly wrote each row of a client, by its key in
-    hexadecimal.
+    """Return the last entry up to `applied` that certainly wrote each row of a client, by its key
+    in hexadecimal.
 
     A repeated request writes nothing, and a compare-and-set may have found another value.
     """

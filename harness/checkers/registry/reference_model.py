@@ -125,7 +125,9 @@ class ReferenceRegistry:
         return [version.row for version in versions[: bisect_left(versions, index, key=_index_of)]]
 
     def made_by(self, key: RowKey, row: bytes) -> int | None:
-        """Return the first entry that gave the row these bytes; 0 for no row, None if no entry did."""
+        """Return the first entry that gave the row these bytes; 0 for no row, None if no
+        entry did.
+        """
         return self._made_by.get((key, row)) if row else 0
 
     def last_change(self, index: int) -> int:

@@ -1,11 +1,11 @@
 """Checks that an operation succeeds soon after the last fault was undone, and that the cluster
 takes the write that ends the run (`nemesis.last_write`).
 
-The last action of the nemesis counts as "the heal", except that write and waiting for the cluster to
-catch up, which undo nothing. A run without one is judged from its start. Only operations invoked after the
-heal count and, where the scenario poisons the cluster, only those before the poison. The limit
-starts at the first such operation, because the run may first have waited until the cluster caught
-up. A run that ended before the limit without a success is unknown.
+The last action of the nemesis counts as "the heal", except that write and waiting for the cluster
+to catch up, which undo nothing. A run without one is judged from its start. Only operations invoked
+after the heal count and, where the scenario poisons the cluster, only those before the poison. The
+limit starts at the first such operation, because the run may first have waited until the cluster
+caught up. A run that ended before the limit without a success is unknown.
 """
 
 from collections.abc import Sequence
@@ -35,8 +35,8 @@ def recovery_limit_ns(first_start_ns: int) -> int:
 
 
 def rejoin_limit_ns(first_start_ns: int) -> int:
-    """Return how long a single node may take to serve again: it may have to repair its files first, while
-    the others serve.
+    """Return how long a single node may take to serve again: it may have to repair its files first,
+    while the others serve.
     """
     return 2 * recovery_limit_ns(first_start_ns)
 
@@ -101,7 +101,10 @@ class Availability:
             what = "the run ended before the time limit for recovery"
             return untested(self.name, facts, what)
         seconds = self._limit_ns / _SECOND_NS
-        what = f"no operation succeeded within {seconds:g} s after the last fault was undone ({tried} tried)"
+        what = (
+            f"no operation succeeded within {seconds:g} s after the last fault was undone "
+            f"({tried} tried)"
+        )
         return Verdict(
             valid=False,
             facts=facts,

@@ -1,4 +1,5 @@
-"""Adds to the findings about a system where their operations ran, and which faults lay between them.
+"""Adds to the findings about a system where their operations ran, and which faults lay between
+them.
 
 Files that were not fsynced are named only if they can explain a loss: a majority of the nodes lost
 changes with their power after the data was last seen and before it was missed.

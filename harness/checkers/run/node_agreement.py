@@ -1,6 +1,7 @@
 """Checks that all nodes of a system hold the same in the end, each by its own copy.
 
-The operation ``compare`` (`workloads.node_states`) waits for that, and records the keys that still differ.
+The operation ``compare`` (`workloads.node_states`) waits for that, and records the keys that still
+differ.
 """
 
 import reprlib
@@ -20,9 +21,11 @@ _SHOWN = 100
 
 
 def differences(states: Mapping[str, Any]) -> dict[str, Any]:
-    """Return how many ``keys`` the nodes have, how many differ, and what each has under the first of these.
+    """Return how many ``keys`` the nodes have, how many differ, and what each has under the first
+    of these.
 
-    A state is a table; a list counts as a table of how often it has each element, anything else as one key.
+    A state is a table; a list counts as a table of how often it has each element, anything else as
+    one key.
     """
     tables = {node: _table(state) for node, state in states.items()}
     keys = dict.fromkeys(key for table in tables.values() for key in table)
@@ -74,7 +77,8 @@ class NodeAgreement:
         start = max(0, len(equal) - _SHOWN // 2)
         one, other = (("..." if start else "") + value[start : start + _SHOWN] for value in values)
         what = (
-            f"{who} in the end, in {count:,} of {compared.value['keys']:,} keys: {reprlib.repr(key)} is "
+            f"{who} in the end, in {count:,} of {compared.value['keys']:,} keys: "
+            f"{reprlib.repr(key)} is "
             f"{one} on {others[0]} and {other} on {usual}"
         )
         node = others[0] if outvoted else ""

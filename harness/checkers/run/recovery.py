@@ -1,8 +1,9 @@
 """Checks that a system serves again after the last fault, and quotes the error that clients saw.
 
-It judges like `availability`, whose facts it reports, except that the operation which succeeds may be slow:
-the run tries new ones only until the limit, and its timeouts bound the rest. If all nodes are ready and operations fail
-that never succeeded, the client may be wrong, and nothing is known about the system.
+It judges like `availability`, whose facts it reports, except that the operation which succeeds may
+be slow: the run tries new ones only until the limit, and its timeouts bound the rest. If all nodes
+are ready and operations fail that never succeeded, the client may be wrong, and nothing is known
+about the system.
 
 Where every node served before the first fault, every node must serve again.
 """
@@ -52,7 +53,10 @@ class Recovery:
         elif 2 * len(damaged := damaged_nodes(run.trace)) >= len(run.nodes) and damaged:
             what = "nothing could be read in the end: no majority of the nodes has undamaged files"
         elif errors and _never_worked(run.history, verdict.facts["healed_at_ns"]):
-            what = f"all nodes are ready, but what failed has never succeeded; check the client: {errors[-1]}"
+            what = (
+                "all nodes are ready, but what failed has never succeeded; check the client: "
+                f"{errors[-1]}"
+            )
         slow = bool(errors) and errors[-1].startswith(_TIMEOUT)
         hint = f" (a slow system needs a longer {'final' if slow else 'recovery'}_timeout_s)"
         if what:
@@ -68,7 +72,9 @@ class Recovery:
         return msgspec.structs.replace(verdict, evidence=evidence)
 
     def _left_out(self, run: Run, healed_ns: int) -> Iterator[dict[str, Any]]:
-        """Yield a finding for each node with good disks at which such operations failed for the whole limit."""
+        """Yield a finding for each node with good disks at which such operations failed for the
+        whole limit.
+        """
         calm = takewhile(lambda one: one.process != NEMESIS or one.f == AWAIT_SERVICE, run.history)
         served = {(one.node, one.f) for one in calm if one.type == "ok"}
         everywhere = {f for _, f in served if all((node, f) in served for node in run.nodes)}
@@ -78,15 +84,17 @@ class Recovery:
             failed = bool(tried) and all(one.type != "ok" for one in tried)
             if failed and tried[-1].time_ns - tried[0].time_ns >= self._limit_ns:
                 what = (
-                    f"{node} does not serve again within {self._limit_ns / 1e9:.0f} s after the last "
-                    f"fault, although other nodes do and all did at first; the last error: {tried[-1].error}"
+                    f"{node} does not serve again within {self._limit_ns / 1e9:.0f} s after "
+                    "the last "
+                    "fault, although other nodes do and all did at first; the last error: "
+                    f"{tried[-1].error}"
                 )
                 yield finding(self.name, "cluster-recovers", what, node=node, time_ns=healed_ns)
 
 
 def _never_worked(history: Sequence[Operation], healed_ns: int) -> bool:
-    """Return whether all nodes became ready after the last fault, and no kind of operation that was tried
-    then has ever succeeded.
+    """Return whether all nodes became ready after the last fault, and no kind of operation that was
+    tried then has ever succeeded.
     """
     waits = [one.value["behind"] for one in history if one.f == CATCH_UP and one.value]
     clients = [one for one in history if one.process != NEMESIS]

@@ -1,8 +1,8 @@
 """Checks that every node serves again after the faults, and the others while one is down.
 
 A cluster serves without one of its nodes, so a node that never comes back costs no client anything
-and other checkers miss it. A node whose disk failed, or that got an older version of its program, may
-refuse to serve.
+and other checkers miss it. A node whose disk failed, or that got an older version of its program,
+may refuse to serve.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -73,13 +73,18 @@ class Rejoin:
 
 
 def _after(operation: Operation, where: str) -> str:
-    """Return the fault that `operation` completes, at the operation `where` on a disk if there was one."""
+    """Return the fault that `operation` completes, at the operation `where` on a disk if there was
+    one.
+    """
     if not where:
         return "after the last fault"
     if "steps" in operation.value:  # an episode crashes in many ways, before a step or after it
         return f"after a crash at the {where}"
     crash = "power loss" if operation.value.get("power") else "kill"
-    return f"after a {crash} {'that followed' if operation.value.get('after') else 'before'} the {where}"
+    return (
+        f"after a {crash} {'that followed' if operation.value.get('after') else 'before'} the "
+        f"{where}"
+    )
 
 
 def _table(operation: Operation, name: str) -> Mapping[str, Any]:

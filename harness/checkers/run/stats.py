@@ -14,7 +14,9 @@ _QUANTILES = (0.5, 0.95, 0.99, 1.0)
 
 
 def quantile(ordered: list[int], fraction: float) -> int:
-    """Return the smallest value that a `fraction` of `ordered` (ascending, not empty) does not exceed."""
+    """Return the smallest value that a `fraction` of `ordered` (ascending, not empty) does not
+    exceed.
+    """
     position = max(0, -int(-fraction * len(ordered) // 1) - 1)
     return ordered[position]
 

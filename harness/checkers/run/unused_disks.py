@@ -37,7 +37,8 @@ class UnusedDisks:
         ):
             return Verdict(valid=True)
         what = (
-            "nodes lost their power, but have no files on their disks: the program must keep them in "
+            "nodes lost their power, but have no files on their disks: "
+            "the program must keep them in "
             "the node's data folder; if it keeps everything in memory, choose --nemesis kill"
         )
         return untested(self.name, {}, what)

@@ -23,7 +23,8 @@ _JUMP_NS = 100_000_000
 
 
 class WallClocks:
-    """Checks the clock readings of a run. With `jump_needed`, a run without a clock jump is unknown.
+    """Checks the clock readings of a run. With `jump_needed`, a run without a clock jump is
+    unknown.
 
     `readable` says whether the nodes report their clocks.
     """

@@ -41,8 +41,8 @@ _STATUS_WORDS = ("ok", "info", "fail")
 
 
 class Step(msgspec.Struct, frozen=True):
-    """One edge of a cycle; positions are micro-operations, or `NO_MICRO_OPERATION` for process order and real
-    time.
+    """One edge of a cycle; positions are micro-operations, or `NO_MICRO_OPERATION` for process
+    order and real time.
 
     The `target_position` of a `VISIBLE` edge is the read, in a third transaction, that should have
     seen the write.
@@ -71,7 +71,9 @@ class Anomaly(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Inferred(msgspec.Struct, frozen=True):
-    """The dependencies that follow from the versions of all keys, and the anomalies without a cycle."""
+    """The dependencies that follow from the versions of all keys, and the anomalies without a
+    cycle.
+    """
 
     graph: Graph
     anomalies: list[Anomaly]

@@ -24,7 +24,9 @@ _STEP_BITS = 20
 
 
 class CycleCandidates(msgspec.Struct, frozen=True):
-    """Nodes that may be on a cycle, the edges between them (renumbered), and which lead backward."""
+    """Nodes that may be on a cycle, the edges between them (renumbered), and which
+    lead backward.
+    """
 
     nodes: Integers
     edges: Edges
@@ -51,7 +53,9 @@ def find_cycle_candidates(graph: Graph, transactions: Transactions) -> CycleCand
 
 
 def forward_order(graph: Graph, transactions: Transactions) -> list[int] | None:
-    """Return the nodes in an order in which every edge leads forward; None if the guess has none."""
+    """Return the nodes in an order in which every edge leads forward; None if the guess
+    has none.
+    """
     position = guess_positions(graph, transactions)
     if bool(np.any(position[graph.edges.source] >= position[graph.edges.target])):
         return None
@@ -60,7 +64,9 @@ def forward_order(graph: Graph, transactions: Transactions) -> list[int] | None:
 
 
 def guess_positions(graph: Graph, transactions: Transactions) -> Integers:
-    """Return a position for each node between call and return, if possible after its dependencies."""
+    """Return a position for each node between call and return, if possible after
+    its dependencies.
+    """
     begun, ended = _windows(graph, transactions)
     return _after_predecessors(graph.edges.source, graph.edges.target, begun, ended)
 
@@ -73,7 +79,9 @@ def possible_positions(graph: Graph, transactions: Transactions) -> tuple[Intege
 
 
 def _windows(graph: Graph, transactions: Transactions) -> tuple[Integers, Integers]:
-    """Return the first and last position of each node that real time allows; hubs are not limited."""
+    """Return the first and last position of each node that real time allows; hubs are
+    not limited.
+    """
     hubs = graph.nodes - graph.transactions
     called = np.concatenate((transactions.called, np.zeros(hubs, np.int64)))
     returned = np.concatenate((transactions.returned, np.full(hubs, INFINITY)))
@@ -83,7 +91,9 @@ def _windows(graph: Graph, transactions: Transactions) -> tuple[Integers, Intege
 def _after_predecessors(
     source: Integers, target: Integers, first: Integers, last: Integers
 ) -> Integers:
-    """Return a position from `first` to `last` for each node, if possible after its predecessors."""
+    """Return a position from `first` to `last` for each node, if possible after
+    its predecessors.
+    """
     position = first.copy()
     active = np.arange(len(source))
     for _ in range(_ROUNDS_MAX):

@@ -92,7 +92,9 @@ class _Search:
     """Searches the components of one level."""
 
     def __init__(self, rows: Integers, count: int, edges: Edges, automaton: Automaton) -> None:
-        """`rows` are the transactions of the first nodes, negative for hubs; all other nodes are hubs."""
+        """`rows` are the transactions of the first nodes, negative for hubs; all other nodes are
+        hubs.
+        """
         self._rows = rows.tolist()
         self._is_transaction = [row >= 0 for row in self._rows] + [False] * (count - len(rows))
         self.edges = edges
@@ -168,7 +170,9 @@ class _Search:
         return _Cycle(name, _SEVERITY[name], ENDINGS.index(ending), self.steps(walk))
 
     def steps(self, cycle: list[int]) -> tuple[Step, ...]:
-        """Return the cycle without hubs, from its first transaction on; empty if it visits one twice."""
+        """Return the cycle without hubs, from its first transaction on; empty if it visits one
+        twice.
+        """
         begin = next(i for i, edge in enumerate(cycle) if self._is_transaction[self._source[edge]])
         cycle = cycle[begin:] + cycle[:begin]
         steps = []
@@ -249,7 +253,9 @@ def find_cycles(
 def _first_existing(
     search: _Search, count: int, classes: tuple[str, ...], level: list[_Cycle]
 ) -> list[_Cycle]:
-    """Return the worst cycle that the stopped search of a level missed, if it is worse than all found."""
+    """Return the worst cycle that the stopped search of a level missed, if it is worse than all
+    found.
+    """
     found = {cycle.name for cycle in level}
     for name in classes:
         if name in found or name == CLASS_NAMES[-1]:
@@ -261,7 +267,9 @@ def _first_existing(
 
 
 def _is_redundant(cycle: _Cycle, cycles: list[_Cycle]) -> bool:
-    """Whether another cycle, no milder, no longer and with no stronger order, shares a transaction."""
+    """Whether another cycle, no milder, no longer and with no stronger order, shares
+    a transaction.
+    """
     members = {step.source for step in cycle.steps}
     return any(
         other is not cycle

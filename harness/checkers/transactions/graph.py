@@ -27,7 +27,9 @@ KIND_NAMES = ("ww", "wr", "rw", "process", "realtime", "visible")
 
 
 class Edges(msgspec.Struct, frozen=True):
-    """Columns of edges; the positions are micro-operations, or `NO_MICRO_OPERATION` if the edge has none."""
+    """Columns of edges; the positions are micro-operations, or `NO_MICRO_OPERATION` if the edge has
+    none.
+    """
 
     source: Integers
     target: Integers
@@ -45,7 +47,9 @@ class Edges(msgspec.Struct, frozen=True):
         )
 
     def among(self, nodes: Integers, count: int) -> Edges:
-        """Return the edges between `nodes`, renumbered from 0; the whole graph has `count` nodes."""
+        """Return the edges between `nodes`, renumbered from 0; the whole graph has
+        `count` nodes.
+        """
         new_number = np.full(count, NO_MICRO_OPERATION, np.int64)
         new_number[nodes] = np.arange(len(nodes))
         source, target = new_number[self.source], new_number[self.target]
@@ -177,7 +181,9 @@ class EdgeBuilder:
 
 
 def with_process_order(edges: Edges, of_nodes: Integers, transactions: Transactions) -> Edges:
-    """Add each process's order. Node i is transaction `of_nodes[i]`, or a hub if that is negative."""
+    """Add each process's order. Node i is transaction `of_nodes[i]`, or a hub if that
+    is negative.
+    """
     nodes = np.flatnonzero(of_nodes >= 0)
     rows = of_nodes[nodes]
     order = np.lexsort((transactions.called[rows], transactions.process[rows]))

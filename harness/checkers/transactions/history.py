@@ -316,7 +316,9 @@ def _integers(parts: Sequence[Sequence[Any]]) -> Integers | None:
 def _lists(
     codes: Bytes, values: list[Any], known: Flags
 ) -> tuple[Integers, Integers, Integers, list[Any] | None]:
-    """Return the columns value, offset, elements, names of lists; a read of None is an empty list."""
+    """Return the columns value, offset, elements, names of lists; a read of None is an
+    empty list.
+    """
     read = (codes == READ) & known
     results = [values[position] for position in np.flatnonzero(read).tolist()]
     wrong_types = set(map(type, results)) - {list, Parenthesised, tuple, type(None)}
@@ -372,7 +374,10 @@ def _reported(flat: list[Any]) -> Integers:
                 if type(item[3]) is not int or not 0 <= item[3] < _VALUE_MAX:
                     raise _InvalidMicroOperation(
                         position,
-                        f"reports the version {item[3]!r}, but a reported version is a number from 0",
+                        (
+                            f"reports the version {item[3]!r}, "
+                            "but a reported version is a number from 0"
+                        ),
                     )
                 version[position] = item[3]
     return version

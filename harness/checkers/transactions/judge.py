@@ -52,7 +52,9 @@ from harness.checkers.transactions.versions import Writes
 
 _NAME = "isolation"
 WITNESS_FROM = 2_000
-"""Transactions from which on a serial order is searched; below, loading the compiler takes longer."""
+"""Transactions from which on a serial order is searched; below, loading the compiler
+takes longer.
+"""
 
 _READABLE_MAX = 12
 """Longest cycle that is easy to read; longer ones come last in the evidence."""
@@ -68,16 +70,21 @@ _NEEDS_ORDER = frozenset(
 """Models that forbid none of these do not depend on the version order (see `weak_registers`)."""
 
 _UNDECIDED = {
-    "out of budget": "{tried}, and none satisfies {model}, but others may. {best}; --budget allows more time",
+    "out of budget": (
+        "{tried}, and none satisfies {model}, but others may. {best}; --budget allows more time"
+    ),
     "too many writers": "{tried}, and none satisfies {model}. {best}; some of them wrote keys "
     f"with more than {WRITERS_MAX} writers, whose order is not searched",
-    "no solver": "{tried}, and it does not satisfy {model}. {best}; the search for others needs python-sat: "
+    "no solver": "{tried}, and it does not satisfy {model}. {best}; "
+    "the search for others needs python-sat: "
     "pip install 'reprise-harness[isolation]'",
 }
 
 
 class Outcome(msgspec.Struct, frozen=True):
-    """The anomalies of a history, facts about the search, and the version orders that are left open."""
+    """The anomalies of a history, facts about the search, and the version orders that are left
+    open.
+    """
 
     anomalies: list[Anomaly]
     facts: dict[str, Any]
@@ -173,7 +180,10 @@ def judge(
     writes = Writes(transactions)
     if len(writes.repeated):
         again = int(writes.repeated[0])
-        what = f"{describe_micro_operation(transactions, again)}, and so did an earlier write: versions cannot be told apart"
+        what = (
+            f"{describe_micro_operation(transactions, again)}, and so did an earlier write: "
+            "versions cannot be told apart"
+        )
         return Verdict(valid="unknown", evidence=[finding(_NAME, "ambiguous-writes", what)])
     endings = _endings(forbidden)
     outcome = find_anomalies(transactions, writes, endings, key_order)

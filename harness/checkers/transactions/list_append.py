@@ -62,7 +62,9 @@ def infer(transactions: Transactions, writes: Writes, order: Order, reads: Reads
 
 
 def dependencies(transactions: Transactions, order: Order, reads: Reads) -> Graph:
-    """Return the dependencies that follow from the versions in `order` and from all other appends."""
+    """Return the dependencies that follow from the versions in `order` and from all
+    other appends.
+    """
     builder = EdgeBuilder(len(transactions.process))
     _seen_dependencies(builder, transactions, order, reads)
     _unseen_dependencies(builder, transactions, order, reads)
@@ -70,7 +72,9 @@ def dependencies(transactions: Transactions, order: Order, reads: Reads) -> Grap
 
 
 def _status(transactions: Transactions, position: Integers) -> Bytes:
-    """Return the status of the transactions of micro-operations; `FAIL` for `NO_MICRO_OPERATION`."""
+    """Return the status of the transactions of micro-operations; `FAIL`
+    for `NO_MICRO_OPERATION`.
+    """
     status = transactions.status[transactions.transaction[position]]
     return np.where(position >= 0, status, np.int8(FAIL))
 
@@ -90,7 +94,10 @@ def _in_versions(transactions: Transactions, order: Order) -> Iterator[Anomaly]:
     for at in first_indices(dirty):
         failed, updated = int(writer[before[at]]), int(writer[after[at]])
         failed_label = label(int(transactions.transaction[failed]))
-        what = f"{describe_micro_operation(transactions, updated)} after an element of {failed_label}, which failed"
+        what = (
+            f"{describe_micro_operation(transactions, updated)} after an element of "
+            f"{failed_label}, which failed"
+        )
         yield direct_anomaly("dirty-update", what, transactions, failed, updated)
     seen = writer[writer >= 0]
     repeated = np.bincount(seen, minlength=1) > 1
@@ -98,17 +105,26 @@ def _in_versions(transactions: Transactions, order: Order) -> Iterator[Anomaly]:
         read = int(order.longest[transactions.key[position]])
         times = int((seen == position).sum())
         value = transactions.name(int(transactions.value[position]))
-        what = f"{describe_micro_operation(transactions, read)}, which contains {value!r} {times} times"
+        what = (
+            f"{describe_micro_operation(transactions, read)}, "
+            f"which contains {value!r} {times} times"
+        )
         yield direct_anomaly("duplicate-elements", what, transactions, read, position)
 
 
 def _phantom(transactions: Transactions, read: int, value: int) -> Anomaly:
-    what = f"{describe_micro_operation(transactions, read)}, but no transaction appended {transactions.name(value)!r}"
+    what = (
+        f"{describe_micro_operation(transactions, read)}, "
+        f"but no transaction appended {transactions.name(value)!r}"
+    )
     return direct_anomaly("phantom", what, transactions, read)
 
 
 def _aborted(transactions: Transactions, read: int, write: int) -> Anomaly:
-    what = f"{describe_micro_operation(transactions, read)}, but {describe_micro_operation(transactions, write)} and failed"
+    what = (
+        f"{describe_micro_operation(transactions, read)}, "
+        f"but {describe_micro_operation(transactions, write)} and failed"
+    )
     return direct_anomaly("G1a", what, transactions, read, write)
 
 
@@ -119,7 +135,10 @@ def _incompatible(
     for at in first_indices(~reads.fits):
         read, key = int(reads.position[at]), int(reads.key[at])
         longest = int(order.longest[key])
-        reads_both = f"{describe_micro_operation(transactions, read)}, but {describe_micro_operation(transactions, longest)}"
+        reads_both = (
+            f"{describe_micro_operation(transactions, read)}, "
+            f"but {describe_micro_operation(transactions, longest)}"
+        )
         what = f"{reads_both}: neither is a prefix of the other"
         yield direct_anomaly("incompatible-order", what, transactions, read, longest)
         values = transactions.elements[transactions.offset[read] : transactions.offset[read + 1]]
@@ -130,7 +149,10 @@ def _incompatible(
         for element in first_indices(failed):
             yield _aborted(transactions, read, int(found[element]))
         if len(np.unique(values)) < len(values):
-            what = f"{describe_micro_operation(transactions, read)}, which contains an element more than once"
+            what = (
+                f"{describe_micro_operation(transactions, read)}, "
+                "which contains an element more than once"
+            )
             yield direct_anomaly("duplicate-elements", what, transactions, read)
 
 
@@ -142,14 +164,19 @@ def _intermediate(
     foreign = transactions.transaction[writer] != transactions.transaction[reads.position]
     for at in first_indices((writer >= 0) & ~final[writer] & foreign):
         read, write = int(reads.position[at]), int(writer[at])
-        what = f"{describe_micro_operation(transactions, read)}, but {describe_micro_operation(transactions, write)} and then another element"
+        what = (
+            f"{describe_micro_operation(transactions, read)}, "
+            f"but {describe_micro_operation(transactions, write)} and then another element"
+        )
         yield direct_anomaly("G1b", what, transactions, read, write)
 
 
 def _internal(
     transactions: Transactions, order: Order, reads: Reads, groups: Groups
 ) -> Iterator[Anomaly]:
-    """Find reads that contradict earlier operations of their transaction, or show its later appends."""
+    """Find reads that contradict earlier operations of their transaction, or show its later
+    appends.
+    """
     position, index = groups.position, np.arange(len(groups.position))
     incompatible = np.zeros(len(transactions.f), np.bool_)
     incompatible[reads.position[~reads.fits]] = True
@@ -168,7 +195,10 @@ def _internal(
         members = position[start : groups.last[start] + 1].tolist()
         read = _contradiction(transactions, members)
         if read != NO_MICRO_OPERATION:
-            what = f"{describe_micro_operation(transactions, read)}, which contradicts its earlier operations"
+            what = (
+                f"{describe_micro_operation(transactions, read)}, "
+                "which contradicts its earlier operations"
+            )
             yield direct_anomaly("internal", what, transactions, read)
             found += 1
             if found == NAMED_MAX:
@@ -183,7 +213,9 @@ def _internal(
 
 
 def _contradiction(transactions: Transactions, members: list[int]) -> int:
-    """Return the first read of a group that contradicts the operations before it, or `NO_MICRO_OPERATION`."""
+    """Return the first read of a group that contradicts the operations before it, or
+    `NO_MICRO_OPERATION`.
+    """
     known = False
     tail: list[int] = []
     for position in members:
@@ -213,7 +245,10 @@ def _against_own_order(
         first, second = int(position[previous[at]]), int(position[at])
         longest = int(order.longest[transactions.key[second]])
         value = transactions.name(int(transactions.value[second]))
-        what = f"{describe_micro_operation(transactions, first)} and then {value!r}, but {describe_micro_operation(transactions, longest)}"
+        what = (
+            f"{describe_micro_operation(transactions, first)} and then {value!r}, "
+            f"but {describe_micro_operation(transactions, longest)}"
+        )
         rows = rows_of(transactions, first, longest)
         yield Anomaly(name="cyclic-versions", transactions=rows, what=what)
 

@@ -18,8 +18,8 @@ class Order(msgspec.Struct, frozen=True, kw_only=True):
     """The versions of all keys, key by key; version v of key k has index `start[k] + v`.
 
     `longest` is the longest read of each key, `writer` the append of each element. `place` is for
-    each micro-operation the index of its element in the list of its key, `NO_MICRO_OPERATION` if no read
-    contains it.
+    each micro-operation the index of its element in the list of its key, `NO_MICRO_OPERATION` if no
+    read contains it.
     """
 
     start: Integers
@@ -32,7 +32,9 @@ class Order(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Reads(msgspec.Struct, frozen=True, kw_only=True):
-    """Reads with a known result; `fits` says whether one is a prefix of the longest read of its key."""
+    """Reads with a known result; `fits` says whether one is a prefix of the longest read of its
+    key.
+    """
 
     position: Integers
     key: Integers
@@ -94,7 +96,9 @@ def reads_of(transactions: Transactions, order: Order) -> Reads:
 
 
 def last_writers(order: Order, reads: Reads) -> Integers:
-    """Return the append of each read's last element; `NO_MICRO_OPERATION` for empty and incompatible reads."""
+    """Return the append of each read's last element; `NO_MICRO_OPERATION` for empty and
+    incompatible reads.
+    """
     not_empty = reads.fits & (reads.length > 0)
     writer = np.full(len(reads.position), NO_MICRO_OPERATION, np.int64)
     writer[not_empty] = order.writer[

@@ -24,7 +24,9 @@ import msgspec
 
 
 class Model(msgspec.Struct, frozen=True):
-    """A consistency model, the next weaker models, what it forbids beyond them, and the source of both."""
+    """A consistency model, the next weaker models, what it forbids beyond them, and the source of
+    both.
+    """
 
     name: str
     weaker: tuple[str, ...]
@@ -37,29 +39,79 @@ MODELS = (
     Model("read-committed", ("read-uncommitted",), ("G1a", "G1b", "G1c"), "Adya"),
     Model("monotonic-view", ("read-committed",), ("G-monotonic",), "Adya"),
     Model("monotonic-snapshot-read", ("read-committed",), (), "Adya"),
-    Model("monotonic-atomic-view", ("read-committed",), ("monotonic-atomic-view-cycle",), "Bailis; Biswas"),
+    Model(
+        "monotonic-atomic-view",
+        ("read-committed",),
+        ("monotonic-atomic-view-cycle",),
+        "Bailis; Biswas",
+    ),
     Model("cursor-stability", ("read-committed",), ("G-cursor",), "Adya"),
     Model("consistent-view", ("cursor-stability", "monotonic-view"), ("G-single",), "Adya"),
     Model("forward-consistent-view", ("consistent-view",), ("GSIb",), "Adya"),
-    Model("read-atomic", ("monotonic-atomic-view",), ("internal", "future-read", "read-atomic-cycle"), "Cerone"),
+    Model(
+        "read-atomic",
+        ("monotonic-atomic-view",),
+        ("internal", "future-read", "read-atomic-cycle"),
+        "Cerone",
+    ),
     Model("update-atomic", ("read-atomic",), ("lost-update",), "ROLA"),
     Model("causal-cerone", ("read-atomic",), ("causal-cycle",), "Cerone; Biswas"),
     Model("prefix", ("causal-cerone",), ("prefix-cycle",), "Cerone; Cerone-laws"),
-    Model("parallel-snapshot-isolation", ("causal-cerone", "update-atomic"), ("G-single",), "Cerone; Cerone-SI"),
-    Model("repeatable-read", ("cursor-stability", "monotonic-atomic-view"), ("G2-item", "internal"), "Adya; Bailis"),
+    Model(
+        "parallel-snapshot-isolation",
+        ("causal-cerone", "update-atomic"),
+        ("G-single",),
+        "Cerone; Cerone-SI",
+    ),
+    Model(
+        "repeatable-read",
+        ("cursor-stability", "monotonic-atomic-view"),
+        ("G2-item", "internal"),
+        "Adya; Bailis",
+    ),
     Model(
         "snapshot-isolation",
-        ("forward-consistent-view", "monotonic-snapshot-read", "parallel-snapshot-isolation", "prefix"),
+        (
+            "forward-consistent-view",
+            "monotonic-snapshot-read",
+            "parallel-snapshot-isolation",
+            "prefix",
+        ),
         ("GSIa", "GSIb", "G-nonadjacent"),
         "Adya; Bailis; Cerone-SI",
     ),
     Model("update-serializable", ("forward-consistent-view",), ("G-update",), "Adya"),
-    Model("serializable", ("repeatable-read", "snapshot-isolation", "update-serializable"), ("G2",), "Adya; Bailis; Cerone"),
+    Model(
+        "serializable",
+        ("repeatable-read", "snapshot-isolation", "update-serializable"),
+        ("G2",),
+        "Adya; Bailis; Cerone",
+    ),
     Model("strong-session-read-uncommitted", ("read-uncommitted",), ("G0-process",), "Elle"),
-    Model("strong-session-read-committed", ("read-committed", "strong-session-read-uncommitted"), ("G1c-process",), "Elle"),
-    Model("strong-session-read-atomic", ("read-atomic", "strong-session-read-committed"), ("read-atomic-cycle-process",), "Biswas"),
-    Model("strong-session-causal-cerone", ("causal-cerone", "strong-session-read-atomic"), ("causal-cycle-process",), "Biswas"),
-    Model("strong-session-prefix", ("prefix", "strong-session-causal-cerone"), ("prefix-cycle-process",), "Biswas; Cerone-laws"),
+    Model(
+        "strong-session-read-committed",
+        ("read-committed", "strong-session-read-uncommitted"),
+        ("G1c-process",),
+        "Elle",
+    ),
+    Model(
+        "strong-session-read-atomic",
+        ("read-atomic", "strong-session-read-committed"),
+        ("read-atomic-cycle-process",),
+        "Biswas",
+    ),
+    Model(
+        "strong-session-causal-cerone",
+        ("causal-cerone", "strong-session-read-atomic"),
+        ("causal-cycle-process",),
+        "Biswas",
+    ),
+    Model(
+        "strong-session-prefix",
+        ("prefix", "strong-session-causal-cerone"),
+        ("prefix-cycle-process",),
+        "Biswas; Cerone-laws",
+    ),
     Model(
         "strong-session-parallel-snapshot-isolation",
         ("parallel-snapshot-isolation", "strong-session-causal-cerone"),
@@ -68,21 +120,42 @@ MODELS = (
     ),
     Model(
         "strong-session-snapshot-isolation",
-        ("snapshot-isolation", "strong-session-parallel-snapshot-isolation", "strong-session-prefix"),
+        (
+            "snapshot-isolation",
+            "strong-session-parallel-snapshot-isolation",
+            "strong-session-prefix",
+        ),
         ("GSIa-process", "GSIb-process", "G-nonadjacent-process"),
         "Daudjee; Cerone-SI",
     ),
-    Model("strong-session-serializable", ("serializable", "strong-session-snapshot-isolation"), ("G2-process",), "Daudjee"),
-    Model("strong-read-uncommitted", ("strong-session-read-uncommitted",), ("G0-realtime",), "Elle"),
-    Model("strong-read-committed", ("strong-session-read-committed", "strong-read-uncommitted"), ("G1c-realtime",), "Elle"),
+    Model(
+        "strong-session-serializable",
+        ("serializable", "strong-session-snapshot-isolation"),
+        ("G2-process",),
+        "Daudjee",
+    ),
+    Model(
+        "strong-read-uncommitted", ("strong-session-read-uncommitted",), ("G0-realtime",), "Elle"
+    ),
+    Model(
+        "strong-read-committed",
+        ("strong-session-read-committed", "strong-read-uncommitted"),
+        ("G1c-realtime",),
+        "Elle",
+    ),
     Model(
         "strong-snapshot-isolation",
         ("strong-session-snapshot-isolation", "strong-read-committed"),
         ("GSIa-realtime", "GSIb-realtime", "G-nonadjacent-realtime"),
         "Daudjee; Elle",
     ),
-    Model("strict-serializable", ("strong-session-serializable", "strong-snapshot-isolation"), ("G2-realtime",), "Adya"),
-)  # fmt: skip
+    Model(
+        "strict-serializable",
+        ("strong-session-serializable", "strong-snapshot-isolation"),
+        ("G2-realtime",),
+        "Adya",
+    ),
+)
 """All models, weakest first."""
 
 ALIASES = {

@@ -1,8 +1,8 @@
 """Finds cycles that also have a more specific name, because a weaker model forbids them.
 
-`add_special_names` adds the names that follow from a cycle as found: write skew, G-monotonic, G-cursor. But the
-shortest cycle of a class need not be the special one, so if a model could still hold,
-`find_special_cycles` searches for its special case:
+`add_special_names` adds the names that follow from a cycle as found: write skew, G-monotonic,
+G-cursor. But the shortest cycle of a class need not be the special one, so if a model could still
+hold, `find_special_cycles` searches for its special case:
 
 * G-cursor (Adya 1999): all edges are of one key. A G-single is searched in a graph with separate
   nodes for each key.
@@ -51,7 +51,9 @@ def _named(anomaly: Anomaly, transactions: Transactions, writing: Flags) -> Anom
 
 
 def merge_cycles(cycles: Iterable[Anomaly], special: Iterable[Anomaly]) -> list[Anomaly]:
-    """Return all cycles once; a special cycle that is already in `cycles` only adds its name there."""
+    """Return all cycles once; a special cycle that is already in `cycles` only adds its
+    name there.
+    """
     kept = list(cycles)
     numbers = {_path(cycle): number for number, cycle in enumerate(kept)}
     for cycle in special:
@@ -65,7 +67,9 @@ def merge_cycles(cycles: Iterable[Anomaly], special: Iterable[Anomaly]) -> list[
 
 
 def _path(cycle: Anomaly) -> tuple[tuple[int, int, int], ...]:
-    """Return the transactions of a cycle from the lowest on, and the order or rw edge between them."""
+    """Return the transactions of a cycle from the lowest on, and the order or rw edge
+    between them.
+    """
     edges = [
         (step.source, step.target, RW if step.kind == RW else -order_of(step.kind))
         for step in cycle.steps
@@ -93,7 +97,9 @@ def _is_cursor(steps: tuple[Step, ...], transactions: Transactions) -> bool:
 
 
 def _is_monotonic(steps: tuple[Step, ...], _: Transactions) -> bool:
-    """Whether the only transaction that missed a write had seen what depends on it in an earlier read."""
+    """Whether the only transaction that missed a write had seen what depends on it in an earlier
+    read.
+    """
     rw_edges = [number for number, step in enumerate(steps) if step.kind == RW]
     before = steps[rw_edges[0] - 1]
     read_before = before.target_position < steps[rw_edges[0]].source_position

@@ -22,7 +22,9 @@ _COLOURS = ("#7a3db8", "#1c6fb8", "#b8431c", "#6b6b6b", "#6b6b6b", "#2d7d46")
 
 
 def picture_fields(anomaly: Anomaly, transactions: Transactions) -> dict[str, str]:
-    """Return the fields ``svg`` and ``render_dot`` of evidence; empty without a cycle or if it is too long."""
+    """Return the fields ``svg`` and ``render_dot`` of evidence; empty without a cycle or if it is
+    too long.
+    """
     if not 0 < len(anomaly.steps) <= _STEPS_MAX:
         return {}
     return {"svg": render_svg(anomaly, transactions), "dot": render_dot(anomaly, transactions)}
@@ -77,7 +79,8 @@ def render_svg(anomaly: Anomaly, transactions: Transactions) -> str:
         f"<title>{escape(anomaly.name)}</title>",
         (
             '<defs><marker id="tip" viewBox="0 0 10 10" refX="9" refY="5" markerWidth="8" '
-            'markerHeight="8" orient="auto"><path d="M0 0L10 5L0 10z" fill="currentColor"/></marker></defs>'
+            'markerHeight="8" orient="auto"><path d="M0 0L10 5L0 10z" '
+            'fill="currentColor"/></marker></defs>'
         ),
     ]
     parts += [_arrow(step, centres) for step in anomaly.steps]
@@ -86,7 +89,9 @@ def render_svg(anomaly: Anomaly, transactions: Transactions) -> str:
 
 
 def _arrow(step: Step, centres: dict[int, tuple[float, float]]) -> str:
-    """Return an arrow between two boxes, curved so that arrows in both directions do not overlap."""
+    """Return an arrow between two boxes, curved so that arrows in both directions do
+    not overlap.
+    """
     (x1, y1), (x2, y2) = centres[step.source], centres[step.target]
     bend_x, bend_y = (x1 + x2) / 2 + (y1 - y2) * 0.25, (y1 + y2) / 2 + (x2 - x1) * 0.25
     x1, y1 = _border(x1, y1, bend_x, bend_y)
@@ -94,14 +99,18 @@ def _arrow(step: Step, centres: dict[int, tuple[float, float]]) -> str:
     at_x, at_y = (x1 + 2 * bend_x + x2) / 4, (y1 + 2 * bend_y + y2) / 4
     colour, name = _COLOURS[step.kind], KIND_NAMES[step.kind]
     return (
-        f'<g color="{colour}"><path d="M{x1:.1f} {y1:.1f}Q{bend_x:.1f} {bend_y:.1f} {x2:.1f} {y2:.1f}" '
+        f'<g color="{colour}"><path d="M{x1:.1f} {y1:.1f}Q{bend_x:.1f} {bend_y:.1f} {x2:.1f} '
+        f'{y2:.1f}" '
         f'fill="none" stroke="currentColor" marker-end="url(#tip)"/>'
-        f'<text x="{at_x:.1f}" y="{at_y:.1f}" text-anchor="middle" fill="currentColor">{name}</text></g>'
+        f'<text x="{at_x:.1f}" y="{at_y:.1f}" text-anchor="middle" '
+        f'fill="currentColor">{name}</text></g>'
     )
 
 
 def _border(x: float, y: float, toward_x: float, toward_y: float) -> tuple[float, float]:
-    """Return the point where the line from the centre of a box towards another point leaves the box."""
+    """Return the point where the line from the centre of a box towards another point leaves the
+    box.
+    """
     across, down = toward_x - x, toward_y - y
     scale = max(abs(across) / (_BOX_WIDTH / 2), abs(down) / (_BOX_HEIGHT / 2), 1e-9)
     return x + across / scale, y + down / scale
@@ -115,6 +124,7 @@ def _box(row: int, centre: tuple[float, float], transactions: Transactions) -> s
     return (
         f'<rect x="{x:.1f}" y="{y:.1f}" width="{_BOX_WIDTH}" height="{_BOX_HEIGHT}" rx="6" '
         'fill="none" stroke="currentColor"/>'
-        f'<text x="{x + 8:.1f}" y="{y + 18:.1f}" fill="currentColor" font-weight="bold">{escape(_head(row, transactions))}</text>'
+        f'<text x="{x + 8:.1f}" y="{y + 18:.1f}" fill="currentColor" '
+        f'font-weight="bold">{escape(_head(row, transactions))}</text>'
         f'<text x="{x + 8:.1f}" y="{y + 35:.1f}" fill="currentColor">{escape(text)}</text>'
     )

@@ -54,7 +54,9 @@ from harness.checkers.transactions.history import (
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION, Groups, Writes, group, spans
 
 KeyOrder = Literal["unknown", "process", "realtime"]
-"""The order that the store claims for the operations on each single key; real time: linearizable."""
+"""The order that the store claims for the operations on each single key; real
+time: linearizable.
+"""
 
 
 class Versions(msgspec.Struct, frozen=True, kw_only=True):
@@ -67,7 +69,9 @@ class Versions(msgspec.Struct, frozen=True, kw_only=True):
     version: Integers
 
     def writer(self, version: Integers) -> Integers:
-        """Return the micro-operations that wrote versions, `NO_MICRO_OPERATION` for initial and unknown ones."""
+        """Return the micro-operations that wrote versions, `NO_MICRO_OPERATION` for initial and
+        unknown ones.
+        """
         return np.where(version >= self.keys, version - self.keys, NO_MICRO_OPERATION)
 
 
@@ -106,7 +110,9 @@ def versions_of(transactions: Transactions, writes: Writes) -> Versions:
 
 
 def _direct(transactions: Transactions, versions: Versions, final: Flags) -> Iterator[Anomaly]:
-    """Find reads of values that no transaction wrote, that failed, or that were overwritten at once."""
+    """Find reads of values that no transaction wrote, that failed, or that were overwritten at
+    once.
+    """
     row = transactions.transaction
     reading = (transactions.f == READ) & (transactions.status[row] == OK)
     writer = np.where(reading, versions.writer(versions.version), NO_MICRO_OPERATION)
@@ -119,23 +125,34 @@ def _direct(transactions: Transactions, versions: Versions, final: Flags) -> Ite
     failed = transactions.status[row[writer]] == FAIL
     for read in first_indices(foreign & failed):
         write = int(writer[read])
-        what = f"{describe_micro_operation(transactions, read)}, but {describe_micro_operation(transactions, write)} and failed"
+        what = (
+            f"{describe_micro_operation(transactions, read)}, "
+            f"but {describe_micro_operation(transactions, write)} and failed"
+        )
         yield direct_anomaly("G1a", what, transactions, read, write)
     for read in first_indices(foreign & ~failed & ~final[writer]):
         write = int(writer[read])
-        what = f"{describe_micro_operation(transactions, read)}, but {describe_micro_operation(transactions, write)} and then another value"
+        what = (
+            f"{describe_micro_operation(transactions, read)}, "
+            f"but {describe_micro_operation(transactions, write)} and then another value"
+        )
         yield direct_anomaly("G1b", what, transactions, read, write)
 
 
 def _internal(transactions: Transactions, versions: Versions, groups: Groups) -> Iterator[Anomaly]:
-    """Find reads that contradict an earlier operation of their transaction, or show its later write."""
+    """Find reads that contradict an earlier operation of their transaction, or show its later
+    write.
+    """
     position = groups.position
     index = np.arange(len(position))
     version = versions.version[position]
     follows = groups.reading & (index > groups.first)
     for at in first_indices(follows & (version != np.roll(version, 1))):
         before, read = int(position[at - 1]), int(position[at])
-        what = f"{describe_micro_operation(transactions, before)}, then {describe_micro_operation(transactions, read)}"
+        what = (
+            f"{describe_micro_operation(transactions, before)}, "
+            f"then {describe_micro_operation(transactions, read)}"
+        )
         yield direct_anomaly("internal", what, transactions, read)
     writer = versions.writer(version)
     row = transactions.transaction
@@ -290,7 +307,9 @@ def _by_real_time(
 def _without_cycles(
     transactions: Transactions, versions: Versions, earlier: Integers, later: Integers
 ) -> tuple[Integers, Integers, list[Anomaly]]:
-    """Remove the keys whose version order is cyclic; return the remaining pairs and the anomalies."""
+    """Remove the keys whose version order is cyclic; return the remaining pairs and
+    the anomalies.
+    """
     builder = EdgeBuilder(versions.keys + len(transactions.f))
     builder.add(WW, earlier, later)
     row = transactions.transaction
@@ -324,7 +343,9 @@ def _without_cycles(
 def dependencies(
     transactions: Transactions, versions: Versions, pairs: tuple[Integers, Integers]
 ) -> Graph:
-    """Return the dependencies that follow from pairs of versions (earlier, later) and from the reads."""
+    """Return the dependencies that follow from pairs of versions (earlier, later) and from the
+    reads.
+    """
     builder = EdgeBuilder(len(transactions.process))
     row = transactions.transaction
     status = transactions.status[row]

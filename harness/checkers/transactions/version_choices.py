@@ -51,7 +51,9 @@ class Choices(Protocol):
         """Return the dependencies for the chosen orders of the open keys."""
 
     def writer_read(self, position: int) -> int:
-        """Return the transaction whose write a read returned, `NO_MICRO_OPERATION` for the initial version."""
+        """Return the transaction whose write a read returned, `NO_MICRO_OPERATION` for the initial
+        version.
+        """
 
 
 class _Writers(msgspec.Struct, frozen=True):
@@ -69,7 +71,9 @@ def _writers(transactions: Transactions, chosen: Flags) -> _Writers:
 
 
 def _sorted(rows: list[int], place: Integers, known: set[tuple[int, int]]) -> list[int] | None:
-    """Return `rows` sorted by `place` as far as the `known` pairs allow; None if those are cyclic."""
+    """Return `rows` sorted by `place` as far as the `known` pairs allow; None if those
+    are cyclic.
+    """
     predecessors = dict.fromkeys(rows, 0)
     successors: dict[int, list[int]] = {row: [] for row in rows}
     for earlier, later in sorted(known):
@@ -91,7 +95,9 @@ def _sorted(rows: list[int], place: Integers, known: set[tuple[int, int]]) -> li
 def _orders(
     key: Integers, row: Integers, place: Integers, known: set[tuple[int, int, int]]
 ) -> dict[int, list[int]]:
-    """Return the transactions of each key by `place` and `known` pairs, for keys with several orders."""
+    """Return the transactions of each key by `place` and `known` pairs, for keys with several
+    orders.
+    """
     pairs: dict[int, set[tuple[int, int]]] = {}
     for of_key, earlier, later in sorted(known):
         pairs.setdefault(of_key, set()).add((earlier, later))

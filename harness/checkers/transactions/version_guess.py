@@ -37,13 +37,17 @@ _CELLS_MAX = 1 << 26
 """Entries of all vector clocks together; larger histories skip that step."""
 
 _LOOKUPS_MAX = 3
-"""Times that the readers of an overwritten version are looked up, as the current version may change."""
+"""Times that the readers of an overwritten version are looked up, as the current version may
+change.
+"""
 
 Pairs = tuple[Integers, Integers]
 
 
 class _Accesses(msgspec.Struct, frozen=True):
-    """Columns with an entry for each read or written version; `placed` marks versions that exist."""
+    """Columns with an entry for each read or written version; `placed` marks versions
+    that exist.
+    """
 
     transaction: Integers
     key: Integers
@@ -136,7 +140,9 @@ def _by_clocks(
 
 
 def _numbered(transactions: Transactions) -> Pairs:
-    """Return each transaction's process as a dense number, and its own number within that process."""
+    """Return each transaction's process as a dense number, and its own number within
+    that process.
+    """
     process = np.unique(transactions.process, return_inverse=True)[1]
     order = np.argsort(process, kind="stable")
     start, end = spans(process[order])
@@ -195,7 +201,9 @@ class _JustInTime:
         self._order: list[int] = []
 
     def places(self, last: Integers) -> Integers:
-        """Return the position of each transaction in the order of execution; `last` ends its window."""
+        """Return the position of each transaction in the order of execution; `last` ends its
+        window.
+        """
         for row in np.argsort(last[: self._count], kind="stable").tolist():
             self._execute(row)
         places = np.empty(self._count, np.int64)
@@ -203,7 +211,9 @@ class _JustInTime:
         return places
 
     def _execute(self, row: int) -> None:
-        """Execute a transaction after all its predecessors, except those whose execution has begun."""
+        """Execute a transaction after all its predecessors, except those whose execution
+        has begun.
+        """
         if self._begun[row]:
             return
         self._begun[row] = True

@@ -200,7 +200,9 @@ class _Solver:
         return self._answers[key][abs(literal) - self._bounds[key][0]] == (literal > 0)
 
     def _sorted(self, key: int) -> list[int]:
-        """Return the writers of `key` by how many others they precede: their order if there is one."""
+        """Return the writers of `key` by how many others they precede: their order if there
+        is one.
+        """
         rows = self._first[key]
         wins = dict.fromkeys(rows, 0)
         for (a, b), is_first in zip(combinations(rows, 2), self._answers[key], strict=True):

@@ -23,7 +23,9 @@ from harness.checkers.transactions.rw_register import Versions
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION
 
 _STEPS_EACH = 10
-"""Search steps allowed for each transaction of the largest group; without backtracking it takes one."""
+"""Search steps allowed for each transaction of the largest group; without backtracking it takes
+one.
+"""
 
 _STEPS_MIN = 1_000
 _REMEMBERED_MAX = 1 << 18
@@ -34,8 +36,8 @@ def witness(transactions: Transactions, versions: Versions) -> Integers | None:
 
     Positions are comparable among transactions that share registers. Those outside the order
     (failed ones, and indeterminate ones without effect) come last. Return None for a large history
-    that no compiled code can search, and if a process continues after an indeterminate transaction, as that transaction would
-    have to precede the next one.
+    that no compiled code can search, and if a process continues after an indeterminate transaction,
+    as that transaction would have to precede the next one.
     """
     # Most histories need no witness.
     from harness.checkers.linearizable.compiled import PLAIN_ROWS_MAX, compile_now  # noqa: PLC0415
@@ -67,7 +69,9 @@ def _continues_after_info(transactions: Transactions) -> bool:
 
 
 def _as_calls(transactions: Transactions, versions: Versions) -> tuple[Integers, Calls]:
-    """Return the rows of transactions that did not fail, and these as calls without unknown reads."""
+    """Return the rows of transactions that did not fail, and these as calls without
+    unknown reads.
+    """
     takes_part = transactions.status != FAIL
     rows = np.flatnonzero(takes_part)
     accesses = np.flatnonzero(takes_part[transactions.transaction] & (versions.version >= 0))
@@ -94,7 +98,9 @@ def _as_calls(transactions: Transactions, versions: Versions) -> tuple[Integers,
 def _is_valid_order(
     transactions: Transactions, versions: Versions, places: Integers, objects: Integers
 ) -> bool:
-    """Whether executing transactions by `places` explains all reads and respects real time per object."""
+    """Whether executing transactions by `places` explains all reads and respects real time per
+    object.
+    """
     count = len(transactions.process)
     placed = places < count
     if bool((~placed & (transactions.status == OK)).any()):

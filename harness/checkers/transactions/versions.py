@@ -44,10 +44,14 @@ class Writes:
         entries = self._entry(keys, values)
         self._table[entries] = positions
         self.repeated: Integers = positions[self._table[entries] != positions]
-        """Writes of a value that was written to the same key again, so its versions are ambiguous."""
+        """Writes of a value that was written to the same key again, so its versions
+        are ambiguous.
+        """
 
     def find(self, keys: Integers, values: Integers) -> Integers:
-        """Return for each (key, value) the position of its write, `NO_MICRO_OPERATION` if there is none."""
+        """Return for each (key, value) the position of its write, `NO_MICRO_OPERATION` if there is
+        none.
+        """
         found: Integers = self._table[self._entry(keys, values)]
         return found
 
@@ -85,14 +89,18 @@ class Groups(msgspec.Struct, frozen=True, kw_only=True):
     reading: Flags
 
     def before(self, chosen: Flags) -> Integers:
-        """Return for each index the last `chosen` one before it in its group, or `NO_MICRO_OPERATION`."""
+        """Return for each index the last `chosen` one before it in its group, or
+        `NO_MICRO_OPERATION`.
+        """
         index = np.arange(len(self.position))
         latest = np.maximum.accumulate(np.where(chosen, index, NO_MICRO_OPERATION))
         before = np.concatenate(([NO_MICRO_OPERATION], latest))[: len(index)]
         return np.where(before >= self.first, before, NO_MICRO_OPERATION)
 
     def behind(self, chosen: Flags) -> Integers:
-        """Return for each index the first `chosen` one after it in its group, or `NO_MICRO_OPERATION`."""
+        """Return for each index the first `chosen` one after it in its group, or
+        `NO_MICRO_OPERATION`.
+        """
         index = np.arange(len(self.position))
         earliest = np.minimum.accumulate(np.where(chosen, index, len(index))[::-1])[::-1]
         after = np.concatenate((earliest, [len(index)]))[1:]
@@ -100,7 +108,9 @@ class Groups(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def group(transactions: Transactions) -> tuple[Groups, Flags]:
-    """Return the groups, and which micro-operations are the last write of their transaction and key."""
+    """Return the groups, and which micro-operations are the last write of their transaction and
+    key.
+    """
     pair = transactions.transaction * max(len(transactions.keys), 1) + transactions.key
     order = np.argsort(pair, kind="stable")
     sorted_pair = pair[order]

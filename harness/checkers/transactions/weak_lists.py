@@ -207,7 +207,9 @@ def _run_before(candidates: _Candidates, number: int) -> frozenset[int]:
 def _shortest_path(
     candidates: _Candidates, source: int, target: int, name: str
 ) -> tuple[Step, ...]:
-    """Return the shortest path from `source` to `target` by reads, for ``-process`` also by process."""
+    """Return the shortest path from `source` to `target` by reads, for ``-process`` also by
+    process.
+    """
     next_step: dict[int, tuple[int, Step]] = {}
     waiting = deque([target])
     while source not in next_step:

@@ -44,7 +44,9 @@ from harness.checkers.transactions.rw_register import Versions
 from harness.checkers.transactions.versions import NO_MICRO_OPERATION
 
 _CLOCK_CELLS_MAX = 1 << 27
-"""Entries of all vector clocks together (a gigabyte); causality of larger histories is not checked."""
+"""Entries of all vector clocks together (a gigabyte); causality of larger histories is
+not checked.
+"""
 
 _SETS_MAX = 20_000
 """Transactions whose predecessors are kept as bit sets (50 megabytes)."""
@@ -159,7 +161,9 @@ def _visible_from_reads(accesses: _Accesses) -> Iterator[Visible]:
 
 
 def _writes_of_sources(accesses: _Accesses, reads: list[_Read]) -> Iterator[tuple[int, int, _Read]]:
-    """Yield (first read of a source, write of that source, read of the same key from another source)."""
+    """Yield (first read of a source, write of that source, read of the same key from another
+    source).
+    """
     if len(reads) < 2:
         return
     of_key = {read.key: read for read in reads}

@@ -1,4 +1,6 @@
-"""The checker of registers and lists in runs, compared with the definition: on tiny histories every order is tried."""
+"""The checker of registers and lists in runs, compared with the definition: on tiny histories every
+order is tried.
+"""
 
 from collections.abc import Iterator
 
@@ -29,7 +31,9 @@ def apply_append(state, f, argument, result):
 
 
 def orders(calls, apply, state=None) -> Iterator[bool]:
-    """Yield once for every order that explains the calls: those that returned taken, others or not."""
+    """Yield once for every order that explains the calls: those that returned taken, others
+    or not.
+    """
     if all(call.returned == NEVER for call in calls):
         yield True
     for call in calls:
@@ -43,7 +47,9 @@ def orders(calls, apply, state=None) -> Iterator[bool]:
 
 @st.composite
 def histories(draw, operation):
-    """Up to seven operations with any overlap, one of them completed; `operation` draws (f, argument, result)."""
+    """Up to seven operations with any overlap, one of them completed; `operation` draws (f,
+    argument, result).
+    """
     count = draw(st.integers(1, 7))
     positions = draw(st.permutations(range(2 * count)))
     events = [None] * (2 * count)

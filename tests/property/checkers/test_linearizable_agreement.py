@@ -37,7 +37,9 @@ def some(model, *, unique, seed=0, count=HISTORIES):
 @pytest.mark.parametrize("unique", [True, False])
 @pytest.mark.parametrize("model", MODELS)
 def test_verdicts_are_those_of_brute_force(model, unique):
-    """Judge and search say of each key what trying every order says, and every order they give is a proof."""
+    """Judge and search say of each key what trying every order says, and every order they give is a
+    proof.
+    """
     histories = some(model, unique=unique)
     calls = joined(histories)
     truth = [int(brute_force(rows, model)) for rows in histories]
@@ -50,7 +52,9 @@ def test_verdicts_are_those_of_brute_force(model, unique):
 
 @pytest.mark.parametrize("model", MONITORS)
 def test_monitors_decide_the_histories_that_they_support(model):
-    """A monitor applies to almost every key with unique values, and is not handed on to the search."""
+    """A monitor applies to almost every key with unique values, and is not handed on to
+    the search.
+    """
     calls = joined([rows for rows in some(model, unique=True) if model != "kv" or plain(rows)])
 
     judged = judge(calls, model, BUDGET)
@@ -61,7 +65,9 @@ def test_monitors_decide_the_histories_that_they_support(model):
 @pytest.mark.slow
 @pytest.mark.parametrize("places", [128, 1])
 def test_counters_of_several_amounts_are_judged_or_left(places, monkeypatch):
-    """Where all amounts are positive the monitor says what brute force says; with one place kept it may have no opinion."""
+    """Where all amounts are positive the monitor says what brute force says; with one place kept it
+    may have no opinion.
+    """
     monkeypatch.setattr(counter_increments, "_CONFIGURATIONS_MAX", places)
     histories = [
         rows
@@ -116,7 +122,9 @@ def test_counterexamples_of_searches_have_no_order(model):
 @pytest.mark.parametrize("breadths", [BREADTHS, (JitSettings(1, 4),)])
 @pytest.mark.parametrize("model", ["register", "cas-register", "mutex"])
 def test_sweeps_say_what_brute_force_says(model, breadths):
-    """A sweep, hasty or thorough, is right or returns unknown; its orders are proofs, and a thorough one always has an opinion."""
+    """A sweep, hasty or thorough, is right or returns unknown; its orders are proofs, and a
+    thorough one always has an opinion.
+    """
     unknown = 0
     for rows in some(model, unique=False):
         calls, truth = joined([rows]), brute_force(rows, model)
@@ -130,7 +138,9 @@ def test_sweeps_say_what_brute_force_says(model, breadths):
 
 @pytest.mark.slow
 def test_a_sweep_passes_hard_stretches_with_more_places():
-    """With four hundred operations and few places a sweep goes back, and still ends with a proof."""
+    """With four hundred operations and few places a sweep goes back, and still ends with
+    a proof.
+    """
     calls = joined([history(random.Random(5), "cas-register", 400, unique=False)])
 
     swept = linearize_just_in_time(calls, "cas-register", BUDGET, (JitSettings(1, 64),))

@@ -34,7 +34,9 @@ def explained(calls, model):
 @pytest.mark.slow
 @pytest.mark.parametrize("model", SEGMENTED_MODELS)
 def test_removing_operations_keeps_a_valid_history_valid(model):
-    """Whatever is cut off an honest history, and whatever goes that nobody left can have seen, some state explains the rest."""
+    """Whatever is cut off an honest history, and whatever goes that nobody left can have seen, some
+    state explains the rest.
+    """
     rng = random.Random(model)
     for _ in range(400):
         calls = joined([history(rng, model, OPERATIONS, unique=False)])
@@ -84,7 +86,9 @@ def in_turn(kinds, values, values_to):
 
 
 def test_a_stale_read_among_few_values_has_a_small_window():
-    """Four hundred operations on three values of which one saw what was gone: at most ten rows show it, whatever came before."""
+    """Four hundred operations on three values of which one saw what was gone: at most ten rows show
+    it, whatever came before.
+    """
     rng = np.random.default_rng(3)
     kinds = np.where(np.arange(400) % 2 == 0, int(Kind.WRITE), int(Kind.READ))
     values = np.repeat(rng.integers(1, 4, 200), 2)

@@ -17,7 +17,9 @@ HISTORIES = 500
 @pytest.mark.slow
 @pytest.mark.parametrize("model", CHECKERS)
 def test_checkers_say_what_their_definitions_say(model):
-    """Verdict or counts are those of the oracle, on histories of which some are valid and some are not."""
+    """Verdict or counts are those of the oracle, on histories of which some are valid and some are
+    not.
+    """
     rng = random.Random(model)
     outcomes = [disagreement(rng, model) for _ in range(HISTORIES)]
 

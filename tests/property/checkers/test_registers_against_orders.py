@@ -155,7 +155,9 @@ def many_fits(order) -> bool:
 @settings(max_examples=300, deadline=None)
 @given(register_histories())
 def test_refused_compare_and_sets_saw_something_else(history: list[Operation]) -> None:
-    """Where a failed compare-and-set is proof of another value, the verdict is that of all orders."""
+    """Where a failed compare-and-set is proof of another value, the verdict is that of
+    all orders.
+    """
     columns = columns_of(history, CONVENTIONS["register"])
     failed = [place for place, one in enumerate(history) if one.type == "fail"]
     refused = np.flatnonzero(np.isin(columns.returned, failed))

@@ -1,7 +1,8 @@
-"""Serializability against its definition: on tiny histories every order of the transactions is tried.
+"""Serializability against its definition: on tiny histories every order of the transactions is
+tried.
 
-The histories come from a store without isolation: micro-operations interleave at random, some reads are stale, some failed
-writes are visible. A good part of them is serializable all the same.
+The histories come from a store without isolation: micro-operations interleave at random, some reads
+are stale, some failed writes are visible. A good part of them is serializable all the same.
 """
 
 import pytest

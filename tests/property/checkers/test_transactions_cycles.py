@@ -1,4 +1,6 @@
-"""The cycle search against a naive search of all paths, and on simulated stores with known anomalies."""
+"""The cycle search against a naive search of all paths, and on simulated stores with known
+anomalies.
+"""
 
 import random
 from itertools import pairwise
@@ -13,7 +15,9 @@ CLASSES = ("G0", "G1c", "G-single", "G-nonadjacent", "G2-item")
 
 
 def dependencies(ended, places):
-    """All edges (from, to, kind) of committed lists whose order is known, by the definition and nothing faster."""
+    """All edges (from, to, kind) of committed lists whose order is known, by the definition and
+    nothing faster.
+    """
     edges = set()
     orders = {key: seen for f, key, seen in ended[-1][1]}
     owner = {
@@ -108,7 +112,9 @@ def longest(ended, key):
 @settings(max_examples=35, deadline=None, derandomize=True)
 @given(histories("append", ("ok",)))
 def test_cycles_are_the_shortest_of_their_name(case):
-    """Every cycle told is a shortest one of its name, and every naive cycle is told under its name or a worse one."""
+    """Every cycle told is a shortest one of its name, and every naive cycle is told under its name
+    or a worse one.
+    """
     agrees(case)
 
 
@@ -116,7 +122,9 @@ def test_cycles_are_the_shortest_of_their_name(case):
 @settings(max_examples=15, deadline=None, derandomize=True)
 @given(st.integers(0, 1 << 32), st.sampled_from(["append", "w"]))
 def test_a_serializable_store_is_never_invalid(seed, write):
-    """Whatever a store does that executes whole transactions at one moment, nothing is found in it."""
+    """Whatever a store does that executes whole transactions at one moment, nothing is found
+    in it.
+    """
     history = simulated(random.Random(seed), write, 60)
 
     for key_order in ("unknown", "process", "realtime"):
@@ -129,7 +137,9 @@ def test_a_serializable_store_is_never_invalid(seed, write):
     "case", ["G0", "G1a", "G1b", "G1c", "G-single", "G-nonadjacent", "G2-item", "lost-update"]
 )
 def test_an_anomaly_is_found_among_thousands_of_transactions(case):
-    """One anomaly in the middle of a long valid history is found, under its names and with its shortest cycles alone."""
+    """One anomaly in the middle of a long valid history is found, under its names and with its
+    shortest cycles alone.
+    """
     history = simulated(random.Random(7), "append", 5_000, processes=20)
     ended, expected = LISTS[case]
     injected = [

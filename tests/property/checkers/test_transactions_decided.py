@@ -19,14 +19,18 @@ def _without_budget(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("write", ["append", "w"])
 def test_broken_models_are_those_of_brute_force(write: str) -> None:
-    """On small random histories the checker without a search budget and the definitions of the models agree."""
+    """On small random histories the checker without a search budget and the definitions of the
+    models agree.
+    """
     rng = random.Random(f"decided {write}")
     for _ in range(60):
         assert disagreement(drawn(rng, write)) == ""
 
 
 def ring(length: int) -> list:
-    """Appends to one list round a circle that one missed write closes, and many shorter circles of two missed writes."""
+    """Appends to one list round a circle that one missed write closes, and many shorter circles of
+    two missed writes.
+    """
     ended = []
     for place in range(length):
         further = ["append", "end", 0] if not place else ["append", f"k{place}", 0]

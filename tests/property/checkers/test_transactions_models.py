@@ -1,4 +1,6 @@
-"""Every model against its axioms: on small random histories all orders are tried, and the checker must say the same."""
+"""Every model against its axioms: on small random histories all orders are tried, and the checker
+must say the same.
+"""
 
 import random
 
@@ -28,7 +30,9 @@ def test_some_models_hold_where_their_axioms_do(write):
 
 
 def test_the_axioms_tell_the_models_apart():
-    """The definition itself: a write skew is no serializable history, but a snapshot isolated one."""
+    """The definition itself: a write skew is no serializable history, but a snapshot
+    isolated one.
+    """
     done = [[["r", "x", None], ["w", "y", 1]], [["r", "y", None], ["w", "x", 2]]]
     held = holding(Case("w", ["ok", "ok"], done, [0, 1], [(0, 2), (1, 3)]))
 
@@ -37,7 +41,9 @@ def test_the_axioms_tell_the_models_apart():
 
 
 def test_a_read_shows_what_stands_in_front_of_the_own_append():
-    """Who appends and then reads has seen those in front of it: here one whose predecessor it must not have missed."""
+    """Who appends and then reads has seen those in front of it: here one whose predecessor it must
+    not have missed.
+    """
     done = [
         [["append", 1, 4], ["append", 0, 6]],
         [["append", 2, 9], ["append", 0, 10], ["r", 0, [10]]],
@@ -51,7 +57,9 @@ def test_a_read_shows_what_stands_in_front_of_the_own_append():
 
 
 def test_a_read_repeated_behind_another_one_must_not_miss_it():
-    """Who reads a key again, after another read has shown a transaction, must see what that one wrote to it."""
+    """Who reads a key again, after another read has shown a transaction, must see what that one
+    wrote to it.
+    """
     done = [
         [["r", 1, None], ["r", 2, 9], ["r", 1, None]],
         [["w", 2, 9], ["w", 1, 10]],

@@ -1,4 +1,6 @@
-"""Weak models of registers against their definition: on tiny histories every order of commits is tried."""
+"""Weak models of registers against their definition: on tiny histories every order of commits is
+tried.
+"""
 
 from itertools import permutations
 
@@ -95,7 +97,9 @@ SESSIONS = st.lists(st.integers(0, 1), min_size=4, max_size=4)
 @settings(max_examples=20, deadline=None, derandomize=True)
 @given(histories("w", ("ok",)), SESSIONS)
 def test_the_weakest_broken_model_is_reported(case, sessions):
-    """Registers break the weakest model for which no order of commits exists, and of none when all have one."""
+    """Registers break the weakest model for which no order of commits exists, and of none when all
+    have one.
+    """
     agrees(case, sessions)
 
 
@@ -114,7 +118,9 @@ def test_a_causal_cycle_is_reported():
 
 
 def test_a_visible_write_is_reported_in_sentences():
-    """The sentence names the write, who saw its transaction, and the read that should have followed from it."""
+    """The sentence names the write, who saw its transaction, and the read that should have followed
+    from it.
+    """
     ended = [
         ("ok", [["w", "x", 1], ["w", "y", 1]]),
         ("ok", [["w", "x", 2], ["w", "y", 2]]),

@@ -1,4 +1,6 @@
-"""The search for a serial order that explains all reads finds one exactly if trying all orders does."""
+"""The search for a serial order that explains all reads finds one exactly if trying all orders
+does.
+"""
 
 from unittest import mock
 
@@ -53,7 +55,9 @@ def test_an_order_is_found_where_there_is_one(case):
 
 
 def test_a_witness_orders_transactions_that_share_a_register():
-    """Whoever read a version stands behind its writer and before the next one; who failed stands last."""
+    """Whoever read a version stands behind its writer and before the next one; who failed stands
+    last.
+    """
     ended = [
         (OK, [write("x", 1)]),
         (OK, [read("x", None)]),
@@ -89,14 +93,18 @@ def test_an_indeterminate_write_is_ordered_before_its_reader():
 
 
 def test_a_process_that_continues_after_an_indeterminate_transaction_has_no_witness():
-    """The transaction would have to come before what its process did next, and the search does not know of that."""
+    """The transaction would have to come before what its process did next, and the search does not
+    know of that.
+    """
     history = of_one_process((INFO, [write("x", 1)]), (OK, [read("x", None)]))
 
     assert places_of(history) is None
 
 
 def test_reported_versions_come_before_a_witness(asked):
-    """Where their numbers contradict its order another one is begun with, and the verdict is the same without a solver."""
+    """Where their numbers contradict its order another one is begun with, and the verdict is the
+    same without a solver.
+    """
     ended = [
         (OK, [["w", "x", 1, 2], write("y", 1)]),
         (OK, [["w", "x", 2, 1], write("y", 2)]),
@@ -108,7 +116,9 @@ def test_reported_versions_come_before_a_witness(asked):
 
 
 def test_an_order_that_explains_nothing_is_not_believed(monkeypatch, asked):
-    """What the search hands out is replayed: with the places the wrong way round there is no witness, and the verdict is the same."""
+    """What the search hands out is replayed: with the places the wrong way round there is no
+    witness, and the verdict is the same.
+    """
     ended = [(OK, [write("x", 1)]), (OK, [read("x", 1), write("x", 2)]), (OK, [read("x", 2)])]
     history = one_by_one(*ended)
     right = vector_search.search_vectors

@@ -1,4 +1,6 @@
-"""Random histories: columns against the plain pairing of operations, and formats against each other."""
+"""Random histories: columns against the plain pairing of operations, and formats against each
+other.
+"""
 
 from __future__ import annotations
 
@@ -168,7 +170,9 @@ def test_events_are_the_same_with_and_without_operations(history: list[Operation
 @pytest.mark.slow
 @given(st.lists(st.sampled_from([" ", ",", "\n", "1", '"a"', "[", "]", "nil", ":k", ";c\n", "#_"])))
 def test_shapes_cut_as_edn_reads(parts: list[str]) -> None:
-    """What an operation's shape cuts out is what reading its map form by form gives, whatever the value."""
+    """What an operation's shape cuts out is what reading its map form by form gives, whatever the
+    value.
+    """
     line = "{:process 0, :type :ok, :f :read, :value " + "".join(parts) + "}\n"
     text = "{:process 0, :type :invoke, :f :read, :value nil}\n" + line
     try:

@@ -1,4 +1,6 @@
-"""A damaged file is read or refused with the number of its line; no format raises any other error."""
+"""A damaged file is read or refused with the number of its line; no format raises any
+other error.
+"""
 
 from __future__ import annotations
 

@@ -101,7 +101,9 @@ def test_edn_is_scanned_as_it_is_read(lines: list[str]) -> None:
 @settings(max_examples=150, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(st.sampled_from(OURS), min_size=1, max_size=8))
 def test_jsonl_is_scanned_as_it_is_read(lines: list[str]) -> None:
-    """Keys that are missing, strings with brackets, damage: the same events, or the rule decides."""
+    """Keys that are missing, strings with brackets, damage: the same events, or the
+    rule decides.
+    """
     compared(lines, lambda source: scan_jsonl(source, jsonl._shape), jsonl.read)
 
 
@@ -152,7 +154,9 @@ def test_many_values_are_told_apart() -> None:
 
 @pytest.mark.slow
 def test_damage_in_a_large_file_is_named_by_the_rule(tmp_path: Path, monkeypatch) -> None:
-    """A line that cannot be scanned and is no operation is refused with its number, however large the file is."""
+    """A line that cannot be scanned and is no operation is refused with its number, however large
+    the file is.
+    """
     monkeypatch.setattr(edn_scanned, "SCANNED_BYTES_MIN", 1)
     lines = [EDN[0]] * 10 + ["{:index 1, :time"] + [EDN[0]] * 10
 

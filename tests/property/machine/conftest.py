@@ -1,4 +1,6 @@
-"""Makes `tests/support/machine_lab.py` importable by name: with importlib mode nothing is on the path."""
+"""Makes `tests/support/machine_lab.py` importable by name: with importlib mode nothing is on the
+path.
+"""
 
 import importlib.util
 import sys

@@ -1,7 +1,8 @@
-"""The leader's check against the applier: what it admits cannot halt, and what it refuses would have.
+"""The leader's check against the applier: what it admits cannot halt, and what it refuses would
+have.
 
-A log grows by admitted registrations while its applied prefix grows independently, as on a leader under load, and
-the leader may change: the new one has applied less or more of the same log.
+A log grows by admitted registrations while its applied prefix grows independently, as on a leader
+under load, and the leader may change: the new one has applied less or more of the same log.
 """
 
 import pytest
@@ -48,7 +49,9 @@ def refused(lab, log, registration):
 @settings(max_examples=80, deadline=None)
 @given(ACTIONS)
 def test_admitted_registrations_never_halt(actions):
-    """Replicas that apply the log at any pace, across leader changes and lost tails, meet no halt."""
+    """Replicas that apply the log at any pace, across leader changes and lost tails, meet
+    no halt.
+    """
     log: list[Entry] = []
     leader, other = Lab(), Lab()
     for action, argument in actions:
@@ -74,7 +77,9 @@ def test_admitted_registrations_never_halt(actions):
 @pytest.mark.slow
 @given(st.lists(PROPOSALS, max_size=12), PROPOSALS, st.integers(0, 12))
 def test_refusals_are_exact(history, proposal, applied):
-    """A registration is refused exactly if it would halt behind the log, however much of that is applied."""
+    """A registration is refused exactly if it would halt behind the log, however much of that is
+    applied.
+    """
     log: list[Entry] = []
     leader, ahead = Lab(), Lab()
     for dek_id, node, epoch in history:

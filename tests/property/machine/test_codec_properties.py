@@ -90,7 +90,9 @@ def test_encryption_payloads_are_strict(case, data):
 
 @given(st.binary(max_size=60))
 def test_foreign_bytes_decode_to_themselves_or_halt(data):
-    """Bytes that a decoder accepts are exactly those that the encoder writes; all others are marked errors."""
+    """Bytes that a decoder accepts are exactly those that the encoder writes; all others are marked
+    errors.
+    """
     for encode, decode in (
         (payloads.encode_registration, payloads.decode_registration),
         (payloads.encode_bootstrap, payloads.decode_bootstrap),

@@ -1,7 +1,9 @@
-"""Kill or power loss at every crash point of a registration, in every durability mode: replay never halts.
+"""Kill or power loss at every crash point of a registration, in every durability mode: replay never
+halts.
 
-A replica applies a log of key-value requests and registrations, crashes at the armed point, and restarts from the
-index that the mode keeps. At the end it must have the state of a replica that never crashed.
+A replica applies a log of key-value requests and registrations, crashes at the armed point, and
+restarts from the index that the mode keeps. At the end it must have the state of a replica that
+never crashed.
 """
 
 import pytest
@@ -66,7 +68,9 @@ def live(platter, log, mode, probe, flush_every=1):
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("point", POINTS)
 def test_every_point_every_mode(point, kind, mode):
-    """Whichever pass of the point the replica dies at, the next incarnation ends in the state of the undisturbed one."""
+    """Whichever pass of the point the replica dies at, the next incarnation ends in the state of
+    the undisturbed one.
+    """
     log = entries(LOG)
     undisturbed, _ = live(Platter(), log, mode, LabProbe())
     passes = undisturbed.probe.reached.count(point)
@@ -85,7 +89,9 @@ def test_every_point_every_mode(point, kind, mode):
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("kind", KINDS)
 def test_replay_behind_after_set_is_a_no_op(kind, mode):
-    """The entry that was durable at reg.after_set replays as an equal epoch, without a write to its row."""
+    """The entry that was durable at reg.after_set replays as an equal epoch, without a write to its
+    row.
+    """
     first, crashed = live(
         Platter(), entries([registration_payload(3)]), mode, LabProbe("reg.after_set", kind)
     )
@@ -136,7 +142,9 @@ def log_of(steps):
     st.integers(1, 4),
 )
 def test_many_restarts_end_in_the_same_state(steps, mode, deaths, flush_every):
-    """Any log and any chain of deaths end in the undisturbed state; the durable index never speaks for lost effects."""
+    """Any log and any chain of deaths end in the undisturbed state; the durable index never speaks
+    for lost effects.
+    """
     log = log_of(steps)
     undisturbed, _ = live(Platter(), log, "every", LabProbe())
     platter = Platter()
@@ -155,7 +163,9 @@ def test_many_restarts_end_in_the_same_state(steps, mode, deaths, flush_every):
 @settings(max_examples=40, deadline=None)
 @given(PAYLOADS, st.data())
 def test_snapshot_then_log(steps, data):
-    """A state restored from a snapshot at any index and given the rest of the log equals the undisturbed one."""
+    """A state restored from a snapshot at any index and given the rest of the log equals the
+    undisturbed one.
+    """
     log = log_of(steps)
     cut = data.draw(st.integers(0, len(log)))
     sender, _ = live(Platter(), log[:cut], "data", LabProbe())

@@ -14,7 +14,9 @@ STEPS = st.lists(
 @pytest.mark.slow
 @given(STEPS)
 def test_appends_and_retries(steps):
-    """Each (client, sequence) is executed once, if it is newer than the client's last one, also across restarts."""
+    """Each (client, sequence) is executed once, if it is newer than the client's last one, also
+    across restarts.
+    """
     lab = Lab()
     last: dict[str, int] = {}
     lists: dict[str, list[list[object]]] = {"k0": [], "k1": []}

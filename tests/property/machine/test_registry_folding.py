@@ -44,7 +44,9 @@ def rows_of(machine):
 @pytest.mark.slow
 @given(EVENTS)
 def test_folding_equals_the_model(events):
-    """Until the first halt every row equals the model's; the halt comes exactly where the model wants it."""
+    """Until the first halt every row equals the model's; the halt comes exactly where the model
+    wants it.
+    """
     lab, model = Lab(), Model()
     for dek_id, node, epoch in events:
         halts = model.apply(dek_id, node, epoch)
@@ -59,7 +61,9 @@ def test_folding_equals_the_model(events):
 @pytest.mark.slow
 @given(EVENTS, st.data())
 def test_replay_over_newer_rows_ends_in_the_same_state(events, data):
-    """Replaying any suffix that was applied before, from any index, halts nowhere and changes no byte."""
+    """Replaying any suffix that was applied before, from any index, halts nowhere and changes no
+    byte.
+    """
     lab, model = Lab(), Model()
     applied = []
     for event in events:
@@ -84,7 +88,9 @@ def test_replay_over_newer_rows_ends_in_the_same_state(events, data):
 @pytest.mark.slow
 @given(EVENTS)
 def test_rows_are_monotone(events):
-    """The owner and the first epoch of a row never change, its last epoch never falls, no row disappears."""
+    """The owner and the first epoch of a row never change, its last epoch never falls, no row
+    disappears.
+    """
     lab = Lab()
     before = {}
     for dek_id, node, epoch in events:

@@ -1,4 +1,6 @@
-"""Transactions against a model in a few lines: the same results, the same state, nothing of one that fails."""
+"""Transactions against a model in a few lines: the same results, the same state, nothing of one
+that fails.
+"""
 
 from copy import deepcopy
 

@@ -1,4 +1,6 @@
-"""A store with versions against a list of all writes: the same value at every timestamp, whatever was compacted."""
+"""A store with versions against a list of all writes: the same value at every timestamp, whatever
+was compacted.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +48,9 @@ class Model:
 @settings(max_examples=25, deadline=None)
 @given(STEPS)
 def test_every_read_returns_what_the_list_of_writes_says(steps: list[tuple]) -> None:
-    """At each timestamp from the watermark on; and the hash does not depend on what is compacted."""
+    """At each timestamp from the watermark on; and the hash does not depend on what
+    is compacted.
+    """
     lab, untouched, model = Lab(mvcc=True), Lab(mvcc=True), Model()
     ceiling_ms, now, oldest = 1, MS, 0
     for step in steps:

@@ -1,4 +1,6 @@
-"""Makes the modules of `tests/support` importable by name: with importlib mode nothing is on the path."""
+"""Makes the modules of `tests/support` importable by name: with importlib mode nothing is on the
+path.
+"""
 
 import importlib.util
 import sys

@@ -1,7 +1,8 @@
 """Random schedules with membership changes: all safety properties hold, and commits have a quorum.
 
-A leader may only commit what is durable on a quorum of a configuration in force (`raft_network.Safety.counted`). The
-same schedules must also find each peer with one wrong decision.
+A leader may only commit what is durable on a quorum of a configuration in force
+(`raft_network.Safety.counted`). The same schedules must also find each peer with one wrong
+decision.
 """
 
 import random

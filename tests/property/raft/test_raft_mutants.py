@@ -1,4 +1,6 @@
-"""Test of the random network: it must find each seeded bug, which is one small override of `Raft`."""
+"""Test of the random network: it must find each seeded bug, which is one small override
+of `Raft`.
+"""
 
 import random
 

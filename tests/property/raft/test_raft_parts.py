@@ -149,7 +149,9 @@ def test_log(operations, first, last, bytes_max, term):
     st.integers(0, 12),
 )
 def test_conflict_hints_never_skip_an_agreement(common, other, cut):
-    """However two logs part, the place that both hints lead to is not before their last agreement."""
+    """However two logs part, the place that both hints lead to is not before their
+    last agreement.
+    """
     leader = Log(0, 0, build(1, 0, common))
     kept = build(1, 0, common)[: min(cut, len(common))]
     # The follower went its own way with terms that the leader never had behind the common part.
@@ -178,7 +180,9 @@ def test_conflict_hints_never_skip_an_agreement(common, other, cut):
     )
 )
 def test_progress(events):
-    """Whatever answers come, ``match < next``, `match` never falls, and the window holds only what is unanswered."""
+    """Whatever answers come, ``match < next``, `match` never falls, and the window holds only what
+    is unanswered.
+    """
     progress = Progress("n2", 5, 0)
     sent = round_number = match = 0
     for name, argument in events:

@@ -1,7 +1,8 @@
-"""Random schedules of a whole network: safety after every step, progress after all faults have ended.
+"""Random schedules of a whole network: safety after every step, progress after all faults have
+ended.
 
-`raft_chaos` defines the steps. The draws come from Hypothesis, which shrinks a failure, and from seeds, which cover more
-steps in less time.
+`raft_chaos` defines the steps. The draws come from Hypothesis, which shrinks a failure, and from
+seeds, which cover more steps in less time.
 """
 
 import random

@@ -1,4 +1,6 @@
-"""A mounted disk, which undoes only ranges, against a model that keeps two whole copies of a file."""
+"""A mounted disk, which undoes only ranges, against a model that keeps two whole copies of
+a file.
+"""
 
 from __future__ import annotations
 

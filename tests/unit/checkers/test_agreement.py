@@ -63,7 +63,9 @@ def test_a_different_final_state_is_invalid():
 
 
 def test_a_replica_with_a_damaged_row_has_no_say_until_its_store_is_rebuilt():
-    """A row damaged on purpose makes that replica's state differ; after a restore it counts again."""
+    """A row damaged on purpose makes that replica's state differ; after a restore it
+    counts again.
+    """
     builder = TraceBuilder()
     builder.hit("n3", "reg.row_corrupt", "error", 1)
     index = builder.propose(builder.put_data("x", 1))
@@ -90,7 +92,9 @@ def test_a_recovering_node_is_not_compared_at_the_end():
 
 
 def test_without_a_comparison_there_is_no_pass():
-    """A single replica cannot be compared; hashes reported while recovering or halting are ignored."""
+    """A single replica cannot be compared; hashes reported while recovering or halting
+    are ignored.
+    """
     builder = TraceBuilder(elect=False)
     index = builder.propose(builder.put_data("x", 1))
     builder.apply("n1", index)

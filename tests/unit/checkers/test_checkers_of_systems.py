@@ -131,12 +131,24 @@ def test_a_client_that_ignores_the_amount_accuses_no_database() -> None:
     ("states", "silent", "valid", "words"),
     [
         ([[1, 2], [2, 1], [1, 2]], {}, True, ""),
-        ([[1, 2], [1, 2, 2], [1, 2]], {}, False, "n2 differs from n1, n3 in the end, in 1 of 2 keys: '2' is 2 on n2"),
-        (["x" * 500 + end for end in "aab"], {}, False, "n3 differs from n1, n2 in the end, in 1 of 1 keys: 'state' is ..." + "x" * 50 + "b' on n3"),
+        (
+            [[1, 2], [1, 2, 2], [1, 2]],
+            {},
+            False,
+            "n2 differs from n1, n3 in the end, in 1 of 2 keys: '2' is 2 on n2",
+        ),
+        (
+            ["x" * 500 + end for end in "aab"],
+            {},
+            False,
+            "n3 differs from n1, n2 in the end, in 1 of 1 keys: 'state' is ..."
+            + "x" * 50
+            + "b' on n3",
+        ),
         (["a", "b"], {}, False, "the nodes differ"),
         (["a", "a"], {"n3": "late"}, "unknown", "n3 does not tell what it holds: late"),
     ],
-)  # fmt: skip
+)
 def test_only_a_node_that_is_outvoted_is_named(
     states: list[Any], silent: Any, valid: Any, words: str
 ) -> None:

@@ -17,7 +17,9 @@ def test_every_module_with_compiled_code_is_a_source():
 
 
 def test_code_of_other_sources_is_deleted(tmp_path):
-    """Compiled code stands until a source is another than the note beside it says; other files stay."""
+    """Compiled code stands until a source is another than the note beside it says; other files
+    stay.
+    """
     folder = tmp_path / "cache"
     delete_stale_cache(folder)
     for name in ("kernel.run.nbi", "kernel.run.1.nbc", "kernel.pyc"):

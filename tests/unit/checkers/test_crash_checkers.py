@@ -98,7 +98,9 @@ def test_no_start_at_all_is_no_pass():
 
 
 def test_the_last_crash_point_is_remembered_by_node():
-    """A death that a crash point caused keeps the point's name; a later kill from outside replaces it."""
+    """A death that a crash point caused keeps the point's name; a later kill from outside replaces
+    it.
+    """
     builder = TraceBuilder()
     builder.crash("n2", "reg.after_set")
     builder.start("n2", have=0)
@@ -115,7 +117,9 @@ def test_the_last_crash_point_is_remembered_by_node():
 
 
 def test_a_failure_does_not_hide_the_kill_that_follows():
-    """An injected failure of the store does not end an incarnation; the death that comes later is named instead."""
+    """An injected failure of the store does not end an incarnation; the death that comes later is
+    named instead.
+    """
     builder = TraceBuilder()
     crashes = LastCrash()
     builder.hit("n2", "reg.get_error", "error", 2)
@@ -163,7 +167,9 @@ def test_an_entry_whose_writer_died_before_tracing_it_is_filled_in():
 
 
 def test_a_tail_that_disagrees_with_the_commit_is_forgotten():
-    """An entry that was replaced behind the trace's back is not taken for the history of the next."""
+    """An entry that was replaced behind the trace's back is not taken for the history of
+    the next.
+    """
     builder = TraceBuilder()
     builder.append("n3", (2, 1, b"old"))
     builder.stop("n3", "kill")
@@ -177,7 +183,9 @@ def test_a_tail_that_disagrees_with_the_commit_is_forgotten():
 
 
 def test_a_candidate_makes_its_tail_certain_again():
-    """When every node died behind an entry, the next candidate's word names the entry in front of its own."""
+    """When every node died behind an entry, the next candidate's word names the entry in front of
+    its own.
+    """
     builder = TraceBuilder()
     builder.append("n2", (2, 1, builder.put_data("a", 1)))
     for node in builder.nodes:
@@ -193,7 +201,9 @@ def test_a_candidate_makes_its_tail_certain_again():
 
 
 def test_a_tail_that_may_have_been_replaced_is_not_believed():
-    """After a restart only what agrees with the commit is certain; the rest is unknown, never guessed."""
+    """After a restart only what agrees with the commit is certain; the rest is unknown, never
+    guessed.
+    """
     builder = TraceBuilder()
     builder.put("a", 1)
     builder.append("n3", (3, 1, b"old"))
@@ -217,7 +227,9 @@ def test_a_tail_that_may_have_been_replaced_is_not_believed():
     ids=["registration", "short", "version", "sub-tag", "opcode", "bootstrap"],
 )
 def test_encryption_entries_say_what_every_replica_must_do(payload, error_class):
-    """Each committed entry of the encryption range either registers or names the halt it must cause."""
+    """Each committed entry of the encryption range either registers or names the halt it must
+    cause.
+    """
     builder = TraceBuilder()
     builder.propose(encode_entry(1, payload))
     (entry,) = encryption_entries(committed_logs(builder.events)[0])

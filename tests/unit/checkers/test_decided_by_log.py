@@ -1,4 +1,6 @@
-"""Operations with unknown outcome that the committed log decides, and how linearizability uses this."""
+"""Operations with unknown outcome that the committed log decides, and how linearizability uses
+this.
+"""
 
 import msgspec
 from checker_traces import TraceBuilder, history
@@ -52,7 +54,9 @@ def test_without_a_trace_nothing_is_decided():
 
 
 def test_only_the_log_shows_a_read_of_a_write_that_never_happened():
-    """A read that saw a write which no log holds fits the history, and is found by the log; the verdict says so."""
+    """A read that saw a write which no log holds fits the history, and is found by the log; the
+    verdict says so.
+    """
     lines = (*WRITE_OF_5, *READ_OF_5)
 
     verdict = CHECKER.check(run_of(lines))

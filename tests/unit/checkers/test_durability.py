@@ -118,7 +118,9 @@ def test_a_replica_with_a_damaged_row_is_not_asked():
 
 
 def test_a_false_claim_is_invalid():
-    """I12: a claim of durability over un-synced bytes; the missing fsync is named, once for each kind."""
+    """I12: a claim of durability over un-synced bytes; the missing fsync is named, once for each
+    kind.
+    """
     builder = written()
     for _ in range(2):
         builder.emit(
@@ -137,7 +139,9 @@ def test_a_false_claim_is_invalid():
 
 
 def test_a_restart_with_everything_in_place_is_valid():
-    """A store whose rows are ahead of its applied index is what a crash before the snapshot leaves."""
+    """A store whose rows are ahead of its applied index is what a crash before the
+    snapshot leaves.
+    """
     builder = written()
     builder.crash("n2")
     builder.start("n2", have=2)
@@ -158,7 +162,9 @@ def test_an_applied_index_without_its_rows_is_invalid():
 
 
 def test_an_older_row_behind_a_newer_one_is_invalid_when_it_is_met():
-    """I5: another row may hide the loss at the start; the next registration of the lost one shows it."""
+    """I5: another row may hide the loss at the start; the next registration of the lost one shows
+    it.
+    """
     builder = written()
     builder.register("n2", 1)
     builder.crash("n3", "reg.after_set", "power")
@@ -191,7 +197,9 @@ def test_rows_that_a_fault_removed_are_not_required():
 
 
 def test_rows_roll_back_with_a_restored_snapshot():
-    """A store rebuilt from a snapshot, or replaced by a leader's, holds that snapshot's rows only."""
+    """A store rebuilt from a snapshot, or replaced by a leader's, holds that snapshot's
+    rows only.
+    """
     builder = written()
     builder.crash("n2")
     builder.rows["n2"].clear()

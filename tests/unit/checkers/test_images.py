@@ -44,10 +44,19 @@ TRACE = [
     Appended(**INCARNATION, entries=ENTRIES, durable=True),
     Committed(**INCARNATION, index=4, term=1),
     *[
-        Applied(**INCARNATION, index=index, term=1, opcode=0, digest=0, replay=False, decision="kv", state_hash=index * 11)
+        Applied(
+            **INCARNATION,
+            index=index,
+            term=1,
+            opcode=0,
+            digest=0,
+            replay=False,
+            decision="kv",
+            state_hash=index * 11,
+        )
         for index in range(1, 5)
     ],
-]  # fmt: skip
+]
 PROMISED = AcknowledgedState(
     term=1,
     vote_term=1,
@@ -132,25 +141,37 @@ def test_a_correct_image_is_valid():
         ({"store": {"unreadable": "StoreRefused: x"}}, "I26"),
         ({"snapshot_index": 2, "entries": [[3, 1, 3], [4, 1, 4]]}, "I26"),
         (
-            {"snapshot_index": 2, "entries": [[3, 1, 3], [4, 1, 4]], "snapshots": [{"index": 2, "usable": False}]},
+            {
+                "snapshot_index": 2,
+                "entries": [[3, 1, 3], [4, 1, 4]],
+                "snapshots": [{"index": 2, "usable": False}],
+            },
             "I26",
         ),
         ({"store_applied": 5}, "I26"),
     ],
-)  # fmt: skip
+)
 def test_each_invariant_of_an_image_can_be_broken(changes: dict[str, Any], invariant: str):
     """One thing is wrong, and its invariant is named."""
     assert broken(image(**changes)) == [invariant]
 
 
 def test_a_missing_entry_is_lost():
-    """The log ends before what was vouched for; the store, ahead of it, has no log that covers it either."""
+    """The log ends before what was vouched for; the store, ahead of it, has no log that covers it
+    either.
+    """
     assert broken(image(entries=[[1, 1, 1], [2, 1, 2], [3, 1, 3]])) == ["D5", "I26"]
 
 
 def test_a_later_term_may_replace():
     """A log of a later term may differ from where it differs, and be shorter behind."""
-    seen = image(term=2, entries=[[1, 1, 1], [2, 1, 2], [3, 2, 8]], store_applied=2, store_rows={ROW_KEY: row(1)}, store_state_hash=22)  # fmt: skip
+    seen = image(
+        term=2,
+        entries=[[1, 1, 1], [2, 1, 2], [3, 2, 8]],
+        store_applied=2,
+        store_rows={ROW_KEY: row(1)},
+        store_state_hash=22,
+    )
 
     assert broken(seen, msgspec.structs.replace(PROMISED, rows={})) == []
 
@@ -193,9 +214,13 @@ FIRST_KEYS = Bootstrap(1, wrapped_data_key(1), 2, wrapped_data_key(2), ())
 BOOTSTRAP = encode_entry(7, encode_bootstrap_payload(FIRST_KEYS))
 WITH_KEYS = [
     KeysStored(**INCARNATION, **NO_KEYS, epochs=()),
-    Appended(**INCARNATION, entries=((1, 1, b""), (2, 1, b""), (3, 1, BOOTSTRAP), (4, 1, b"")), durable=True),
+    Appended(
+        **INCARNATION,
+        entries=((1, 1, b""), (2, 1, b""), (3, 1, BOOTSTRAP), (4, 1, b"")),
+        durable=True,
+    ),
     *TRACE[1:],
-]  # fmt: skip
+]
 
 
 def broken_keys(
@@ -220,7 +245,9 @@ def test_a_keystore_may_be_ahead_of_the_applied_index_and_never_behind_its_claim
 
 
 def test_a_node_keeps_its_data_keys_and_epochs():
-    """A sidecar that contradicts the log or is late, and an epoch that is lost on the disk or in a recovery."""
+    """A sidecar that contradicts the log or is late, and an epoch that is lost on the disk or in a
+    recovery.
+    """
     assert broken_keys(sidecar={**KEYS, "storage": 2}) == ["I7", "I7"]
     assert broken_keys(sidecar=NO_KEYS) == ["I22", "I22"]
     assert broken_keys(epoch=2) == ["I13", "I13"]

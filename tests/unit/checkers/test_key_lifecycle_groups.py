@@ -89,7 +89,9 @@ def cleartext_findings(*events: Event) -> list[str]:
 def test_a_row_may_be_cleartext_from_before_the_cutover_of_its_node(
     events: tuple[Event, ...],
 ) -> None:
-    """Each node encrypts from the moment at which it has applied the cutover, which is in another log."""
+    """Each node encrypts from the moment at which it has applied the cutover, which is in another
+    log.
+    """
     assert cleartext_findings(*events) == []
 
 

@@ -1,4 +1,6 @@
-"""The predicted disk contents after a power loss, which must distinguish synced from unsynced data."""
+"""The predicted disk contents after a power loss, which must distinguish synced from
+unsynced data.
+"""
 
 import zlib
 
@@ -112,8 +114,10 @@ def test_what_is_unsynced_is_said_by_file_and_range_and_by_name():
     write = ("write", "d/a", {"file": 1, "offset": 0, "length": 10, "data": TEN})
     image = taken(*made, write)
     assert image.unsynced("d") == [
-        ".: entry d not fsynced", "d/a: bytes 0..10 not fsynced", "d: entry a not fsynced",
-    ]  # fmt: skip
+        ".: entry d not fsynced",
+        "d/a: bytes 0..10 not fsynced",
+        "d: entry a not fsynced",
+    ]
     synced = [("fsync", "d/a", {"file": 1}), ("fsync_dir", "d", {}), NAMED]
     assert taken(*made, write, *synced).unsynced("d") == []
     assert taken(*made, write, *synced, ("unlink", "d/a", {})).unsynced("d") == []
@@ -121,7 +125,9 @@ def test_what_is_unsynced_is_said_by_file_and_range_and_by_name():
 
 
 def test_an_image_says_when_it_cannot_know():
-    """Missing records, drawn survivors, moves between directories and work written back leave doubt."""
+    """Missing records, drawn survivors, moves between directories and work written back leave
+    doubt.
+    """
     reasons = []
     for number, operation, fields in (
         (2, "mark", {"path": "reg.after_set"}),

@@ -50,7 +50,9 @@ def test_the_sync_behind_an_entry_is_named():
 
 
 def test_a_missing_sync_is_named_by_file_and_range():
-    """One finding for each crash point, with the entry in hand; what the node claims itself plays no part."""
+    """One finding for each crash point, with the entry in hand; what the node claims itself plays
+    no part.
+    """
     points = [mark("reg.after_set", 7), mark("reg.after_set", 8), mark("reg.after_return", 8)]
     found = judged(part(*STORE, ROW, *points, SYNC))
     assert [(one["crash_point"], one["index"], one["durable_id"]) for one in found.broken] == [
@@ -71,12 +73,21 @@ def test_what_lies_elsewhere_is_no_part_of_a_promise():
 def test_every_durable_write_is_promised_somewhere():
     """D1 to D9 but for the sidecar's D2, which this system does not have."""
     assert sorted({durable_id for durable_id, _ in PROMISES.values()}) == [
-        "D1", "D3", "D4", "D5", "D6", "D7", "D8", "D9",
-    ]  # fmt: skip
+        "D1",
+        "D3",
+        "D4",
+        "D5",
+        "D6",
+        "D7",
+        "D8",
+        "D9",
+    ]
 
 
 def test_an_image_is_compared_by_content():
-    """The right bytes are right; other bytes of the same size are a fault of the disk, and no node's."""
+    """The right bytes are right; other bytes of the same size are a fault of the disk, and no
+    node's.
+    """
     power = ("power_off", "", {})
     here = {"g0/": (0, 0), "g0/store/": (0, 0)}
     right = {**here, "g0/store/db-wal": (4, zlib.crc32(b"row1"))}

@@ -188,7 +188,9 @@ def test_the_evidence_names_operations_without_an_order():
 
 
 def test_the_evidence_shows_where_the_search_ended():
-    """If a value was written twice, the message shows the end of the longest order, and what does not fit there."""
+    """If a value was written twice, the message shows the end of the longest order, and what does
+    not fit there.
+    """
     lines = [
         "0 invoke write [1,5]",
         "0 ok write [1,5]",

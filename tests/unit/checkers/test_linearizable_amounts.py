@@ -29,7 +29,9 @@ ADD, READ = Kind.ADD, Kind.READ
     ],
 )
 def test_increments_fill_the_gaps_between_reads(rows, valid):
-    """Each read sees the sum of increments that time allows in front of it, and of all that had returned."""
+    """Each read sees the sum of increments that time allows in front of it, and of all that had
+    returned.
+    """
     history = calls(*rows)
 
     judged = judge(history, "counter")
@@ -63,7 +65,9 @@ def rows_of(count, crashed):
 @pytest.mark.slow
 @pytest.mark.parametrize("crashed", [0, 0.01])
 def test_a_long_counter_has_an_order(crashed):
-    """Ten thousand operations, of which some crash, are judged without a search, and their order is a proof."""
+    """Ten thousand operations, of which some crash, are judged without a search, and their order is
+    a proof.
+    """
     history = calls(*rows_of(10_000, crashed))
 
     assert judge(history, "counter").by == "counter"
@@ -71,7 +75,9 @@ def test_a_long_counter_has_an_order(crashed):
 
 
 def test_a_monitor_that_left_operations_out_reports_no_violation(monkeypatch):
-    """With one place kept the monitor may lose the only way, and leaves the history to the search."""
+    """With one place kept the monitor may lose the only way, and leaves the history to
+    the search.
+    """
     monkeypatch.setattr(counter_increments, "_CONFIGURATIONS_MAX", 1)
     first = [(0, 20, ADD, 1), (1, 21, ADD, 2), (2, 22, ADD, 3), (3, 4, READ, 3)]
     ways = [calls(*first, (5, 6, READ, seen), (23, 24, READ, 6)) for seen in (4, 5, 6)]

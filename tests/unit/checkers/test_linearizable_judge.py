@@ -46,7 +46,9 @@ def test_keys_with_repeated_values_go_to_the_search():
 
 @pytest.mark.parametrize(("returned", "valid"), [(None, True), (1, False)])
 def test_a_crashed_write_may_come_late(returned, valid):
-    """A write that crashed may take effect after reads that did not see it; one that returned may not."""
+    """A write that crashed may take effect after reads that did not see it; one that returned may
+    not.
+    """
     history = calls((0, returned, WRITE, 1), (2, 3, READ, NIL), (4, 5, READ, 1))
 
     assert judge(history, "register").valid is valid
@@ -68,9 +70,12 @@ def test_a_crashed_write_may_come_late(returned, valid):
         ("stack", calls((0, 1, INSERT, 1), (2, 3, REMOVE, NIL))),
         ("mutex", calls((0, 1, Kind.ACQUIRE, 0), (2, 3, Kind.ACQUIRE, 0))),
         ("mutex", calls((0, 1, Kind.ACQUIRE, 1), (2, 3, Kind.RELEASE, 2))),
-        ("multi-register", calls((0, 1, Kind.WRITE_MANY, 0, (0, 1)), (2, 3, Kind.READ_MANY, 0, (0, 2)))),
+        (
+            "multi-register",
+            calls((0, 1, Kind.WRITE_MANY, 0, (0, 1)), (2, 3, Kind.READ_MANY, 0, (0, 2))),
+        ),
     ],
-)  # fmt: skip
+)
 def test_an_impossible_history_is_invalid(model, history):
     """Each model rejects the smallest history that breaks it, and names rows."""
     judged = judge(history, model)
@@ -96,7 +101,9 @@ def test_nothing_is_no_pass():
 
 
 def test_a_search_without_budget_is_unknown_and_says_how_far():
-    """Beyond its budget a search is unknown, with the number of operations it could put in order."""
+    """Beyond its budget a search is unknown, with the number of operations it could put
+    in order.
+    """
     amounts = [(0, None, ADD, 2), *((2 * n + 1, 2 * n + 2, ADD, -1) for n in range(9))]
     history = calls(*amounts, (30, 31, READ, 4))
 
@@ -138,7 +145,9 @@ def test_false_orders_are_no_proof(order, problem):
     ],
 )
 def test_nonsense_is_refused(history, model, words):
-    """A model that does not exist, kinds it does not know, and rows out of order are the caller's mistake."""
+    """A model that does not exist, kinds it does not know, and rows out of order are the caller's
+    mistake.
+    """
     with pytest.raises(HarnessError, match=words):
         judge(history, model)
 
@@ -156,7 +165,9 @@ def test_dense_codes_are_one_per_pair():
 
 
 def test_inversions_are_the_pairs_that_time_forbids():
-    """A row that returned before one of an earlier stage was called is found with that row; other segments do not matter."""
+    """A row that returned before one of an earlier stage was called is found with that row; other
+    segments do not matter.
+    """
     segment, stage = np.array([0, 0, 1, 0]), np.array([0, 1, 0, 1])
     called, returned = np.array([5, 0, 20, 6]), np.array([9, 4, 30, 7])
 

@@ -52,7 +52,9 @@ def test_a_search_without_memory_returns_unknown():
 
 
 def test_a_judgement_without_memory_says_how_far_it_got():
-    """Where no sweep has room and the search gives up, the judgement tells how many operations it could put in order."""
+    """Where no sweep has room and the search gives up, the judgement tells how many operations it
+    could put in order.
+    """
     rows = crowded(40)
     calls = register([*rows, (400, 401, Kind.READ, 3)])
 
@@ -96,7 +98,9 @@ def test_a_history_that_no_number_of_crashed_writes_explains_is_invalid():
 
 @pytest.mark.slow
 def test_a_sweep_that_does_not_count_explains_nothing():
-    """Where a crashed write would have to take effect twice, a sweep that does not count returns unknown, and one that does finds the violation."""
+    """Where a crashed write would have to take effect twice, a sweep that does not count returns
+    unknown, and one that does finds the violation.
+    """
     calls = register(
         [
             (0, INFINITY, Kind.WRITE, 1),
@@ -111,7 +115,9 @@ def test_a_sweep_that_does_not_count_explains_nothing():
 
 
 def test_a_stale_read_among_crashed_writes_has_a_small_window():
-    """Among crashed writes of other values, a stale read is shown by few operations, whatever came before."""
+    """Among crashed writes of other values, a stale read is shown by few operations, whatever came
+    before.
+    """
     rows = []
     for n in range(200):
         rows.append((6 * n, 6 * n + 1, Kind.WRITE, 1 + n % 40))

@@ -1,4 +1,6 @@
-"""Transactions on several registers: independent groups, long histories, counterexamples, and memory."""
+"""Transactions on several registers: independent groups, long histories, counterexamples, and
+memory.
+"""
 
 import random
 
@@ -20,7 +22,9 @@ REGISTERS, CLIENTS = 4, 8
 
 
 def rows_of(count, values=None):
-    """Honest operations of eight clients on up to three of four registers; with `values` so many values come again and again."""
+    """Honest operations of eight clients on up to three of four registers; with `values` so many
+    values come again and again.
+    """
     rng = random.Random(count)
     rows, state, busy, position = [], {}, {}, 0
     while len(rows) < count:
@@ -46,7 +50,9 @@ def rows_of(count, values=None):
 
 
 def test_registers_that_no_operation_joins_stand_apart():
-    """Registers 0 and 1 are joined, 1 and 2 too, 3 stands alone; so does the same register of another key."""
+    """Registers 0 and 1 are joined, 1 and 2 too, 3 stands alone; so does the same register of
+    another key.
+    """
     history = calls(
         (0, 1, PUT, NIL, (0, 1, 1, 1)),
         (2, 3, SEE, NIL, (1, 1, 2, 0)),
@@ -69,7 +75,9 @@ def test_registers_that_no_operation_joins_stand_apart():
     [((1, 0, 5, 0, 0, 5), True), ((1, 0, 5, 0, 0, 4), False), ((0, 0, 4, 0, 0, 5), False)],
 )
 def test_a_transaction_sees_what_it_put(items, valid):
-    """Behind its own put an operation sees that value and no other, and nobody sees two values of a register at once."""
+    """Behind its own put an operation sees that value and no other, and nobody sees two values of a
+    register at once.
+    """
     history = calls((0, 1, PUT, NIL, (0, 4)), (2, 3, BOTH, NIL, items))
 
     assert judge(history, MODEL).valid is valid
@@ -78,7 +86,9 @@ def test_a_transaction_sees_what_it_put(items, valid):
 @pytest.mark.slow
 @pytest.mark.parametrize("values", [None, 3])
 def test_a_long_history_has_an_order(values):
-    """Twenty thousand operations on four registers, also of only three values, get an order that is a proof."""
+    """Twenty thousand operations on four registers, also of only three values, get an order that is
+    a proof.
+    """
     history = calls(*rows_of(20_000, values))
 
     found = search_each_key(history, MODEL, Budget())
@@ -112,7 +122,9 @@ def test_a_read_of_an_unwritten_value_is_a_counterexample_alone():
 
 @pytest.mark.slow
 def test_a_search_without_memory_says_how_far_it_came():
-    """A history for which the memory does not suffice is unknown, and says how many operations were in order."""
+    """A history for which the memory does not suffice is unknown, and says how many operations were
+    in order.
+    """
     history = calls(*rows_of(400, values=2))
 
     judged = judge(history, MODEL, Budget(remembered_max=20))
@@ -122,7 +134,9 @@ def test_a_search_without_memory_says_how_far_it_came():
 
 
 def test_a_plain_search_counts_the_bytes_of_its_states():
-    """A queue whose states grow long is given up when they would fill the memory, however few there are."""
+    """A queue whose states grow long is given up when they would fill the memory, however few there
+    are.
+    """
     rows = [(place, place + 1, Kind.INSERT, place // 2 + 1) for place in range(0, 1000, 2)]
     history = calls(*rows)
 

@@ -124,7 +124,9 @@ def test_a_run_that_ends_before_the_limit_is_no_pass():
 
 
 def test_faults_after_the_last_operation_do_not_count():
-    """A node that ended is started once more when everything is undone, and that is no excuse lost."""
+    """A node that ended is started once more when everything is undone, and that is no
+    excuse lost.
+    """
     verdict = judged(stopped("n3", "error", 120), started("n3", 2, 1001))
 
     assert verdict.valid is True

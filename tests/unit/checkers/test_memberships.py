@@ -33,7 +33,9 @@ def test_a_quorum_of_a_joint_configuration_is_one_of_both_halves():
 
 
 def test_the_configuration_at_an_entry():
-    """The newest applied one that is not later counts; a trace without any makes every node a voter."""
+    """The newest applied one that is not later counts; a trace without any makes every node a
+    voter.
+    """
     builder = TraceBuilder(FIVE)
     assert members_at(builder.events, 0, 9, FIVE).voters == FIVE
     builder = TraceBuilder(FIVE)
@@ -79,7 +81,9 @@ def test_a_copy_that_is_not_durable_does_not_count():
 
 
 def test_an_entry_may_be_counted_by_any_configuration_since_it_stands():
-    """The leader may have counted before or after it changed the membership: no event tells, so either will do."""
+    """The leader may have counted before or after it changed the membership: no event tells, so
+    either will do.
+    """
     for counted in (("n1", "n2"), ("n1", "n2", "n3")):
         builder = leading(counted)
         configure(builder, "n1", 3, FIVE if counted == ("n1", "n2") else ("n1", "n2"))
@@ -98,7 +102,9 @@ def test_a_configuration_that_was_cut_off_counts_no_more():
 
 
 def test_changes_are_counted_once():
-    """Who applied a change does not matter, a joint one counts when it is left, and a newcomer joins once."""
+    """Who applied a change does not matter, a joint one counts when it is left, and a newcomer
+    joins once.
+    """
     builder = TraceBuilder()
     configure(builder, "n1", 0, ("n1", "n2"))
     configure(builder, "n3", 0, ())
@@ -148,13 +154,17 @@ def too_few_halted(voters, halted=("n1", "n2"), **others):
 
 
 def test_a_removed_node_need_not_halt():
-    """A poison is for the members at its entry: two of three voters are enough, two of five are not."""
+    """A poison is for the members at its entry: two of three voters are enough, two of five are
+    not.
+    """
     assert too_few_halted(FIVE)
     assert not too_few_halted(("n1", "n2", "n3"))
 
 
 def test_half_of_an_even_number_may_never_learn_of_a_poison():
-    """Two of four who missed the last words cannot elect a leader; three of four, or two of three, can and must."""
+    """Two of four who missed the last words cannot elect a leader; three of four, or two of three,
+    can and must.
+    """
     four = ("n1", "n2", "n3", "n4")
     assert not too_few_halted(four)
     assert too_few_halted(four, halted=("n1",))

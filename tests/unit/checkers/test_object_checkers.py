@@ -39,9 +39,19 @@ def names(verdict):
 
 
 EVERY = [
-    SetFull(), TotalQueue(), CounterBounds(), Bank(), LongFork(), Monotonic(), FencedLock(), WritePrecedence(),
-    LogOrder(), CausalConsistency(), CausalConsistency("memory"), SessionGuarantees(),
-]  # fmt: skip
+    SetFull(),
+    TotalQueue(),
+    CounterBounds(),
+    Bank(),
+    LongFork(),
+    Monotonic(),
+    FencedLock(),
+    WritePrecedence(),
+    LogOrder(),
+    CausalConsistency(),
+    CausalConsistency("memory"),
+    SessionGuarantees(),
+]
 
 
 @pytest.mark.parametrize("checker", EVERY, ids=lambda checker: checker.name)
@@ -86,7 +96,9 @@ def test_a_queue_that_delivers_again_cannot_blame_a_crashed_dequeue():
 
 
 def test_a_queue_may_deliver_twice():
-    """Duplicates are counted and are no violation; recovered elements are those of unknown enqueues."""
+    """Duplicates are counted and are no violation; recovered elements are those of unknown
+    enqueues.
+    """
     verdict = judged(
         TotalQueue(), "5 invoke enqueue 7", *done("0 enqueue 1", "0 dequeue 1", "0 drain [1, 7]")
     )
@@ -107,8 +119,9 @@ def test_a_crashed_add_counts_from_its_invocation_for_ever():
 def test_latencies_of_elements_are_reported():
     """How long a stable element was missed after it was known, and a lost one still seen."""
     verdict = judged(
-        SetFull(linearizable=False), *done("0 add 1", "1 read []", "1 read [1]", "0 add 2", "1 read [1, 2]", "1 read [1]")
-    )  # fmt: skip
+        SetFull(linearizable=False),
+        *done("0 add 1", "1 read []", "1 read [1]", "0 add 2", "1 read [1, 2]", "1 read [1]"),
+    )
 
     assert verdict.facts["stable_latency_ns"]["1"] == 1000
     assert verdict.facts["lost_latency_ns"]["1"] == 1000
@@ -116,7 +129,9 @@ def test_latencies_of_elements_are_reported():
 
 
 def test_the_many_reads_of_a_bank_are_right():
-    """Without a total the majority has it, even when the first read is the wrong one; the finding names what was under way."""
+    """Without a total the majority has it, even when the first read is the wrong one; the finding
+    names what was under way.
+    """
     verdict = judged(
         Bank(),
         *done('0 read {"a": 5, "b": 5}'),
@@ -225,7 +240,13 @@ def test_guarantees_that_contradict_one_another_are_named_together():
 def test_subscribers_may_be_moved():
     """Where anybody subscribed, a poll that skips is reported and does not fail the run."""
     sends = list(done(*[f'0 send [["send", 0, [{n}, {n + 1}]]]' for n in range(3)]))
-    polls = list(done('1 poll [["poll", {"0": [[0, 1]]}]]', '1 poll [["poll", {"0": [[2, 3]]}]]', '2 poll [["poll", {"0": [[1, 2]]}]]'))  # fmt: skip
+    polls = list(
+        done(
+            '1 poll [["poll", {"0": [[0, 1]]}]]',
+            '1 poll [["poll", {"0": [[2, 3]]}]]',
+            '2 poll [["poll", {"0": [[1, 2]]}]]',
+        )
+    )
 
     assert names(judged(LogOrder(), *sends, *polls)) == ["poll-skip"]
     moved = judged(LogOrder(), *done("1 subscribe [0]"), *sends, *polls)
@@ -246,14 +267,19 @@ def test_transactions_that_read_one_another_are_circular():
     """G1c: each of two transactions was shown what the other sent."""
     verdict = judged(
         LogOrder(),
-        *done('0 txn [["send", 0, [0, 1]], ["poll", {"1": [[0, 2]]}]]', '1 txn [["send", 1, [0, 2]], ["poll", {"0": [[0, 1]]}]]'),
-    )  # fmt: skip
+        *done(
+            '0 txn [["send", 0, [0, 1]], ["poll", {"1": [[0, 2]]}]]',
+            '1 txn [["send", 1, [0, 2]], ["poll", {"0": [[0, 1]]}]]',
+        ),
+    )
 
     assert names(verdict) == ["G1c"]
 
 
 def test_messages_are_shown_after_they_are_sent():
-    """G1c-realtime: a poll returned before the message was sent, or before the one that its sender had been shown."""
+    """G1c-realtime: a poll returned before the message was sent, or before the one that its sender
+    had been shown.
+    """
     early = judged(
         LogOrder(), *done('1 poll [["poll", {"0": [[0, 1]]}]]', '0 send [["send", 0, [0, 1]]]')
     )
@@ -275,7 +301,9 @@ def test_messages_are_shown_after_they_are_sent():
     ],
 )
 def test_the_shortest_cycle_is_found(edges, cycle):
-    """Each node of the cycle precedes the next, and no shorter one is overlooked in small graphs."""
+    """Each node of the cycle precedes the next, and no shorter one is overlooked in
+    small graphs.
+    """
     order, found = topological_order(4, edges)
 
     assert order == []
@@ -292,7 +320,9 @@ def test_an_order_respects_every_edge():
 
 
 def test_memory_without_time_for_every_session_is_unknown():
-    """Causal memory looks at one session after the other; those it had no time for may have seen anything."""
+    """Causal memory looks at one session after the other; those it had no time for may have seen
+    anything.
+    """
     lines = [*done("0 write 1", "1 read 1", "2 read 1")]
 
     verdict = judged(CausalConsistency("memory", passed_max=3), *lines)

@@ -1,4 +1,6 @@
-"""Searches begin as plain Python and are compiled when that pays; a compiler that cannot be loaded is no loss."""
+"""Searches begin as plain Python and are compiled when that pays; a compiler that cannot be loaded
+is no loss.
+"""
 
 from __future__ import annotations
 

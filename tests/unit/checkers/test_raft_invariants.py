@@ -126,7 +126,9 @@ def test_a_leader_without_a_committed_entry_is_invalid():
 
 
 def test_a_leader_with_another_entry_at_a_committed_index_is_invalid():
-    """A new leader of equal length whose entry differs from the committed one breaks leader completeness."""
+    """A new leader of equal length whose entry differs from the committed one breaks leader
+    completeness.
+    """
     builder = with_entries()
     only_two = ("n1", "n2")
     builder.role("n3", "follower", 2)
@@ -148,7 +150,9 @@ def test_a_leader_must_hold_what_later_terms_committed():
 
 
 def test_a_late_leader_of_an_old_term_is_no_violation():
-    """A leader of a term older than the commit need not hold the entry: its election only became known late."""
+    """A leader of a term older than the commit need not hold the entry: its election only became
+    known late.
+    """
     builder = with_entries()
     builder.lead("n2", 5)
     builder.role("n3", "leader", 4, (4, 4))
@@ -205,7 +209,9 @@ def test_a_commit_index_may_start_low_after_a_restart():
 
 
 def test_a_durable_committed_entry_that_is_gone_is_invalid():
-    """A log that ends before a committed entry the node had fsynced has lost it; the crash point is named."""
+    """A log that ends before a committed entry the node had fsynced has lost it; the crash point is
+    named.
+    """
     builder = with_entries()
     builder.crash("n3", "wal.after_fsync", "power")
     builder.start("n3", have=2, replay=False, last_index=2, commit=2)
@@ -304,7 +310,9 @@ def forgetful() -> TraceBuilder:
 
 
 def test_a_disk_that_was_put_back_is_no_broken_promise_and_no_pass():
-    """What a fault took from a disk is outside the model: unknown, with what was forgotten, unless somebody refuses it."""
+    """What a fault took from a disk is outside the model: unknown, with what was forgotten, unless
+    somebody refuses it.
+    """
     verdict = judged(forgetful())
     assert verdict.valid == "unknown"
     (found,) = verdict.evidence
@@ -323,7 +331,9 @@ def test_a_forgetful_disk_that_is_refused_is_right():
 
 
 def test_damage_excuses_one_disk_and_one_start():
-    """Another node that forgets, or the same one once more without new damage, breaks the promise of raft."""
+    """Another node that forgets, or the same one once more without new damage, breaks the promise
+    of raft.
+    """
     for node in ("n2", "n3"):
         builder = forgetful()
         builder.append("n2", (3, 1, builder.put_data("b", 1)))

@@ -25,7 +25,9 @@ def fold() -> ReferenceRegistry:
 
 
 def test_bytes_lead_to_the_entry_that_made_them(fold):
-    """Each version's bytes are attributed to its entry; an empty row to none, unknown bytes to nobody."""
+    """Each version's bytes are attributed to its entry; an empty row to none, unknown bytes to
+    nobody.
+    """
     versions = fold.versions[KEY]
     assert [fold.made_by(KEY, version.row) for version in versions] == [2, 5, 8]
     assert fold.made_by(KEY, b"") == 0

@@ -27,7 +27,9 @@ def registered() -> TraceBuilder:
 
 
 def replayed(**changes) -> TraceBuilder:
-    """n2 died behind the newest registration and replays both; `changes` bend the replay of the last."""
+    """n2 died behind the newest registration and replays both; `changes` bend the replay of the
+    last.
+    """
     builder = registered()
     builder.crash("n2")
     builder.start("n2", have=2, replay=False)
@@ -38,7 +40,9 @@ def replayed(**changes) -> TraceBuilder:
 
 
 def poisoned(writer: str = "n1", epoch: int = 1, nodes=("n1", "n2", "n3")) -> TraceBuilder:
-    """An entry that must halt every replica follows; `nodes` meet it, and meet it again after a restart."""
+    """An entry that must halt every replica follows; `nodes` meet it, and meet it again after a
+    restart.
+    """
     builder = registered()
     index = builder.propose(builder.register_data(writer, epoch))
     for node in nodes:
@@ -83,7 +87,9 @@ def test_a_registration_whose_effect_was_not_reported_counts_as_a_replay():
 
 
 def test_an_entry_that_was_only_held_up_is_no_replay():
-    """A node that stalls at a crash point goes on with the same entry in the same incarnation: nothing was replayed."""
+    """A node that stalls at a crash point goes on with the same entry in the same incarnation:
+    nothing was replayed.
+    """
     builder = TraceBuilder()
     builder.register("n1", 1)
     index = builder.propose(builder.register_data("n1", 2))
@@ -95,7 +101,9 @@ def test_an_entry_that_was_only_held_up_is_no_replay():
 
 
 def test_an_equal_epoch_halt_is_invalid():
-    """B-S1: the replay of an equal epoch halts; the finding names node, entry, crash point and both epochs."""
+    """B-S1: the replay of an equal epoch halts; the finding names node, entry, crash point and both
+    epochs.
+    """
     verdict = judged(replayed(decision="halt", error_class=ROLLBACK))
     assert verdict.valid is False
     assert invariants(verdict) == ["I1"]
@@ -108,7 +116,9 @@ def test_an_equal_epoch_halt_is_invalid():
 
 
 def test_the_original_halt_on_a_replayed_older_epoch_is_invalid():
-    """HZ-1: without the index guard the replay of epoch 1 over epoch 2 halts; the model says no halt."""
+    """HZ-1: without the index guard the replay of epoch 1 over epoch 2 halts; the model says no
+    halt.
+    """
     builder = registered()
     builder.crash("n2")
     builder.start("n2", have=2, replay=False)
@@ -155,7 +165,9 @@ def test_a_collision_that_halts_everywhere_is_valid_when_wanted(epoch):
 
 
 def test_an_unexpected_halt_is_invalid():
-    """Without `expect_halt` a committed poison is a violation, however rightly the replicas halt."""
+    """Without `expect_halt` a committed poison is a violation, however rightly the
+    replicas halt.
+    """
     verdict = judged(poisoned())
     assert invariants(verdict) == ["I11"]
 
@@ -227,7 +239,9 @@ def test_a_halt_that_changes_the_row_is_invalid():
 
 
 def test_a_malformed_entry_must_halt():
-    """An encryption entry that does not decode halts with the decoder's class; skipping it is found."""
+    """An encryption entry that does not decode halts with the decoder's class; skipping it is
+    found.
+    """
     builder = registered()
     index = builder.propose(encode_entry(9, bytes([3, 1, 0])))
     fields = {"decision": "halt", "error_class": "FsmWireMalformed", "epoch_entry": -1}
@@ -255,7 +269,9 @@ def test_a_row_that_vanished_is_invalid():
 
 
 def test_a_row_of_another_key_is_invalid():
-    """B-S11: a registration under a second key that sees the first key's row breaks model equality."""
+    """B-S11: a registration under a second key that sees the first key's row breaks
+    model equality.
+    """
     builder = TraceBuilder()
     builder.register("n1", 5, dek=1)
     index = builder.propose(builder.register_data("n1", 6, dek=2))
@@ -316,14 +332,18 @@ def test_going_on_after_a_halt_is_invalid():
 
 
 def test_a_halted_node_that_forgot_its_commit_index_is_invalid():
-    """I8: the commit index is persisted at a halt, so that the next start halts inside its recovery."""
+    """I8: the commit index is persisted at a halt, so that the next start halts inside its
+    recovery.
+    """
     builder = poisoned()
     builder.start("n2", have=2, replay=False, commit=4)
     assert invariants(judged(builder, POISON, expect_halt="rollback")) == ["I8"]
 
 
 def test_a_halted_node_that_lives_on_after_its_restart_is_invalid():
-    """I8: the same halt at every restart; a node that knows the entry committed and never gets to it is no exception."""
+    """I8: the same halt at every restart; a node that knows the entry committed and never gets to
+    it is no exception.
+    """
     builder = poisoned()
     builder.start("n2", have=2, replay=False)
     builder.stop("n2", "stop", 0)
@@ -355,7 +375,9 @@ def test_a_node_killed_while_it_halted_may_forget_its_commit_index():
 
 
 def test_a_row_whose_write_is_not_in_the_trace_may_be_ahead():
-    """A node killed from outside may have written one more row than it could tell; its store says how far."""
+    """A node killed from outside may have written one more row than it could tell; its store says
+    how far.
+    """
     builder = registered()
     index = builder.propose(builder.register_data("n1", 3))
     for node in ("n1", "n3"):
@@ -368,7 +390,9 @@ def test_a_row_whose_write_is_not_in_the_trace_may_be_ahead():
 
 
 def test_rows_may_be_ahead_without_a_record_of_their_index():
-    """A store that does not know its rows' indexes (horizon 0) is ahead as far as the node had come."""
+    """A store that does not know its rows' indexes (horizon 0) is ahead as far as the node had
+    come.
+    """
     builder = registered()
     builder.crash("n2")
     builder.start("n2", have=2, row_horizon=0)
@@ -440,7 +464,9 @@ def test_a_halt_without_a_cause_is_invalid():
 
 
 def test_a_disk_that_was_mended_long_ago_excuses_no_halt():
-    """I9: only the incarnation that met the broken disk is excused, not the next one on a disk that works."""
+    """I9: only the incarnation that met the broken disk is excused, not the next one on a disk that
+    works.
+    """
     builder = registered()
     index = builder.propose(builder.put_data("y", 1))
     for action in ("disk-full", "disk-heal"):

@@ -22,7 +22,11 @@ def test_a_read_of_a_replaced_value_is_found():
 
 def test_a_compare_and_set_that_succeeded_saw_its_old_value():
     """It counts as a read of the value that it replaced."""
-    operations = [operation("write", 1, 0, 1), operation("write", 2, 2, 3), operation("cas", [1, 3], 4, 5)]  # fmt: skip
+    operations = [
+        operation("write", 1, 0, 1),
+        operation("write", 2, 2, 3),
+        operation("cas", [1, 3], 4, 5),
+    ]
     assert find_stale_read(operations).read == operations[2]
 
 

@@ -14,7 +14,9 @@ FIRST = CEILING_MS << 16
 
 
 def committed(*writes, ceiling_ms=CEILING_MS):
-    """The trace of a cluster that commits one put after the other: (key, value, timestamp, ttl_ms)."""
+    """The trace of a cluster that commits one put after the other: (key, value,
+    timestamp, ttl_ms).
+    """
     builder = TraceBuilder()
     builder.replicate(encode_entry(0, encode_lease_payload(ceiling_ms)))
     for key, value, commit_ts, ttl_ms in writes:
@@ -29,9 +31,17 @@ def history(*operations):
         invocation = Operation(process=process, f=f, value=None)
         found += [invocation, invocation.completed("ok", value, node="n1")]
     return [
-        Operation(index=index, time_ns=index, process=one.process, type=one.type, f=one.f, value=one.value, node=one.node)
+        Operation(
+            index=index,
+            time_ns=index,
+            process=one.process,
+            type=one.type,
+            f=one.f,
+            value=one.value,
+            node=one.node,
+        )
         for index, one in enumerate(found)
-    ]  # fmt: skip
+    ]
 
 
 WRITES = (("k", "a", FIRST, 0), ("k", "b", FIRST + 1, 0), ("j", "c", FIRST + 2, 1))
@@ -75,7 +85,9 @@ def test_an_honest_history_is_valid():
     ],
 )
 def test_each_wrong_read_is_found(operations, invariant):
-    """An old value, a missing one, a later one, an expired one, and a read that is older than the one before."""
+    """An old value, a missing one, a later one, an expired one, and a read that is older than the
+    one before.
+    """
     verdict = judged(operations)
 
     assert verdict.valid is False

@@ -9,7 +9,9 @@ from harness.checkers.transactions import cycles
 
 @pytest.mark.parametrize("case", LISTS)
 def test_anomaly_of_lists_has_its_name(case):
-    """A history of lists shows the named anomalies, with their shortest cycles and no others, however it is numbered."""
+    """A history of lists shows the named anomalies, with their shortest cycles and no others,
+    however it is numbered.
+    """
     ended, expected = LISTS[case]
 
     assert names(at_once(*ended)) == expected
@@ -19,7 +21,9 @@ def test_anomaly_of_lists_has_its_name(case):
 
 @pytest.mark.parametrize("case", REGISTERS)
 def test_anomaly_of_registers_has_its_name(case):
-    """A history of registers shows the named anomalies, each cycle as short as it can be, and no others."""
+    """A history of registers shows the named anomalies, each cycle as short as it can be, and no
+    others.
+    """
     ended, expected = REGISTERS[case]
 
     assert names(at_once(*ended)) == expected
@@ -35,7 +39,9 @@ LATE_DEPENDENCE = {
 
 @pytest.mark.parametrize("name", LATE_DEPENDENCE)
 def test_real_time_closes_a_cycle(name):
-    """Where one transaction returned before the next was called, a cycle through that order is -realtime."""
+    """Where one transaction returned before the next was called, a cycle through that order is
+    -realtime.
+    """
     ended = LATE_DEPENDENCE[name]
 
     assert names(one_by_one(*ended)) == {f"{name}-realtime": 2}
@@ -49,7 +55,9 @@ def test_process_order_closes_a_cycle(name):
 
 
 def test_missed_updates_between_which_real_time_lies():
-    """Two rw edges apart from each other, one of them before a real-time edge, are a G-nonadjacent-realtime."""
+    """Two rw edges apart from each other, one of them before a real-time edge, are a
+    G-nonadjacent-realtime.
+    """
     ended = [
         (OK, [read("x", [])]),
         (OK, [append("x", 1)]),
@@ -64,7 +72,9 @@ def test_missed_updates_between_which_real_time_lies():
 
 
 def test_write_skew_is_allowed_by_snapshot_isolation():
-    """A G2-item is no violation of snapshot isolation, and the facts still say what it rules out."""
+    """A G2-item is no violation of snapshot isolation, and the facts still say what it
+    rules out.
+    """
     ended, _ = LISTS["G2-item"]
     judged = verdict(at_once(*ended), "snapshot-isolation")
 
@@ -85,7 +95,9 @@ def test_reported_versions_order_writes():
 
 
 def test_claimed_order_of_keys_orders_writes():
-    """Real time of single keys, when claimed, orders blind writes; without the claim each order is tried in vain."""
+    """Real time of single keys, when claimed, orders blind writes; without the claim each order is
+    tried in vain.
+    """
     ended = [(OK, [write("x", 1)]), (OK, [write("x", 2)]), (OK, [read("x", 1)])]
 
     assert names(one_by_one(*ended), key_order="realtime") == {"cyclic-versions": 0}
@@ -108,7 +120,9 @@ def test_nothing_that_depends_is_no_pass():
 
 
 def test_a_search_that_ended_early_is_decided(monkeypatch):
-    """Where cycles were left unsearched, it is known all the same that none of them rules out the model."""
+    """Where cycles were left unsearched, it is known all the same that none of them rules out the
+    model.
+    """
     monkeypatch.setattr(cycles, "_VISITS_MAX", 0)
     ended, _ = LISTS["G2-item"]
 

@@ -23,14 +23,18 @@ def graph(count, *edges):
 
 
 def test_nothing_is_suspect_in_a_forward_graph():
-    """Where every edge leads forward nothing is left, and the order of the transactions serves as one."""
+    """Where every edge leads forward nothing is left, and the order of the transactions serves as
+    one.
+    """
     assert len(find_cycle_candidates(*graph(4, (0, 1), (1, 3), (0, 2))).nodes) == 0
     assert forward_order(*graph(3, (0, 1), (1, 2))) == [0, 1, 2]
     assert forward_order(*graph(3, (2, 0))) is None
 
 
 def test_what_backward_edges_span_is_suspect():
-    """All that lies between the ends of a backward edge is kept, also behind a shorter one inside it."""
+    """All that lies between the ends of a backward edge is kept, also behind a shorter one inside
+    it.
+    """
     found = find_cycle_candidates(*graph(7, (5, 1), (3, 2), (1, 4), (4, 5), (0, 6)))
 
     assert found.nodes.tolist() == [1, 2, 3, 4, 5]

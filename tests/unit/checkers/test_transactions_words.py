@@ -72,12 +72,20 @@ NAMED_ELSEWHERE = [
 
 
 def test_cycle_is_reported_in_sentences():
-    """Every edge of a cycle is a sentence with its two micro-operations; the last one begins with but."""
+    """Every edge of a cycle is a sentence with its two micro-operations; the last one begins with
+    but.
+    """
     (finding,) = verdict(at_once(*FRACTURED)).evidence
 
     assert finding["what"].splitlines() == [
-        "G-single (also prefix-cycle, G-monotonic, G-update, monotonic-atomic-view-cycle): a cycle of 2 transactions",
-        "T0 comes before T1 (wr): T0 appended 1 to key 'x', and T1 read key 'x' as [1], which shows that write",
+        (
+            "G-single (also prefix-cycle, G-monotonic, G-update, monotonic-atomic-view-cycle): "
+            "a cycle of 2 transactions"
+        ),
+        (
+            "T0 comes before T1 (wr): T0 appended 1 to key 'x', and T1 read key 'x' as [1], "
+            "which shows that write"
+        ),
         "but T1 comes before T0 (rw): T1 read key 'y' as [], before T0 appended 1 to key 'y'",
     ]
 
@@ -91,7 +99,9 @@ def test_real_time_is_reported_in_sentences():
 
 
 def test_cycle_is_reported_as_data():
-    """The evidence holds the operations, and for every edge its kind, key, value and micro-operations."""
+    """The evidence holds the operations, and for every edge its kind, key, value and
+    micro-operations.
+    """
     (finding,) = verdict(at_once(*FRACTURED)).evidence
 
     assert [operation["name"] for operation in finding["operations"]] == ["T0", "T1"]
@@ -99,9 +109,27 @@ def test_cycle_is_reported_as_data():
     assert finding["operations"][1]["completed_index"] == 3
     steps = [{**step, "why": ""} for step in finding["steps"]]
     assert steps == [
-        {"type": "wr", "from": "T0", "to": "T1", "why": "", "key": "x", "from_micro_operation": 0, "to_micro_operation": 0, "value": [1]},
-        {"type": "rw", "from": "T1", "to": "T0", "why": "", "key": "y", "from_micro_operation": 1, "to_micro_operation": 1, "value": []},
-    ]  # fmt: skip
+        {
+            "type": "wr",
+            "from": "T0",
+            "to": "T1",
+            "why": "",
+            "key": "x",
+            "from_micro_operation": 0,
+            "to_micro_operation": 0,
+            "value": [1],
+        },
+        {
+            "type": "rw",
+            "from": "T1",
+            "to": "T0",
+            "why": "",
+            "key": "y",
+            "from_micro_operation": 1,
+            "to_micro_operation": 1,
+            "value": [],
+        },
+    ]
 
 
 def test_long_lists_show_their_end():
@@ -148,7 +176,9 @@ def test_evidence_brings_its_pictures():
 
 @pytest.mark.parametrize("second", [["w", "x", 2, 1], ["r", "x", 1, 2]])
 def test_versions_that_contradict_each_other_are_refused(second):
-    """One number for two values, or two numbers for one, is no report of a store: the later event is named."""
+    """One number for two values, or two numbers for one, is no report of a store: the later event
+    is named.
+    """
     with pytest.raises(Misfit, match=r"event 3 reports .* they contradict each other"):
         verdict(at_once(("ok", [["w", "x", 1, 1]]), ("ok", [second])))
 
@@ -215,7 +245,9 @@ def test_unknown_models_are_refused():
     ],
 )
 def test_anomaly_rules_out_the_weakest_models_first(anomaly, weakest):
-    """The weakest models that an anomaly rules out stand first, all stronger ones fall with them."""
+    """The weakest models that an anomaly rules out stand first, all stronger ones fall
+    with them.
+    """
     fallen = ruled_out([anomaly])
 
     assert sorted(fallen.weakest) == weakest
@@ -224,7 +256,9 @@ def test_anomaly_rules_out_the_weakest_models_first(anomaly, weakest):
 
 @pytest.mark.slow
 def test_stronger_models_forbid_more():
-    """Whatever rules out a model rules out the strongest one too, and is forbidden by the models it rules out."""
+    """Whatever rules out a model rules out the strongest one too, and is forbidden by the models it
+    rules out.
+    """
     for anomaly in ANOMALIES:
         fallen = ruled_out([anomaly])
         for model in (*fallen.weakest, *fallen.also):
@@ -262,7 +296,9 @@ def test_worse_classes_rule_out_more():
     ],
 )
 def test_what_is_no_transaction_is_refused(value):
-    """A value that cannot be judged is refused, and the error says which event of the history has it."""
+    """A value that cannot be judged is refused, and the error says which event of the history has
+    it.
+    """
     fine = at_once(("ok", [["r", "x", None]]))
     with pytest.raises(Misfit, match="event 2 ") as refused:
         load([*fine, Operation(process=7, type="invoke", f="txn", value=value)])
@@ -270,7 +306,9 @@ def test_what_is_no_transaction_is_refused(value):
 
 
 def test_keys_and_values_may_be_anything():
-    """Keys and values are told apart by what they are, lists and texts included; the words show them as they were."""
+    """Keys and values are told apart by what they are, lists and texts included; the words show
+    them as they were.
+    """
     ended = [
         ("ok", [["append", ["k", 1], "a"]]),
         ("ok", [["r", ["k", 1], ["a", "b"]]]),
@@ -294,7 +332,9 @@ def test_values_may_lie_far_apart(far):
 
 
 def test_only_some_of_many_conflicting_writers_are_named():
-    """Of many transactions that lost an update the first ones are named, and how many more there were."""
+    """Of many transactions that lost an update the first ones are named, and how many more there
+    were.
+    """
     ended = [("ok", [["r", "x", []], ["append", "x", number]]) for number in range(13)]
     reported = [finding["what"] for finding in verdict(at_once(*ended)).evidence]
 
@@ -303,6 +343,8 @@ def test_only_some_of_many_conflicting_writers_are_named():
 
 @pytest.mark.parametrize("result", ["ab", 0, {"a": 1}])
 def test_reads_of_lists_give_lists(result):
-    """A read of an appended key that gave no list is a mistake of the user, whatever else could be iterated."""
+    """A read of an appended key that gave no list is a mistake of the user, whatever else could be
+    iterated.
+    """
     with pytest.raises(Misfit, match=r"event 3 .* returns a list"):
         load(at_once(("ok", [["append", "x", 1]]), ("ok", [["r", "x", result]])))

@@ -16,7 +16,9 @@ def judge(builder):
 
 
 def test_one_error_without_a_fault_is_invalid():
-    """A node that refuses a single start is a finding, however well the others do, and it names what struck before."""
+    """A node that refuses a single start is a finding, however well the others do, and it names
+    what struck before.
+    """
     builder = TraceBuilder()
     builder.crash("n2", "reg.after_set", "power")
     builder.stop("n2", "error", 1)
@@ -29,7 +31,9 @@ def test_one_error_without_a_fault_is_invalid():
 
 @pytest.mark.parametrize("fault", ["disk-eio", "disk-full"])
 def test_a_broken_disk_excuses_the_process_that_used_it(fault):
-    """The node may fail while its disk is broken and at any later time of that incarnation, and so may those that begin meanwhile."""
+    """The node may fail while its disk is broken and at any later time of that incarnation, and so
+    may those that begin meanwhile.
+    """
     builder = TraceBuilder()
     disk(builder, "n2", fault)
     builder.stop("n2", "error", 1)

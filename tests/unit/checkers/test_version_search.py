@@ -18,7 +18,9 @@ LONG_FORK = [
     (OK, [read("x", 1), read("y", 4)]),
     (OK, [read("x", 2), read("y", 4)]),
 ]
-"""All four pairs were seen at once: whichever version came first, three pairs follow one another and the fourth does not."""
+"""All four pairs were seen at once: whichever version came first, three pairs follow one another
+and the fourth does not.
+"""
 
 
 def test_an_order_that_fits_is_found():
@@ -54,7 +56,9 @@ def test_weaker_models_are_not_touched():
 
 
 def test_the_search_ends_with_its_budget():
-    """Where the budget does not suffice the verdict is unknown, and says how far the search came."""
+    """Where the budget does not suffice the verdict is unknown, and says how far the
+    search came.
+    """
     from transaction_histories import judge, load  # noqa: PLC0415 - only here without the shorthand
 
     judged = judge(load(at_once(*LONG_FORK)), ("serializable",), edges_max=0)
@@ -82,7 +86,9 @@ def test_without_a_solver_the_verdict_says_what_to_install(monkeypatch):
 
 
 def test_appends_that_nobody_saw_are_put_in_order():
-    """Two transactions that appended to the same key, each missing what the other appended elsewhere: no order helps."""
+    """Two transactions that appended to the same key, each missing what the other appended
+    elsewhere: no order helps.
+    """
     ended = [
         (OK, [append("x", 1), append("y", 1), read("z", [])]),
         (OK, [append("x", 2), append("z", 1), read("y", [])]),
@@ -103,7 +109,9 @@ def test_the_first_order_follows_real_time(count):
 
 
 def test_what_reads_show_is_guessed_at_once():
-    """Writes that overlap are put in the order that only somebody else's reads show: the first order fits."""
+    """Writes that overlap are put in the order that only somebody else's reads show: the first
+    order fits.
+    """
     ended = [
         (OK, [write("x", 1)]),
         (OK, [write("x", 2), write("y", 2)]),

@@ -19,6 +19,8 @@ def store_of_the_test(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture(autouse=True)
 def silent_compilation(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Keep the line about compiling out of the output: which test compiles depends on those before it."""
+    """Keep the line about compiling out of the output: which test compiles depends on those before
+    it.
+    """
     monkeypatch.setattr(compiled, "_listeners", [])
     monkeypatch.setattr(check, "_print_compiling", lambda: None)

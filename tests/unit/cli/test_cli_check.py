@@ -88,7 +88,9 @@ READS = ("read", "get", "dequeue", "pop")
 
 
 def one_after_the_other(lines) -> str:
-    """``"read 2"`` ... as a history: each operation of a process of its own, reads asked without their result."""
+    """``"read 2"`` ... as a history: each operation of a process of its own, reads asked without
+    their result.
+    """
     text = ""
     for process, line in enumerate(lines):
         f, value = line.split(" ", 1)
@@ -104,7 +106,9 @@ def one_after_the_other(lines) -> str:
     [pytest.param(one, marks=pytest.mark.slow if one == "kv" else ()) for one in WRONG],
 )
 def test_every_model_finds_a_violation(model: str, file, capsys) -> None:
-    """What the model forbids ends with 1 and a finding; with the last answer left out it is no more invalid."""
+    """What the model forbids ends with 1 and a finding; with the last answer left out it is no more
+    invalid.
+    """
     lines = WRONG[model]
     keys = ["--independent"] if model == "kv" else []
 
@@ -158,7 +162,9 @@ def test_keys_are_judged_alone(file, capsys) -> None:
 
 
 def test_format_may_be_named(file, capsys) -> None:
-    """Where the beginning of a file says too little, --format says it; a wrong one is refused by line."""
+    """Where the beginning of a file says too little, --format says it; a wrong one is refused by
+    line.
+    """
     assert main(["check", file(FRESH), "--model", "register", "--format", "text"]) == Exit.VALID
     wrong = ["check", file(FRESH), "--model", "register", "--format", "plume"]
     assert main(wrong) == Exit.MISTAKE
@@ -178,21 +184,34 @@ def test_dropped_line_is_reported(file, capsys) -> None:
     [
         (FRESH, ["--model", "registr"], "no model 'registr'; did you mean 'register'?"),
         (FRESH, ["--model", "register", "--format", "ednn"], "did you mean 'edn'?"),
-        (FRESH, ["--model", "set-full"], "line 1 (invoke write of process 0) is none of the operations"),
+        (
+            FRESH,
+            ["--model", "set-full"],
+            "line 1 (invoke write of process 0) is none of the operations",
+        ),
         (FRESH + "1\t:ok\t:read\t1\n", ["--model", "register"], "line 7 (ok read of process 1)"),
         (FRESH, ["--model", "register", "--independent"], "line 1 (invoke write of process 0) has"),
         (FRESH, ["--model", "register", "--consistency-models", "x"], "has no consistency"),
         (SKEW, ["--model", "list-append", "--consistency-models", "nix"], "nix"),
-        ("r(1,1,0,0)\n", ["--model", "rw-register", "--consistency-models", "strict-serializable"],
-         "depends on real time"),
-        ("0\t:invoke\t:read\tnil\n0\t:ok\t:read\t0\n1\t:invoke\t:add\t:x\n",
-         ["--model", "counter"], "line 3 (add) has an amount that is no integer"),
-        (SKEW.replace("[:append :y 1]]", "[:append :y 1 :v]]"), ["--model", "list-append"],
-         "a reported version is a number"),
+        (
+            "r(1,1,0,0)\n",
+            ["--model", "rw-register", "--consistency-models", "strict-serializable"],
+            "depends on real time",
+        ),
+        (
+            "0\t:invoke\t:read\tnil\n0\t:ok\t:read\t0\n1\t:invoke\t:add\t:x\n",
+            ["--model", "counter"],
+            "line 3 (add) has an amount that is no integer",
+        ),
+        (
+            SKEW.replace("[:append :y 1]]", "[:append :y 1 :v]]"),
+            ["--model", "list-append"],
+            "a reported version is a number",
+        ),
         ("", ["--model", "register"], "history is empty"),
         ("hello", ["--model", "register"], "no known format begins with 'hello'"),
     ],
-)  # fmt: skip
+)
 def test_mistakes_are_one_line(file, capsys, text: str, arguments: list[str], words: str) -> None:
     """What cannot be judged ends with 254, one line that says why, and no verdict."""
     assert main(["check", file(text), *arguments]) == Exit.MISTAKE
@@ -249,7 +268,8 @@ def test_documentation_names_every_model(model: str) -> None:
 def test_simulation_needs_no_columns() -> None:
     """Everything that a simulated run loads does without numpy."""
     script = (
-        "import sys\nimport commands.campaign.run.jobs, commands.campaign.run.simulation, workloads.catalogue\n"
+        "import sys\nimport commands.campaign.run.jobs, commands.campaign.run.simulation, "
+        "workloads.catalogue\n"
         "assert 'numpy' not in sys.modules"
     )
 

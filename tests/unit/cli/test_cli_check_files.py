@@ -1,4 +1,6 @@
-"""``reprise check`` on files as people have them: each gets the verdict that its operations deserve, or one line that names the fault."""
+"""``reprise check`` on files as people have them: each gets the verdict that its operations
+deserve, or one line that names the fault.
+"""
 
 from __future__ import annotations
 
@@ -20,10 +22,14 @@ STALE = """\
 {:process 1, :type :ok, :f :read, :value "Zoë"}
 """
 LOG = """\
-2021-04-13T23:32:29.76Z INFO [2021-04-13 23:32:29,761] jepsen worker 0 - jepsen.util 0\t:invoke\t:write\t1
-2021-04-13T23:32:29.76Z INFO [2021-04-13 23:32:29,762] jepsen worker 0 - jepsen.util 0\t:ok\t:write\t1
-2021-04-13T23:32:29.76Z INFO [2021-04-13 23:32:29,763] jepsen worker 1 - jepsen.util 1\t:invoke\t:read\tnil
-2021-04-13T23:32:29.76Z INFO [2021-04-13 23:32:29,764] jepsen worker 1 - jepsen.util 1\t:ok\t:read\t2
+2021-04-13T23:32:29.76Z INFO [2021-04-13 23:32:29,761] jepsen worker 0 - \
+jepsen.util 0\t:invoke\t:write\t1
+2021-04-13T23:32:29.76Z INFO [2021-04-13 23:32:29,762] jepsen worker 0 - \
+jepsen.util 0\t:ok\t:write\t1
+2021-04-13T23:32:29.76Z INFO [2021-04-13 23:32:29,763] jepsen worker 1 - \
+jepsen.util 1\t:invoke\t:read\tnil
+2021-04-13T23:32:29.76Z INFO [2021-04-13 23:32:29,764] jepsen worker 1 - \
+jepsen.util 1\t:ok\t:read\t2
 """
 DBCOP = """{"params": {"id": 1}, "info": "", "start": "", "end": "", "data": [
 [{"events": [["r", 1, null], ["w", 0, 1]], "committed": true}],
@@ -65,7 +71,10 @@ JUDGED = {
         True,
     ),
     "blank lines": (
-        '{"process":0,"f":"write","value":1}\n\n{"process":0,"type":"ok","f":"write","value":1}\n\n \n',
+        (
+            '{"process":0,"f":"write","value":1}\n\n'
+            '{"process":0,"type":"ok","f":"write","value":1}\n\n \n'
+        ),
         "register",
         True,
     ),
@@ -187,7 +196,9 @@ def test_invocation_that_says_little_is_read(name: str, tmp_path: Path) -> None:
 
 
 def test_report_of_etcd_is_one_history(tmp_path: Path, capsys) -> None:
-    """The files of all clients are judged together; one of them alone is refused with the name of the folder."""
+    """The files of all clients are judged together; one of them alone is refused with the name of
+    the folder.
+    """
     reported = {
         "client-0": ("put", "2", 100, {}),
         "client-1": ("get", None, 300, {"Value": "2"}),
@@ -234,7 +245,9 @@ def test_names_of_elle_say_what_to_use(arguments: list[str], words: str, tmp_pat
 
 
 def test_causal_is_a_consistency_model(tmp_path: Path) -> None:
-    """Transactions can be held against causal consistency by its usual name: a session forgets what it read."""
+    """Transactions can be held against causal consistency by its usual name: a session forgets what
+    it read.
+    """
     path = tmp_path / "history.edn"
     wrote = _edn("0 invoke txn [[:append 1 1]]", "0 ok txn [[:append 1 1]]")
     path.write_text(

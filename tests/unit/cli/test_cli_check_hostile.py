@@ -37,15 +37,24 @@ REFUSED = {
     "an f that is no model's": b"{:type :invoke, :process 0, :f :nonsense, :value nil}\n",
     "half a vector": b"[{:type :invoke, :process 0, :f :read, :value nil}",
     "a second invocation": b"{:type :invoke, :process 0, :f :read}\n" * 2,
-    "on after info": b'{"process":0,"f":"read"}\n{"process":0,"type":"info","f":"read"}\n{"process":0,"f":"read"}\n',
-    "a million processes that go on": b"{:type :invoke, :process 0, :f :read}\n{:type :info, :process 0, :f :read}\n"
+    "on after info": (
+        b'{"process":0,"f":"read"}\n{"process":0,"type":"info","f":"read"}\n'
+        b'{"process":0,"f":"read"}\n'
+    ),
+    "a million processes that go on": b"{:type :invoke, :process 0, :f :read}\n{:type :info, "
+    b":process 0, "
+    b":f :read}\n"
     b"{:type :invoke, :process 0, :f :read}\n{:type :invoke, :process 1000000, :f :read}\n",
     "completions alone": b"{:type :ok, :process 0, :f :read, :value 1}\n",
-    "nobody's completion": b"{:type :invoke, :f :read}\n{:type :invoke, :f :read}\n{:type :ok, :f :read}\n",
+    "nobody's completion": (
+        b"{:type :invoke, :f :read}\n{:type :invoke, :f :read}\n{:type :ok, :f :read}\n"
+    ),
     "dbcop: a length of everything": DBCOP + WORD.pack((1 << 64) - 1),
     "dbcop: cut short": DBCOP + WORD.pack(1) + WORD.pack(1) + WORD.pack(1) + b"\1",
     "operations without an input": b'{"ClientId":0,"Call":1,"Return":2}',
-    "operations that return early": b'{"ClientId":0,"Input":{"op":"get","key":"x"},"Call":9,"Return":2}',
+    "operations that return early": (
+        b'{"ClientId":0,"Input":{"op":"get","key":"x"},"Call":9,"Return":2}'
+    ),
     "a plume of words": b"w(1,1,0,0)\nw(1;1)\n",
 }
 MODELS = ("register", "rw-register", "kv", "bank", "set-full")
@@ -53,7 +62,9 @@ MODELS = ("register", "rw-register", "kv", "bank", "set-full")
 
 @pytest.mark.parametrize("name", REFUSED)
 def test_file_is_refused_in_one_line(name: str, tmp_path: Path, capsys) -> None:
-    """Whatever the model, one line says what is wrong with the file, and the exit code is that of a mistake."""
+    """Whatever the model, one line says what is wrong with the file, and the exit code is that of a
+    mistake.
+    """
     path = tmp_path / "history"
     path.write_bytes(REFUSED[name])
     for model in MODELS:
@@ -84,7 +95,8 @@ def test_folder_without_a_history_is_a_mistake(tmp_path: Path, capsys) -> None:
 def test_run_folder_is_judged(tmp_path: Path) -> None:
     """The folder of a run stands for the history in it."""
     (tmp_path / "history.jsonl").write_text(
-        '{"process":0,"f":"write","value":["k",1]}\n{"process":0,"type":"ok","f":"write","value":["k",1]}\n'
+        '{"process":0,"f":"write","value":["k",1]}\n'
+        '{"process":0,"type":"ok","f":"write","value":["k",1]}\n'
     )
 
     assert main(["check", str(tmp_path), "--model", "register", "--independent"]) == Exit.VALID

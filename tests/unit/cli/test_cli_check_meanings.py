@@ -63,7 +63,9 @@ EXCERPTS = {
 
 @pytest.mark.parametrize("model", EXCERPTS)
 def test_an_excerpt_may_begin_with_any_value_but_only_one(model, checked):
-    """What an initial value explains is valid with ``--initial any`` alone; the rest stays invalid."""
+    """What an initial value explains is valid with ``--initial any`` alone; the rest
+    stays invalid.
+    """
     good, bad = EXCERPTS[model]
 
     assert checked(edn(good), model)["valid"] is False
@@ -116,7 +118,9 @@ TWICE = "0 ok acquire; 0 ok acquire; 0 ok release"
     ],
 )
 def test_a_reentrant_lock_is_free_after_as_many_releases(steps, options, valid, checked):
-    """Only the holder takes it again; the holder is the process, or the client that Hazelcast names."""
+    """Only the holder takes it again; the holder is the process, or the client that Hazelcast
+    names.
+    """
     assert checked(edn(steps), f"reentrant-mutex {options}")["valid"] is valid
 
 
@@ -134,7 +138,9 @@ FAILED = {
     "register --nil absent": "0 ok write 2; 3 fail write 2; 0 ok write 1; 0 ok read 2",
     "cas-register": "0 ok write 1; 3 fail cas [1 2]; 0 ok cas [2 3]",
     "register --independent": "0 ok write [:k1 2]; 3 fail write [:k2 2]; 0 ok read [:k2 2]",
-    "multi-register": "0 ok txn [[:write :y 2]]; 3 fail txn [[:write :x 2]]; 0 ok txn [[:read :x 2]]",
+    "multi-register": (
+        "0 ok txn [[:write :y 2]]; 3 fail txn [[:write :x 2]]; 0 ok txn [[:read :x 2]]"
+    ),
     "kv": '0 ok put "a"; 3 fail append "b"; 0 ok get "ab"',
     "append": "0 ok append 1; 3 fail append 2; 0 ok read [1 2]",
     "set": "0 ok add 1; 3 fail add 2; 0 ok read #{1 2}",

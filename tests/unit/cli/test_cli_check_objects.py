@@ -26,7 +26,9 @@ def file(tmp_path: Path):
 
 @pytest.mark.parametrize("model", INVALID)
 def test_an_object_model_finds_a_violation(model: str, file, capsys) -> None:
-    """What the model forbids ends with 1 and a finding that names its operations; without that it is valid."""
+    """What the model forbids ends with 1 and a finding that names its operations; without that it
+    is valid.
+    """
     good, bad = INVALID[model]
 
     assert main(["check", file(one_by_one(good)), "--model", model]) == Exit.VALID
@@ -83,9 +85,12 @@ def test_jepsen_and_elle_files_are_judged(file) -> None:
         "{:type :ok, :process 0, :f :read, :value {0 5, 1 4}}\n"
     )
     comments = (
-        "{:type :invoke, :process 0, :f :write, :value 1}\n{:type :ok, :process 0, :f :write, :value 1}\n"
-        "{:type :invoke, :process 0, :f :write, :value 2}\n{:type :ok, :process 0, :f :write, :value 2}\n"
-        "{:type :invoke, :process 1, :f :read, :value nil}\n{:type :ok, :process 1, :f :read, :value #{2}}\n"
+        "{:type :invoke, :process 0, :f :write, :value 1}\n{:type :ok, :process 0, :f :write, "
+        ":value 1}\n"
+        "{:type :invoke, :process 0, :f :write, :value 2}\n{:type :ok, :process 0, :f :write, "
+        ":value 2}\n"
+        "{:type :invoke, :process 1, :f :read, :value nil}\n{:type :ok, :process 1, :f :read, "
+        ":value #{2}}\n"
     )
     kafka = (
         "{:type :invoke, :process 0, :f :send, :value [[:send 5 7]]}\n"
@@ -100,7 +105,9 @@ def test_jepsen_and_elle_files_are_judged(file) -> None:
 
 
 def test_causality_goes_across_keys(file, capsys) -> None:
-    """With --independent the keys of causal consistency are judged together, and those of a counter alone."""
+    """With --independent the keys of causal consistency are judged together, and those of a counter
+    alone.
+    """
     lines = ['0 write ["x", 1]', '0 write ["y", 1]', '1 read ["y", 1]', '1 read ["x", null]']
 
     across = ["check", file(one_by_one(lines, keyed=True)), "--independent", "--model"]

@@ -26,7 +26,10 @@ STALE = (
     "1\t:invoke\t:read\tnil\n1\t:ok\t:read\t1\n"
 )
 FRESH = STALE.replace("read\t1", "read\t2")
-BANK = '[{"type":"invoke","f":"read","process":0},{"type":"ok","f":"read","process":0,"value":{"a":7,"b":-2}}]'
+BANK = (
+    '[{"type":"invoke","f":"read","process":0},'
+    '{"type":"ok","f":"read","process":0,"value":{"a":7,"b":-2}}]'
+)
 
 
 @pytest.fixture
@@ -48,7 +51,9 @@ def words(page: str) -> str:
 
 
 def test_page_says_what_broke_and_draws_it(file, tmp_path, capsys) -> None:
-    """One page, which loads nothing from elsewhere: verdict, sentences, the cycle, the operations in time, how it was judged."""
+    """One page, which loads nothing from elsewhere: verdict, sentences, the cycle, the operations
+    in time, how it was judged.
+    """
     out = tmp_path / "out"
 
     assert (
@@ -58,7 +63,10 @@ def test_page_says_what_broke_and_draws_it(file, tmp_path, capsys) -> None:
 
     page = (out / "report.html").read_text()
     for sentence in (
-        "Invalid Checked 3 operations against the model: transactions that append to lists. Violation:",
+        (
+            "Invalid Checked 3 operations against the model: transactions that append to lists. "
+            "Violation:"
+        ),
         "G2-item (also write-skew, G-update): a cycle of 2 transactions",
         "T0 comes before T1 (rw)",
         "Method models strict-serializable",
@@ -146,7 +154,9 @@ def test_a_history_may_come_from_standard_input(file, tmp_path, capsys, monkeypa
 
 
 def test_several_files_are_reported_as_elle_cli_does(file, tmp_path, capsys) -> None:
-    """File and verdict with a tab between them, the worst verdict as exit code, one object for all."""
+    """File and verdict with a tab between them, the worst verdict as exit code, one object
+    for all.
+    """
     wrong, right = file("a.txt", STALE), file("b.txt", FRESH)
     out = str(tmp_path / "out")
 
@@ -194,7 +204,9 @@ def test_registers_begin_with_what_is_said(file, initial, expected) -> None:
 
 
 def test_undeclared_keys_are_suspected(file, capsys) -> None:
-    """A read that asks for [key, nil] cannot be of one register: the line is named, and the option."""
+    """A read that asks for [key, nil] cannot be of one register: the line is named, and
+    the option.
+    """
     keyed = file("h.edn", "{:type :invoke, :process 0, :f :read, :value [7 nil]}\n")
 
     assert main(["check", keyed, "-m", "register"]) == Exit.MISTAKE
@@ -212,7 +224,9 @@ def test_converted_history_is_the_same(file, tmp_path, target) -> None:
 
 @pytest.mark.parametrize("target", ["plume", "awdit"])
 def test_transactions_are_converted_for_isolation_checkers(file, tmp_path, target) -> None:
-    """Registers go to Plume and AWDIT: nil is what was never written, and a crashed write that was read happened."""
+    """Registers go to Plume and AWDIT: nil is what was never written, and a crashed write that was
+    read happened.
+    """
     text = (
         "{:process 0, :type :invoke, :f :txn, :value [[:r :x nil] [:w :y 7]]}\n"
         "{:process 0, :type :ok, :f :txn, :value [[:r :x nil] [:w :y 7]]}\n"
@@ -248,7 +262,9 @@ def test_viewer_of_porcupine_gets_its_data(file, tmp_path) -> None:
 
 
 def test_converted_file_is_whole_or_not_there(file, tmp_path) -> None:
-    """A file may be converted in its own place, and what was there stays where a conversion is refused."""
+    """A file may be converted in its own place, and what was there stays where a conversion is
+    refused.
+    """
     path = file("h.edn", SKEW)
 
     assert main(["convert", path, "--to", "jsonl", "--out", path]) == 0
@@ -260,7 +276,9 @@ def test_converted_file_is_whole_or_not_there(file, tmp_path) -> None:
 
 
 def test_files_of_one_name_keep_pages_of_their_own(file, tmp_path) -> None:
-    """Jepsen calls every history history.edn: the page of one does not take the place of another's."""
+    """Jepsen calls every history history.edn: the page of one does not take the place
+    of another's.
+    """
     for name, text in (("a", SKEW), ("b", SKEW.replace("[:r :x [1]]", "[:r :x [1 7]]"))):
         (tmp_path / name).mkdir()
         file(f"{name}/history.edn", text)
@@ -279,7 +297,9 @@ def test_file_is_no_folder_of_logs(file, capsys) -> None:
 
 
 def test_a_defect_of_a_checker_costs_one_file_only(file, tmp_path, capsys, monkeypatch) -> None:
-    """The traceback is kept, the other files are judged, and the command says that something is wrong with Reprise."""
+    """The traceback is kept, the other files are judged, and the command says that something is
+    wrong with Reprise.
+    """
     good, strange = file("good.txt", FRESH), file("strange.txt", FRESH)
     right = check_file.check
 

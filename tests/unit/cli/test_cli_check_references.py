@@ -15,7 +15,9 @@ from commands.cli.exit_codes import Exit
 
 @pytest.fixture
 def results(tmp_path: Path, capsys: pytest.CaptureFixture):
-    """``results(text, model, *options)``: exit code, and what ``--json`` says or the one line of a mistake."""
+    """``results(text, model, *options)``: exit code, and what ``--json`` says or the one line of a
+    mistake.
+    """
 
     def asked(text: str, model: str, *options: str):
         path = tmp_path / "history"
@@ -59,7 +61,9 @@ def test_invocations_behind_completions_alone_are_refused(results) -> None:
     [("[[:r 1 nil] [:r 0 nil]]", Exit.INVALID), ("[[:r 0 nil] [:r 1 nil]]", Exit.MISTAKE)],
 )
 def test_completions_are_matched_to_their_invocations(results, second: str, code: int) -> None:
-    """Of several reads without a process each ends as the one with its keys, and equal ones are refused."""
+    """Of several reads without a process each ends as the one with its keys, and equal ones are
+    refused.
+    """
     events = [
         "{:type :invoke, :f :read, :value [[:r 0 nil] [:r 1 nil]]}",
         f"{{:type :invoke, :f :read, :value {second}}}",
@@ -96,8 +100,13 @@ def test_unknown_anomalies_are_refused(results) -> None:
     ],
 )
 def test_idle_histories_pass_where_something_happened(results, ended, code, notes) -> None:
-    """Nobody read the counter: valid with a note where an addition ended ok, unknown where nothing did."""
-    add = "{:type :invoke, :process 0, :f :add, :value 1}\n{:type :TYPE, :process 0, :f :add, :value 1}"
+    """Nobody read the counter: valid with a note where an addition ended ok, unknown where nothing
+    did.
+    """
+    add = (
+        "{:type :invoke, :process 0, :f :add, :value 1}\n{:type :TYPE, :process 0, :f :add, "
+        ":value 1}"
+    )
 
     found, message = results(add.replace("TYPE", ended), "counter-bounds")
     assert found == code

@@ -34,7 +34,9 @@ def test_worlds_that_agree() -> None:
 
 
 def test_worlds_that_do_not_agree(capsys: pytest.CaptureFixture[str]) -> None:
-    """A fact that another world has seen is named; a run that could not be carried out is no verdict."""
+    """A fact that another world has seen is named; a run that could not be carried out is no
+    verdict.
+    """
     failed = {"world": "docker", "valid": "unknown", "failed": "no daemon\nat all"}
     rows = compare([summary("sim", True, kills=2), summary("local", "unknown", kills=0), failed])
 

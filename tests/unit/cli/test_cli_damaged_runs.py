@@ -66,14 +66,18 @@ def no_verdict(path: Path) -> None:
         ("report", ("history.jsonl", junk), "history.jsonl: line 1 is no operation"),
         ("report", ("results.json", cut), "results.json is damaged"),
         ("report", ("results.json", no_results), "missing required field `valid`"),
-        ("report", ("results.json", no_verdict), "results.json is damaged: Invalid enum value 'maybe'"),
+        (
+            "report",
+            ("results.json", no_verdict),
+            "results.json is damaged: Invalid enum value 'maybe'",
+        ),
         ("replay", ("scenario.toml", junk), "scenario.toml is damaged"),
         ("replay", ("tape.msgpack", cut), "the tape cannot be read"),
         ("replay", ("history.jsonl", Path.unlink), "history.jsonl cannot be read"),
         ("replay", ("trace.jsonl", Path.unlink), "trace.jsonl cannot be read"),
         ("replay", ("results.json", Path.unlink), "it did not end"),
     ],
-)  # fmt: skip
+)
 def test_damage_is_reported_in_one_line(
     damaged: Callable[[str, Damage], Path],
     command: str,

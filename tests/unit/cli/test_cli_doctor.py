@@ -11,7 +11,9 @@ from commands.cli import doctor, main
 
 @pytest.mark.slow
 def test_worlds_of_this_version_work_here(capsys: pytest.CaptureFixture[str]) -> None:
-    """On a machine that runs the tests, sim and local work; docker may be missing; hosts of ssh are reached when they are named."""
+    """On a machine that runs the tests, sim and local work; docker may be missing; hosts of ssh are
+    reached when they are named.
+    """
     assert main(["doctor", "--json"]) == 0
 
     found = json.loads(capsys.readouterr().out)
@@ -26,7 +28,9 @@ def test_worlds_of_this_version_work_here(capsys: pytest.CaptureFixture[str]) ->
 def test_missing_thing_comes_with_its_remedy(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """What is missing is followed by the one command that installs it; it does not fail the worlds."""
+    """What is missing is followed by the one command that installs it; it does not fail
+    the worlds.
+    """
     monkeypatch.setattr(doctor.shutil, "which", lambda _program, **_: None)
 
     assert main(["doctor"]) == 0

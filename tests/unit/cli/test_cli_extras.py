@@ -1,4 +1,6 @@
-"""A library that is missing is refused before the run, or done without; files of ``reprise new`` work."""
+"""A library that is missing is refused before the run, or done without; files of ``reprise new``
+work.
+"""
 
 from __future__ import annotations
 

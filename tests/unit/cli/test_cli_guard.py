@@ -95,7 +95,9 @@ def test_full_disk_is_no_defect(ending: Any, capsys: pytest.CaptureFixture[str])
 
 
 def test_bare_command_shows_its_help(capsys: pytest.CaptureFixture[str]) -> None:
-    """Without a command the help is printed as it is written, on standard error, and the code says so."""
+    """Without a command the help is printed as it is written, on standard error, and the code says
+    so.
+    """
     assert main([]) == Exit.MISTAKE
 
     output = capsys.readouterr()
@@ -123,7 +125,9 @@ def test_bare_command_shows_its_help(capsys: pytest.CaptureFixture[str]) -> None
 def test_wrong_arguments_are_one_line(
     arguments: list[str], words: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Usage errors end with 254, say what is wrong in one line, and print nothing to standard output."""
+    """Usage errors end with 254, say what is wrong in one line, and print nothing to standard
+    output.
+    """
     assert main(arguments) == Exit.MISTAKE
 
     output = capsys.readouterr()

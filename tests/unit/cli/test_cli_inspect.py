@@ -80,7 +80,9 @@ def test_a_stopped_node_is_shown(stopped: Path, capsys) -> None:
 
 
 def test_nothing_is_recovered_and_nothing_is_written(stopped: Path, capsys) -> None:
-    """A torn log, an interrupted replacement of the store and unfinished files are shown and left."""
+    """A torn log, an interrupted replacement of the store and unfinished files are shown
+    and left.
+    """
     with next((stopped / "g0/wal").iterdir()).open("ab") as log:
         log.write(b"torn")
     (stopped / "g0/store").rename(stopped / "g0/store.backup")
@@ -183,7 +185,9 @@ def test_a_folder_that_is_none_is_refused(stopped: Path, capsys) -> None:
 
 
 def test_the_files_of_a_mounted_disk_are_named(stopped: Path, capsys) -> None:
-    """After a run with disks that can lose power, the folder of the node's data is an empty mount point."""
+    """After a run with disks that can lose power, the folder of the node's data is an empty mount
+    point.
+    """
     (stopped.parent / "disk").mkdir()
     files = stopped.rename(stopped.parent / "disk/files")
     stopped.mkdir()

@@ -19,12 +19,23 @@ pytestmark = pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "portable"),
     [
-        ("./reprise replay '/srv/a b/set/20261224T012728.904Z-2'", "./reprise replay set/20261224T012728.904Z-2"),
-        ("./reprise run --scenario /s/set/20261224T012728.904Z/scenario.toml --ssh-key /root/.ssh/id",
-         "./reprise run --scenario set/20261224T012728.904Z/scenario.toml --ssh-key /root/.ssh/id"),
+        (
+            "./reprise replay '/srv/a b/set/20261224T012728.904Z-2'",
+            "./reprise replay set/20261224T012728.904Z-2",
+        ),
+        (
+            (
+                "./reprise run --scenario /s/set/20261224T012728.904Z/scenario.toml --ssh-key "
+                "/root/.ssh/id"
+            ),
+            (
+                "./reprise run --scenario set/20261224T012728.904Z/scenario.toml --ssh-key "
+                "/root/.ssh/id"
+            ),
+        ),
         ("./reprise run set --seed 3", "./reprise run set --seed 3"),
     ],
-)  # fmt: skip
+)
 def test_only_paths_of_runs_become_relative(command: str, portable: str) -> None:
     """Other paths stay, and so does what is no path at all."""
     assert portable_command(command) == portable

@@ -47,9 +47,30 @@ def test_no_option_sets_no_field(request_of: Callable[..., Request]) -> None:
 def test_options_become_fields_of_the_scenario(request_of: Callable[..., Request]) -> None:
     """Every option that describes a scenario arrives in it, typed."""
     request = request_of(
-        "registry", "--world", "local,sim", "--nodes", "3", "--time-limit", "1.5m", "--rate", "50", "--concurrency", "2n",
-        "--nemesis", "kill,pause", "--seed", "7", "--bug", "B-S1", "--compat", "original", "-o", "keys=4", "-o", "fast=true",
-    )  # fmt: skip
+        "registry",
+        "--world",
+        "local,sim",
+        "--nodes",
+        "3",
+        "--time-limit",
+        "1.5m",
+        "--rate",
+        "50",
+        "--concurrency",
+        "2n",
+        "--nemesis",
+        "kill,pause",
+        "--seed",
+        "7",
+        "--bug",
+        "B-S1",
+        "--compat",
+        "original",
+        "-o",
+        "keys=4",
+        "-o",
+        "fast=true",
+    )
     scenario = request.scenario("registry", "sim", 7)
 
     assert request.worlds == ("local", "sim")
@@ -71,7 +92,9 @@ def test_options_become_fields_of_the_scenario(request_of: Callable[..., Request
 def test_clients_per_node_count_the_nodes_of_their_world(
     request_of: Callable[..., Request],
 ) -> None:
-    """``2n`` is ten clients on the usual five simulated nodes, and six on the usual three processes."""
+    """``2n`` is ten clients on the usual five simulated nodes, and six on the usual three
+    processes.
+    """
     request = request_of("registry", "--concurrency", "2n")
 
     scenarios = scenarios_from(request, workload=None, worlds=("sim", "local"))

@@ -20,7 +20,8 @@ sys.exit(leftover_processes.run_to_end([sys.executable, "-c", sys.argv[1]], Path
 """
 LEAVE = """
 import signal, subprocess, sys
-print(signal.getsignal(signal.SIGINT) is signal.default_int_handler, signal.getsignal(signal.SIGHUP) == signal.SIG_DFL)
+print(signal.getsignal(signal.SIGINT) is signal.default_int_handler,
+      signal.getsignal(signal.SIGHUP) == signal.SIG_DFL)
 sleeping = subprocess.Popen(["sleep", "1000"], start_new_session=True, stdout=subprocess.DEVNULL)
 print(sleeping.pid, flush=True)
 {then}
@@ -49,7 +50,9 @@ def ignore() -> None:
 
 @pytest.mark.slow
 def test_nothing_is_left_and_no_signal_is_ignored() -> None:
-    """Under nohup the program still handles signals and keeps its exit code; its orphan in another session is killed and reported."""
+    """Under nohup the program still handles signals and keeps its exit code; its orphan in another
+    session is killed and reported.
+    """
     out, err = start("sys.exit(3)", preexec_fn=ignore).communicate(timeout=60)
 
     heeds, pid = out.splitlines()

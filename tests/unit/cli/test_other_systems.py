@@ -34,7 +34,9 @@ if __name__ == "__main__":
 
 @pytest.mark.slow
 def test_the_first_command_runs_the_simulated_part_on_macos(tmp_path: Path) -> None:
-    """`./reprise run` says that real processes were left out, and why; the verdict is that of the simulation."""
+    """`./reprise run` says that real processes were left out, and why; the verdict is that of the
+    simulation.
+    """
     script = tmp_path / "macos.py"
     script.write_text(MACOS)
 
@@ -67,7 +69,9 @@ def test_the_first_command_runs_the_simulated_part_on_macos(tmp_path: Path) -> N
 def test_real_processes_are_refused_elsewhere(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
-    """Who asks for them gets one line and the remedy; the examination of the machine says the same and ends well."""
+    """Who asks for them gets one line and the remedy; the examination of the machine says the same
+    and ends well.
+    """
     monkeypatch.setattr("platform.system", lambda: "Darwin")
     monkeypatch.chdir(tmp_path)
 

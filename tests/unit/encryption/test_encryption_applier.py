@@ -162,7 +162,9 @@ def test_write_failure_tells_what_was_seen():
 
 
 def test_corrupted_row_halts_until_it_is_repaired():
-    """An injected corruption halts this start and the next ones; with the row repaired the entry applies."""
+    """An injected corruption halts this start and the next ones; with the row repaired the entry
+    applies.
+    """
     platter = stored()
     with pytest.raises(RegistryValueMalformed):
         applier_of(platter, LabProbe("reg.row_corrupt", "error")).apply_registration(

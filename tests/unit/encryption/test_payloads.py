@@ -112,7 +112,9 @@ def test_cutover_carries_no_key(sub_tag):
 
 
 def test_bootstrap_row_count_is_bounded_before_rows_are_read():
-    """A count above the bound is refused by the count alone, the bound itself by its missing rows."""
+    """A count above the bound is refused by the count alone, the bound itself by its
+    missing rows.
+    """
     head = encode_bootstrap(Bootstrap(1, b"", 2, b"", ()))[:-4]
 
     with pytest.raises(FsmWireMalformed, match="at most"):

@@ -124,7 +124,9 @@ def test_an_invalid_sidecar_is_not_written():
 
 
 def test_a_power_loss_at_any_step_leaves_the_old_or_the_new_file():
-    """The replacement is atomic, durable on return, and an unfinished file never hinders the next."""
+    """The replacement is atomic, durable on return, and an unfinished file never hinders
+    the next.
+    """
     outcomes = []
     for step in range(20):
         disk = CrashingDisk(lambda bound, step=step: step if bound == 100 else 2, 100)

@@ -1,4 +1,6 @@
-"""The registry on a store: one synced batch for each row, failures that halt, stores that are refused."""
+"""The registry on a store: one synced batch for each row, failures that halt, stores that are
+refused.
+"""
 
 import pytest
 from machine_lab import STORE_PATH, LabProbe, Platter, PlatterStore

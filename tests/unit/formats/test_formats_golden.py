@@ -1,6 +1,7 @@
 """One small file per format: its format is detected, and its operations are read.
 
-The files in `golden` were written by hand from the descriptions of the formats and use every rule of a reader.
+The files in `golden` were written by hand from the descriptions of the formats and use every rule
+of a reader.
 """
 
 from __future__ import annotations
@@ -232,7 +233,9 @@ BINARY = {
 
 @pytest.mark.parametrize("name", BINARY)
 def test_binary_format_is_reported_and_read(name: str) -> None:
-    """Formats of bytes are told and read like others; sessions stand in the order of their numbers."""
+    """Formats of bytes are told and read like others; sessions stand in the order of
+    their numbers.
+    """
     path = GOLDEN.parent / "binary" / name
 
     assert detect(path) == BINARY[name][0]

@@ -29,7 +29,9 @@ COLUMNS = columns_of(HISTORY, independent(CONVENTIONS["register"]))
 
 
 def test_every_key_is_a_partition() -> None:
-    """Bars stand under their key and say what was asked and what came of it; what failed is left out."""
+    """Bars stand under their key and say what was asked and what came of it; what failed is left
+    out.
+    """
     partitions = viewer_data(COLUMNS)["Partitions"]
 
     bars = [[bar["Description"] for bar in one["History"]] for one in partitions]

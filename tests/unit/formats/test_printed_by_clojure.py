@@ -45,7 +45,9 @@ def history(field: str, printed: str) -> str:
 
 @pytest.mark.parametrize("printed", VALUES)
 def test_a_value_is_read_and_written(printed, tmp_path):
-    """It is the same alone, in an operation that follows one of the same shape, and after writing."""
+    """It is the same alone, in an operation that follows one of the same shape, and
+    after writing.
+    """
     path = tmp_path / "history"
     path.write_text(history("value", printed))
 
@@ -68,7 +70,9 @@ def test_the_scanner_of_large_files_reads_the_same(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("printed", UNREADABLE)
 def test_what_clojure_cannot_read_back_counts_only_where_it_is_judged(printed, tmp_path):
-    """In an error, an unknown field or a value of the nemesis it is text; in a value it is refused."""
+    """In an error, an unknown field or a value of the nemesis it is text; in a value it
+    is refused.
+    """
     path = tmp_path / "history"
     nemesis = f"{{:value {printed}, :type :info, :process :nemesis, :f :kill}}\n"
     path.write_text(history("error", printed) + history("exception", printed) + nemesis)

@@ -42,9 +42,17 @@ def test_processes_that_end_at_a_crash_keep_their_numbers() -> None:
 def test_a_process_gets_a_new_number_after_each_crash() -> None:
     """Every operation behind an info belongs to the next incarnation, and the notes say so once."""
     processes, source = lived(
-        (4, "invoke"), (4, "info"), (4, "invoke"), (4, "ok"), (4, "invoke"), (4, "info"),
-        (5, "invoke"), (4, "invoke"), (4, "fail"), (5, "ok"),
-    )  # fmt: skip
+        (4, "invoke"),
+        (4, "info"),
+        (4, "invoke"),
+        (4, "ok"),
+        (4, "invoke"),
+        (4, "info"),
+        (5, "invoke"),
+        (4, "invoke"),
+        (4, "fail"),
+        (5, "ok"),
+    )
 
     second, third = 4 + PROCESS_OFFSET, 4 + 2 * PROCESS_OFFSET
     assert processes == [4, 4, second, second, second, second, 5, third, third, 5]

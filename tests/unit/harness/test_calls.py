@@ -15,7 +15,9 @@ from harness.history.operation import Operation
 
 
 def made(convention, *lines, keyed=False):
-    """Columns of operations ``(f, asked, got)``, one after the other; ``got`` "info" crashed, "fail" failed."""
+    """Columns of operations ``(f, asked, got)``, one after the other; ``got`` "info" crashed,
+    "fail" failed.
+    """
     history = []
     for process, (f, asked, got) in enumerate(lines):
         kind = got if got in ("info", "fail") else "ok"
@@ -41,22 +43,68 @@ LINEARIZABLE = [
 ]
 
 RIGHT = {
-    "register": ("register", "cas-register", [("read", None, None), ("write", 5, 5),
-        ("cas", [5, 6], [5, 6]), ("read", None, 6), ("write", None, None), ("read", None, None)]),
+    "register": (
+        "register",
+        "cas-register",
+        [
+            ("read", None, None),
+            ("write", 5, 5),
+            ("cas", [5, 6], [5, 6]),
+            ("read", None, 6),
+            ("write", None, None),
+            ("read", None, None),
+        ],
+    ),
     "append": ("append", "kv", [("append", "a", "a"), ("append", 2, 2), ("read", None, ["a", 2])]),
-    "kv": ("kv", "kv", [("get", None, ""), ("append", "x 1", "x 1"), ("append", "x 2", "x 2"),
-        ("get", None, "x 1x 2"), ("put", "z", "z"), ("get", None, "z")]),
-    "set": ("set", "set", [("read", None, []), ("add", 3, 3), ("add", 1, 1), ("read", None, [1, 3])]),
-    "queue": ("queue", "queue", [("dequeue", None, None), ("enqueue", 1, 1), ("enqueue", 2, 2),
-        ("dequeue", None, 1), ("dequeue", None, 2)]),
-    "stack": ("stack", "stack", [("push", 1, 1), ("push", 2, 2), ("pop", None, 2), ("pop", None, 1)]),
+    "kv": (
+        "kv",
+        "kv",
+        [
+            ("get", None, ""),
+            ("append", "x 1", "x 1"),
+            ("append", "x 2", "x 2"),
+            ("get", None, "x 1x 2"),
+            ("put", "z", "z"),
+            ("get", None, "z"),
+        ],
+    ),
+    "set": (
+        "set",
+        "set",
+        [("read", None, []), ("add", 3, 3), ("add", 1, 1), ("read", None, [1, 3])],
+    ),
+    "queue": (
+        "queue",
+        "queue",
+        [
+            ("dequeue", None, None),
+            ("enqueue", 1, 1),
+            ("enqueue", 2, 2),
+            ("dequeue", None, 1),
+            ("dequeue", None, 2),
+        ],
+    ),
+    "stack": (
+        "stack",
+        "stack",
+        [("push", 1, 1), ("push", 2, 2), ("pop", None, 2), ("pop", None, 1)],
+    ),
     "counter": ("counter", "counter", [("add", 2, 2), ("add", -5, -5), ("read", None, -3)]),
-    "multi-register": ("multi-register", "multi-register", [
-        ("txn", [["write", "x", 1], ["write", "y", 2]], [["write", "x", 1], ["write", "y", 2]]),
-        ("txn", [["read", "y", None], ["read", "z", None]], [["read", "y", 2], ["read", "z", None]])]),
+    "multi-register": (
+        "multi-register",
+        "multi-register",
+        [
+            ("txn", [["write", "x", 1], ["write", "y", 2]], [["write", "x", 1], ["write", "y", 2]]),
+            (
+                "txn",
+                [["read", "y", None], ["read", "z", None]],
+                [["read", "y", 2], ["read", "z", None]],
+            ),
+        ],
+    ),
     "mutex": ("mutex", "mutex", [("acquire", None, None), ("release", None, None)]),
     "owner-mutex": ("owner-mutex", "mutex", [("acquire", None, None)]),
-}  # fmt: skip
+}
 
 WRONG = {
     "register": ("register", "cas-register", [("write", 5, 5), ("read", None, 6)]),

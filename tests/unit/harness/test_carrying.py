@@ -59,9 +59,14 @@ def _led(at_s: float, node: str) -> RoleChanged:
 
 _ORDER = ["n1", "n2"]
 _STRIKE = {
-    "point": "eng.after_resolve", "action": "kill", "nth": 1, "opcode": 0,
-    "target": "leader", "again": False, "order": _ORDER,
-}  # fmt: skip
+    "point": "eng.after_resolve",
+    "action": "kill",
+    "nth": 1,
+    "opcode": 0,
+    "target": "leader",
+    "again": False,
+    "order": _ORDER,
+}
 _PLAN = make_plan(
     Scenario(workload="set", nodes=2, concurrency=2, options={"durability": "data"}), Tape(0)
 )
@@ -82,7 +87,9 @@ def test_the_healing_begins_with_the_final_resume():
 
 
 def test_a_place_in_the_order_is_reached_by_counting():
-    """The generator waits for completions and for faults that are done; what only tells of a moment counts for nothing."""
+    """The generator waits for completions and for faults that are done; what only tells of a moment
+    counts for nothing.
+    """
     free = new_context(1, _NoChance())
     busy = free.busy(0, NEMESIS)
     waiting = in_order((0, 1, 0, 1), once({"f": "read"}), delay_ns=5)
@@ -97,7 +104,9 @@ def test_a_place_in_the_order_is_reached_by_counting():
 
 
 def test_operations_wait_for_what_was_over_before_them():
-    """The second operation waits for the first one's end, the third, which was beside it, only for its beginning."""
+    """The second operation waits for the first one's end, the third, which was beside it, only for
+    its beginning.
+    """
     history = _numbered(
         _event(1.0, "add", value=1),
         _event(1.1, "add", "ok", value=1),
@@ -119,7 +128,9 @@ def test_operations_wait_for_what_was_over_before_them():
 
 
 def test_an_operation_that_showed_only_after_a_fault_began_stands_behind_it():
-    """Asked before there was a leader and written once the crash point was armed, it waits for the arming elsewhere."""
+    """Asked before there was a leader and written once the crash point was armed, it waits for the
+    arming elsewhere.
+    """
     history = _numbered(
         _event(0.05, "add", value=1),
         _fault(0.1, "crash-point", **_STRIKE),
@@ -150,20 +161,34 @@ def test_the_leader_is_the_last_one_before_the_first_finding():
 
 @pytest.mark.slow
 def test_a_carried_run_fails_alike_in_simulation():
-    """The order of things alone shows a write that becomes durable before its session, as the times did."""
+    """The order of things alone shows a write that becomes durable before its session, as the times
+    did.
+    """
     scenario = Scenario(
-        workload="append", nodes=2, concurrency=1, bug="R-B2", nemesis=["none"], time_limit_s=2.0,
+        workload="append",
+        nodes=2,
+        concurrency=1,
+        bug="R-B2",
+        nemesis=["none"],
+        time_limit_s=2.0,
         options={
-            "durability": "data", "snapshot_threshold": 64, "loss_percent": 0,
+            "durability": "data",
+            "snapshot_threshold": 64,
+            "loss_percent": 0,
             "exact_operations": [{"f": "txn", "at_s": 0.1, "value": [["append", 3, 34]]}],
         },
         faults=[
             FaultEntry(
-                f="crash-point", when=At(time_s=0.1),
-                value={**_STRIKE, "point": "eng.after_apply_before_set_applied", "target": "follower"},
+                f="crash-point",
+                when=At(time_s=0.1),
+                value={
+                    **_STRIKE,
+                    "point": "eng.after_apply_before_set_applied",
+                    "target": "follower",
+                },
             )
         ],
-    )  # fmt: skip
+    )
     finished = simulate(scenario)
     plan = make_plan(scenario, Tape(scenario.seed, finished.draws))
 

@@ -1,4 +1,6 @@
-"""The records of models: what they name exists, and a new kind of object needs nothing but its record."""
+"""The records of models: what they name exists, and a new kind of object needs nothing but its
+record.
+"""
 
 import pytest
 

@@ -1,4 +1,6 @@
-"""Crashes of a node in a running cluster: which are explored, which one is suspected, and what counts as a finding."""
+"""Crashes of a node in a running cluster: which are explored, which one is suspected, and what
+counts as a finding.
+"""
 
 from __future__ import annotations
 
@@ -115,7 +117,9 @@ def crash(end_s: int, **value: Any) -> list[Operation]:
 
 
 def test_the_first_crash_after_a_lost_element_is_suspected() -> None:
-    """An element that was added at 3.5 s was lost by the crash that ended at 4 s, or by a later one."""
+    """An element that was added at 3.5 s was lost by the crash that ended at 4 s, or by a later
+    one.
+    """
     added = Operation(f="add", value=7, time_ns=7 * SECOND_NS // 2)
     history = [*crash(2), added, *crash(4), *crash(6), *crash(7, nodes=[])]
 

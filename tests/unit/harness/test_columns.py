@@ -63,7 +63,9 @@ REGISTER = (
 
 
 def test_operations_are_paired() -> None:
-    """A row is an operation in order of its call; the nemesis has none, and what crashed never returns."""
+    """A row is an operation in order of its call; the nemesis has none, and what crashed never
+    returns.
+    """
     found = made(*REGISTER)
 
     assert found.process.tolist() == [0, 1, 1, 0, 2]
@@ -118,7 +120,9 @@ def test_keys_are_taken_apart() -> None:
 
 
 def test_true_is_not_one() -> None:
-    """Values that Python takes for equal and a database does not have two codes; lists are compared by content."""
+    """Values that Python takes for equal and a database does not have two codes; lists are compared
+    by content.
+    """
     found = made(
         "0 invoke write True",
         "1 invoke write 1",
@@ -164,7 +168,9 @@ def test_what_no_run_can_have_produced_is_refused(
 
 
 def test_indexes_rise() -> None:
-    """An event whose index is not above those before it is in the wrong place; unknown ones are passed over."""
+    """An event whose index is not above those before it is in the wrong place; unknown ones are
+    passed over.
+    """
     events = [
         Operation(index=index, process=process, f="read")
         for process, index in enumerate((3, -1, 7, 5))
@@ -206,7 +212,9 @@ def test_collector_is_on_again() -> None:
 
 
 def test_rows_are_small() -> None:
-    """A row takes less than 100 bytes, so that a million operations with their values stay under 200 each."""
+    """A row takes less than 100 bytes, so that a million operations with their values stay under
+    200 each.
+    """
     lines = [f"{process} invoke write {process}" for process in range(100)]
     found = made(*lines)
 

@@ -30,7 +30,9 @@ def test_a_failing_run_of_a_system_is_replayed_on_its_hosts() -> None:
 
 
 def test_run_on_processes_is_repeated_by_its_scenario() -> None:
-    """Nodes, rate and time limit stand in the file; a command line that leaves them out starts another run."""
+    """Nodes, rate and time limit stand in the file; a command line that leaves them out starts
+    another run.
+    """
     command = command_of(Scenario(workload="registry", world="local", nodes=1), FOLDER)
 
     assert (

@@ -69,17 +69,25 @@ def test_a_cell_is_listed_once_and_in_order() -> None:
 
 
 def test_the_phase_of_a_strike_is_what_the_node_was_doing() -> None:
-    """Replaying until all that it knew committed when it started is applied again, electing without a leader, else serving."""
+    """Replaying until all that it knew committed when it started is applied again, electing without
+    a leader, else serving.
+    """
     leaderless = [*serving(), role("n1", "follower", 2), hit("n2")]
-    replaying = [*serving(), Stopped(node="n2", incarnation=1, cause="kill", exit_code=-9),
-                 started("n2", last_index=1, commit=1), hit("n2")]  # fmt: skip
+    replaying = [
+        *serving(),
+        Stopped(node="n2", incarnation=1, cause="kill", exit_code=-9),
+        started("n2", last_index=1, commit=1),
+        hit("n2"),
+    ]
 
     assert {cell[4] for cell in cells_of(leaderless) if cell[0] == CRASH} == {"electing"}
     assert {cell[4] for cell in cells_of(replaying) if cell[0] == CRASH} == {"replaying"}
 
 
 def test_a_log_is_classified_against_the_newest_one() -> None:
-    """The best, shorter, of an older term, or with more entries of an older term: the last must lose some of them."""
+    """The best, shorter, of an older term, or with more entries of an older term: the last must
+    lose some of them.
+    """
     found = {}
     for log, entries in {
         "best": ((2, 2),),
@@ -87,8 +95,13 @@ def test_a_log_is_classified_against_the_newest_one() -> None:
         "older": ((2, 1),),
         "apart": ((2, 1), (3, 1)),
     }.items():
-        trace = [*serving(), appended("n1", (2, 2)), appended("n2", (1, 2 if log in ("best", "shorter") else 1)),
-                 *[appended("n2", entry) for entry in entries], role("n2", "follower", 2)]  # fmt: skip
+        trace = [
+            *serving(),
+            appended("n1", (2, 2)),
+            appended("n2", (1, 2 if log in ("best", "shorter") else 1)),
+            *[appended("n2", entry) for entry in entries],
+            role("n2", "follower", 2),
+        ]
         last = cells_of(trace)[-1]
         found[log] = last[5]
 

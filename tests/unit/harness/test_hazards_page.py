@@ -9,7 +9,9 @@ PAGE = Path(__file__).parents[3] / "docs/data-keys.md"
 
 
 def test_every_hazard_is_shown_or_explained():
-    """HZ-1 to HZ-28 without HZ-5, which the design does not have; shown are exactly those that can be planted."""
+    """HZ-1 to HZ-28 without HZ-5, which the design does not have; shown are exactly those that can
+    be planted.
+    """
     shown, explained = PAGE.read_text().split("## Not shown")
     rows = [re.findall(r"^\| (HZ-\w+) \|", part, re.MULTILINE) for part in (shown, explained)]
 

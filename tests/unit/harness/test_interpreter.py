@@ -491,7 +491,9 @@ class TestArrange:
         )
 
     def test_late_faults_keep_the_order_of_their_times(self) -> None:
-        """A fault that takes long delays the next ones, and must not let them overtake each other."""
+        """A fault that takes long delays the next ones, and must not let them overtake
+        each other.
+        """
         names = [f"fault {number}" for number in range(9)]
         entries = [
             FaultEntry(f=name, when=At(time_s=number / 10)) for number, name in enumerate(names)

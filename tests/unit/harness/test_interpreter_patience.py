@@ -20,7 +20,9 @@ MS = 1_000_000
 
 
 class Coy:
-    """Pending until `end_ns` and then over, except for one read at `read_ns`; keeps when it was asked."""
+    """Pending until `end_ns` and then over, except for one read at `read_ns`; keeps when it was
+    asked.
+    """
 
     def __init__(self, *, read_ns: int, end_ns: int, asked: list[int]) -> None:
         self.read_ns = read_ns
@@ -41,7 +43,9 @@ class Coy:
 
 
 def asked_by_a_run(*, read_ns: int, end_ns: int) -> list[int]:
-    """When a generator that is pending until `end_ns`, but for a read of 5 ms at `read_ns`, is asked."""
+    """When a generator that is pending until `end_ns`, but for a read of 5 ms at `read_ns`, is
+    asked.
+    """
     asked: list[int] = []
     world = TinyWorld()
     test = Test(
@@ -59,13 +63,17 @@ def asked_by_a_run(*, read_ns: int, end_ns: int) -> list[int]:
 
 
 def test_a_pending_generator_is_asked_less_and_less():
-    """The pauses double from 10 ms to 160 ms, so that the end of waiting is seen 160 ms late at most."""
+    """The pauses double from 10 ms to 160 ms, so that the end of waiting is seen 160 ms late at
+    most.
+    """
     asked = asked_by_a_run(read_ns=SECOND_NS, end_ns=SECOND_NS)
     pauses = [after - before for before, after in pairwise(asked)]
     assert pauses == [one * MS for one in (10, 20, 40, 80, 160, 160, 160, 160, 160, 160)]
 
 
 def test_whatever_happens_makes_the_interpreter_ask_at_once():
-    """After a dispatch and after a completion the generator is asked at that instant, and often again."""
+    """After a dispatch and after a completion the generator is asked at that instant, and often
+    again.
+    """
     asked = asked_by_a_run(read_ns=300 * MS, end_ns=400 * MS)
     assert asked == [one * MS for one in (0, 10, 30, 70, 150, 310, 310, 315, 325, 345, 385, 465)]

@@ -38,15 +38,29 @@ from harness.scenario import Scenario
 def run(valid: Valid) -> RunLine:
     """A run that came to this verdict."""
     return RunLine(
-        world="sim", workload="set", seed=1, seeds=1, valid=valid, wall_s=1.0, words="", report="r", command="c"
-    )  # fmt: skip
+        world="sim",
+        workload="set",
+        seed=1,
+        seeds=1,
+        valid=valid,
+        wall_s=1.0,
+        words="",
+        report="r",
+        command="c",
+    )
 
 
 def step(expect: Expected) -> Step:
     """An entry that is to come to this verdict."""
     return Step(
-        name="one", kind="run", budget_s=1.0, expect=expect, keep_going=False, fresh=False, scenarios=()
-    )  # fmt: skip
+        name="one",
+        kind="run",
+        budget_s=1.0,
+        expect=expect,
+        keep_going=False,
+        fresh=False,
+        scenarios=(),
+    )
 
 
 @pytest.mark.parametrize(
@@ -74,7 +88,9 @@ def test_the_grade_of_an_entry(
 
 
 def test_a_search_took_what_it_took_before_a_kill_too() -> None:
-    """The last process of a search that went on knows a part of the time; runs are done anew, and count their own."""
+    """The last process of a search that went on knows a part of the time; runs are done anew, and
+    count their own.
+    """
     runs = (msgspec.structs.replace(run(True), wall_s=120.0),)
     search = msgspec.structs.replace(step("valid"), kind="search")
 
@@ -127,7 +143,9 @@ def test_a_night_goes_on_only_as_the_same_night(tmp_path: Path) -> None:
 
 
 def test_a_torn_line_is_cut_off_and_a_night_has_one_writer(tmp_path: Path) -> None:
-    """A line that was being written when the night was killed is not there; two commands do not share a folder."""
+    """A line that was being written when the night was killed is not there; two commands do not
+    share a folder.
+    """
     night = open_night(tmp_path, "night", "plan", 100, "20260101T000000Z")
     with night.journal.open("ab") as file:
         file.write(b'{"type":"beg')
@@ -140,7 +158,9 @@ def test_a_torn_line_is_cut_off_and_a_night_has_one_writer(tmp_path: Path) -> No
 
 
 def test_a_search_remembers_its_seeds_over_processes(tmp_path: Path) -> None:
-    """Each process adds to what those before were done with; a seed that was being written down is run again."""
+    """Each process adds to what those before were done with; a seed that was being written down is
+    run again.
+    """
     for seed in (7, 8):
         with search_progress(tmp_path) as (briefs, spent_s, remember):
             assert [brief.seed for brief in briefs] == list(range(7, seed))
@@ -153,7 +173,9 @@ def test_a_search_remembers_its_seeds_over_processes(tmp_path: Path) -> None:
 def test_a_run_that_was_cut_short_is_not_counted_as_finished(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """At the end of its budget a search is interrupted and stores what it has; that is no run finished in time."""
+    """At the end of its budget a search is interrupted and stores what it has; that is no run
+    finished in time.
+    """
 
     class Entry:
         exitcode = None
@@ -162,7 +184,9 @@ def test_a_run_that_was_cut_short_is_not_counted_as_finished(
         def start(self) -> None: ...
         def join(self, _limit_s: float) -> None: ...
 
-    monkeypatch.setattr(nightly.multiprocessing, "get_context", lambda _: SimpleNamespace(Process=Entry))  # fmt: skip
+    monkeypatch.setattr(
+        nightly.multiprocessing, "get_context", lambda _: SimpleNamespace(Process=Entry)
+    )
     cut = msgspec.structs.replace(run(True), interrupted=True)
     monkeypatch.setattr(nightly, "_stop", lambda _: write_run(tmp_path, 0, cut))
     entry = msgspec.structs.replace(step("valid"), scenarios=(Scenario(workload="set"),))
@@ -185,7 +209,9 @@ def test_a_process_that_exits_before_all_runs_is_an_error(
         def start(self) -> None: ...
         def join(self, _limit_s: float) -> None: ...
 
-    monkeypatch.setattr(nightly.multiprocessing, "get_context", lambda _: SimpleNamespace(Process=Entry))  # fmt: skip
+    monkeypatch.setattr(
+        nightly.multiprocessing, "get_context", lambda _: SimpleNamespace(Process=Entry)
+    )
     write_run(tmp_path, 0, run(True))
     entry = msgspec.structs.replace(step("valid"), scenarios=(Scenario(workload="set"),) * 2)
 
@@ -199,7 +225,16 @@ def test_a_search_that_was_interrupted_continues_at_the_next_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Ctrl-C stores what a search has; only a search that came to its end is not run again."""
-    summary = {"world": "sim", "workload": "set", "seed": 1, "valid": True, "evidence": [], "report": "", "command": "", "run": ""}  # fmt: skip
+    summary = {
+        "world": "sim",
+        "workload": "set",
+        "seed": 1,
+        "valid": True,
+        "evidence": [],
+        "report": "",
+        "command": "",
+        "run": "",
+    }
     ends = [True, False]
     monkeypatch.setattr(nightly_entry, "_lead_session", lambda _: None)
     monkeypatch.setattr(nightly_entry, "open_run", lambda _: None)

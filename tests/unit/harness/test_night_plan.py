@@ -1,4 +1,6 @@
-"""Plans of nightly runs: what a file may contain, and that errors are found before anything runs."""
+"""Plans of nightly runs: what a file may contain, and that errors are found before
+anything runs.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Which crashes are explored, from the ledger of a run without crashes; and where the disk holds a program."""
+"""Which crashes are explored, from the ledger of a run without crashes; and where the disk holds a
+program.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +48,9 @@ LEDGER = [
 def test_crashes_that_leave_the_same_disk_are_explored_once(
     power: bool, expected: list[str]
 ) -> None:
-    """A kill before the fsync of a write leaves what one before the next change leaves; a power loss does not."""
+    """A kill before the fsync of a write leaves what one before the next change leaves; a power
+    loss does not.
+    """
     found = crashes_of(LEDGER, power=power)
 
     assert [f"{crash.operation} {crash.number} {path}" for crash, path in found] == expected

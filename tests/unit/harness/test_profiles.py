@@ -36,8 +36,8 @@ def drawn_runs(workload: str, seeds: int, **given: Any) -> list[Scenario]:
     ],
 )
 def test_every_profile_can_be_planned(workload: str, profiles: tuple[tuple[int, Any], ...]) -> None:
-    """Each profile of a workload is drawn, those of data keys only where there are some, and all faults
-    and options are accepted.
+    """Each profile of a workload is drawn, those of data keys only where there are some, and all
+    faults and options are accepted.
     """
     runs = drawn_runs(workload, 600)
     for run in runs[:150]:
@@ -52,7 +52,9 @@ def test_every_profile_can_be_planned(workload: str, profiles: tuple[tuple[int, 
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", WORKLOADS)
 def test_every_option_is_drawn(workload: str) -> None:
-    """A setting that a user can choose and no seed has is not tested; a new option must be drawn too."""
+    """A setting that a user can choose and no seed has is not tested; a new option must be drawn
+    too.
+    """
     entry, runs = WORKLOADS[workload], drawn_runs(workload, 400)
     options = {**CLUSTER_OPTIONS, **entry.options}
     for run in runs:

@@ -138,11 +138,17 @@ def test_every_key_is_written() -> None:
         ),
         (
             FAULT + 'when = {kind = "after", f = "x", type = "okay"}',
-            "faults[0].when.type: 'okay' is unknown; did you mean 'ok'? allowed: fail, info, invoke",
+            (
+                "faults[0].when.type: 'okay' is unknown; did you mean 'ok'? allowed: fail, info, "
+                "invoke"
+            ),
         ),
         (
             FAULT + 'when = {kind = "at", time = 1}',
-            "faults[0].when.time: there is no such key; did you mean 'time_s'? allowed: kind, time_s",
+            (
+                "faults[0].when.time: there is no such key; did you mean 'time_s'? allowed: kind, "
+                "time_s"
+            ),
         ),
         (
             FAULT + 'when = {kind = "at", time_s = -1}',

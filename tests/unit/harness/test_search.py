@@ -105,7 +105,9 @@ def test_one_run_of_each_cause_is_kept_and_can_be_replayed(tmp_path: Path) -> No
 
 @pytest.mark.slow
 def test_a_search_goes_on_where_it_was_ended() -> None:
-    """Numbers go on, cells that were reached are not opened again, and causes that were kept are not kept again."""
+    """Numbers go on, cells that were reached are not opened again, and causes that were kept are
+    not kept again.
+    """
     reported: list[RunBrief] = []
     kept: list[int] = []
 

@@ -29,7 +29,9 @@ ATTEMPT = Attempt(0, Scenario(workload="set", nodes=3, time_limit_s=0.6, seed=4)
 
 @pytest.fixture
 def chance(monkeypatch: pytest.MonkeyPatch) -> None:
-    """After 150 messages of a process, links draw once more for each: what came before decides how a run goes."""
+    """After 150 messages of a process, links draw once more for each: what came before decides how
+    a run goes.
+    """
     sent = count()
     plain: Callable[..., Iterable[int]] = Network.arrivals
 

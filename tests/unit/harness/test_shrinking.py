@@ -53,7 +53,7 @@ def schedule(steps: int, faults: int, **fields: Any) -> RecordedSchedule:
         scenario=scenario,
         steps=tuple([step(number) for number in range(steps)]),
         faults=tuple([fault(number, duration_ns=3_000_000_000) for number in range(faults)]),
-    )  # fmt: skip
+    )
 
 
 def asking(
@@ -74,7 +74,9 @@ def values(one: RecordedSchedule) -> set[int]:
 
 
 def test_what_is_needed_is_all_that_is_left() -> None:
-    """Of forty operations and ten faults the two and the one that a failure needs, on one node, at round moments."""
+    """Of forty operations and ten faults the two and the one that a failure needs, on one node, at
+    round moments.
+    """
     tried: list[RecordedSchedule] = []
     begun = schedule(40, 10)
 
@@ -101,7 +103,9 @@ def test_nothing_is_kept_that_did_not_fail() -> None:
 
 
 def test_what_is_lost_by_luck_is_found_under_another_seed() -> None:
-    """Leaving something out shifts every later draw; a few other seeds are tried before it is kept."""
+    """Leaving something out shifts every later draw; a few other seeds are tried before it
+    is kept.
+    """
 
     def fails(one: RecordedSchedule) -> bool:
         return one.size[1] == 6 or (bool(one.steps) and one.scenario.seed == 3)
@@ -162,16 +166,32 @@ def test_the_cause_is_the_earliest_finding_of_what_is_invalid() -> None:
     """Checker, anomaly and code point; what only says that too little happened is none."""
     found = results(
         stats=("unknown", [{"invariant": "L9", "time_ns": 1}]),
-        model=(False, [{"invariant": "stimulus", "time_ns": 0}, {"invariant": "I2", "time_ns": 9, "crash_point": "kill"}]),
-        linear=(False, [{"invariant": "I32", "operations": [{"f": "w", "time_ns": 3}, {"f": "r", "time_ns": 5}]}]),
-    )  # fmt: skip
+        model=(
+            False,
+            [
+                {"invariant": "stimulus", "time_ns": 0},
+                {"invariant": "I2", "time_ns": 9, "crash_point": "kill"},
+            ],
+        ),
+        linear=(
+            False,
+            [
+                {
+                    "invariant": "I32",
+                    "operations": [{"f": "w", "time_ns": 3}, {"f": "r", "time_ns": 5}],
+                }
+            ],
+        ),
+    )
 
     assert causes_of(found) == [Cause("linear", "I32"), Cause("model", "I2", "kill")]
     assert main_cause(results(stats=(True, []))) is None
 
 
 def test_what_was_never_asked_for_is_not_lost() -> None:
-    """An element is missing only when a dequeue behind every enqueue found nothing; without that a smaller run proves nothing."""
+    """An element is missing only when a dequeue behind every enqueue found nothing; without that a
+    smaller run proves nothing.
+    """
     found = results(**{"total-queue": (False, [{"invariant": "lost"}])})
     cause = Cause("total-queue", "lost")
     put = Operation(process=0, f="enqueue", value=1)
@@ -203,7 +223,9 @@ def test_known_results_survive_a_restart(tmp_path: Path) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["append", "registry", "lock", "session"])
 def test_a_run_written_down_exactly_is_the_same_run(workload: str) -> None:
-    """Every operation of its clients comes at the same nanosecond to the same end, until what ends a run begins."""
+    """Every operation of its clients comes at the same nanosecond to the same end, until what ends
+    a run begins.
+    """
     scenario = Scenario(workload=workload, seed=3, time_limit_s=1.5)
     run = simulate(scenario)
     exact = scenario_of(schedule_of(make_plan(scenario, Tape(3)), run.history))

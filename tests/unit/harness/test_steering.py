@@ -53,7 +53,9 @@ def test_what_is_tried_again_is_the_scenario_and_the_plan() -> None:
 
 
 def test_one_side_of_a_scenario_is_altered_at_a_time() -> None:
-    """Fields and options that belong together come together, and options that the other lacks go."""
+    """Fields and options that belong together come together, and options that the other
+    lacks go.
+    """
     one = Scenario(
         workload="set", nodes=3, nemesis=["kill"], options={"interval_s": 0.1, "loss_percent": 5}
     )

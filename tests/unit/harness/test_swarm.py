@@ -53,12 +53,16 @@ def test_a_scenario_may_say_the_pace() -> None:
 
 
 def test_all_and_survivable_are_as_far_as_the_world_can() -> None:
-    """Over many seeds everything that the world can do takes part, and nothing else; refusals only with ``all``."""
+    """Over many seeds everything that the world can do takes part, and nothing else; refusals only
+    with ``all``.
+    """
     for world in ("sim", "local"):
         able = {
-            name for name, make in NEMESES.items()
-            if make({"nodes": ("n1",), "opcode": 1}).needs <= CAPABILITIES[world] and name != "episodes"
-        }  # fmt: skip
+            name
+            for name, make in NEMESES.items()
+            if make({"nodes": ("n1",), "opcode": 1}).needs <= CAPABILITIES[world]
+            and name != "episodes"
+        }
         for word, wanted in (("all", able), ("survivable", able - NEED_NOT_SURVIVE)):
             seeds = [plan(word, seed=seed, world=world).drawn["nemesis"] for seed in range(40)]
             assert {name for names in seeds for name in names} == wanted

@@ -28,9 +28,16 @@ def passed(node: str, point: str, role: str = "follower") -> Event:
 def started(node: str, incarnation: int) -> Event:
     """A node is started."""
     return Started(
-        node=node, incarnation=incarnation, have=0, snapshot_index=0, restored=False,
-        last_index=0, commit=0, row_horizon=0, torn_bytes=0,
-    )  # fmt: skip
+        node=node,
+        incarnation=incarnation,
+        have=0,
+        snapshot_index=0,
+        restored=False,
+        last_index=0,
+        commit=0,
+        row_horizon=0,
+        torn_bytes=0,
+    )
 
 
 def came(trigger: Trigger, *events: Event | Operation) -> list[tuple[int, str]]:
@@ -40,10 +47,16 @@ def came(trigger: Trigger, *events: Event | Operation) -> list[tuple[int, str]]:
 
 
 def test_the_second_renamed_snapshot_of_a_follower_after_the_leader_changed() -> None:
-    """The first leader is no change, what came before it does not count, nor what another role did."""
+    """The first leader is no change, what came before it does not count, nor what another
+    role did.
+    """
     trigger = Trigger(
-        event="point", point="snap.renamed", nth=2, on="follower", after=Trigger(event="leader-changed")
-    )  # fmt: skip
+        event="point",
+        point="snap.renamed",
+        nth=2,
+        on="follower",
+        after=Trigger(event="leader-changed"),
+    )
     events = [
         role("n1", "leader"),
         passed("n2", "snap.renamed"),
@@ -70,23 +83,41 @@ def test_a_leader_that_comes_back_is_no_change() -> None:
     ("trigger", "event"),
     [
         (Trigger(event="restarted", on="n1"), started("n1", 2)),
-        (Trigger(event="stopped", cause="power"), Stopped(node="n1", incarnation=1, cause="power", exit_code=-9)),
-        (Trigger(event="halted"), Halted(node="n1", incarnation=1, index=1, opcode=3, error_class="E", message="m")),
+        (
+            Trigger(event="stopped", cause="power"),
+            Stopped(node="n1", incarnation=1, cause="power", exit_code=-9),
+        ),
+        (
+            Trigger(event="halted"),
+            Halted(node="n1", incarnation=1, index=1, opcode=3, error_class="E", message="m"),
+        ),
         (Trigger(event="role", role="candidate"), role("n1", "candidate")),
-        (Trigger(event="fault", action="cut"), Fault(node="n1", incarnation=0, action="cut", target="n1>n2")),
-        (Trigger(event="operation", f="write", type="info"), Operation(f="write", type="info", node="n1")),
+        (
+            Trigger(event="fault", action="cut"),
+            Fault(node="n1", incarnation=0, action="cut", target="n1>n2"),
+        ),
+        (
+            Trigger(event="operation", f="write", type="info"),
+            Operation(f="write", type="info", node="n1"),
+        ),
     ],
-)  # fmt: skip
+)
 def test_each_kind_of_event(trigger: Trigger, event: Event | Operation) -> None:
     """What is asked for comes about with its event, and with none that only looks like it."""
-    near = [started("n1", 1), Stopped(node="n1", incarnation=1, cause="kill", exit_code=-9), role("n2", "leader"),
-            Operation(f="write", type="ok", node="n1")]  # fmt: skip
+    near = [
+        started("n1", 1),
+        Stopped(node="n1", incarnation=1, cause="kill", exit_code=-9),
+        role("n2", "leader"),
+        Operation(f="write", type="ok", node="n1"),
+    ]
 
     assert came(trigger, *near, event) == [(len(near), "n1")]
 
 
 def test_a_role_is_known_from_the_events_of_its_node() -> None:
-    """``on`` a role holds for events that say no role; a node that was started again follows until it says otherwise."""
+    """``on`` a role holds for events that say no role; a node that was started again follows until
+    it says otherwise.
+    """
     trigger = Trigger(event="stopped", on="leader")
     stop = Stopped(node="n1", incarnation=1, cause="kill", exit_code=-9)
 

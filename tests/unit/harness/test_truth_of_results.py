@@ -1,4 +1,6 @@
-"""``assert`` on a result or a verdict passes only if it is valid; ``reprise.run`` takes a scenario."""
+"""``assert`` on a result or a verdict passes only if it is valid; ``reprise.run`` takes
+a scenario.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,10 @@ from commands.campaign.systems.execution import check_system
 from harness.checkers.checker import check_safely
 from harness.scenario import Scenario
 
-SCENARIO = 'workload = "set"\nnodes = 1\ntime_limit_s = 1.0\nnemesis = ["none"]\n[options]\nloss_percent = 0\n'
+SCENARIO = (
+    'workload = "set"\nnodes = 1\ntime_limit_s = 1.0\nnemesis = ["none"]\n[options]\n'
+    "loss_percent = 0\n"
+)
 
 
 def result_with(valid, folder):

@@ -110,7 +110,8 @@ def test_a_defect_of_the_harness_makes_a_pass_unknown() -> None:
     assert judged.valid == "unknown"
     what = judged.verdicts["harness"].evidence[0]["what"]
     assert what == (
-        "3 errors in the harness or the workload itself; the first: kill: the nemesis raised KeyError"
+        "3 errors in the harness or the workload itself; the first: kill: "
+        "the nemesis raised KeyError"
     )
     assert judged.facts["harness_errors"] == 3
 
@@ -131,7 +132,9 @@ def test_a_checkers_name_is_its_own(second: str) -> None:
 
 
 def test_results_hold_everything() -> None:
-    """What the run was, the verdicts by checker, the facts, the stimuli and all evidence in one list."""
+    """What the run was, the verdicts by checker, the facts, the stimuli and all evidence in one
+    list.
+    """
     judged = judge(
         [Says("a", True, {"kills": 1}), Says("b", False)],
         RUN,

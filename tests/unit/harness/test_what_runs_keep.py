@@ -61,7 +61,9 @@ def test_a_run_that_passed_keeps_logs_and_says_how_to_keep_disks(
 def test_a_run_that_is_interrupted_before_its_load_leaves_nothing(
     tmp_path: Path, begins: bool
 ) -> None:
-    """The run before is `latest` in any case. After the load began, the history may be worth a look."""
+    """The run before is `latest` in any case. After the load began, the history may be worth a
+    look.
+    """
     store = Store(tmp_path)
     before = stored(store)
 

@@ -1,4 +1,6 @@
-"""The closed admin gate: every mutator is refused, with a definite answer, for every caller and argument."""
+"""The closed admin gate: every mutator is refused, with a definite answer, for every caller and
+argument.
+"""
 
 import pytest
 

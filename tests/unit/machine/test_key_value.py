@@ -33,7 +33,9 @@ def test_get_through_the_log(lab):
 
 
 def test_cas(lab):
-    """A compare-and-set stores exactly if the present value is the expected one; None expects nothing."""
+    """A compare-and-set stores exactly if the present value is the expected one; None expects
+    nothing.
+    """
     mismatch = KvResponse(False, None, "mismatch")
     assert lab.ask("cas", "k", 1, expected=0).result == mismatch
     assert lab.machine.read("k") is None

@@ -1,4 +1,6 @@
-"""Transactions over several keys: what each micro-operation does, all or nothing, once, and as bytes."""
+"""Transactions over several keys: what each micro-operation does, all or nothing, once, and as
+bytes.
+"""
 
 import msgspec
 import pytest
@@ -53,7 +55,9 @@ def test_results_stand_in_the_order_of_the_operations(lab):
 
 
 def test_a_comparison_that_fails_undoes_everything(lab):
-    """Nothing of a transaction happens whose compare found another value; the response says which and what."""
+    """Nothing of a transaction happens whose compare found another value; the response says which
+    and what.
+    """
     lab.put("a", 1)
 
     response = txn(lab, ["w", "b", 2], ["compare", "a", 0], ["w", "c", 3])
@@ -74,7 +78,9 @@ def test_a_comparison_that_fails_undoes_everything(lab):
     ],
 )
 def test_what_cannot_be_done_ends_the_transaction(lab, operation, error):
-    """An operation on a value of another kind is an error of the whole, the same on every replica."""
+    """An operation on a value of another kind is an error of the whole, the same on
+    every replica.
+    """
     for key, value in (("text", "t"), ("most", 2**63 - 1), ("one", 1)):
         lab.put(key, value)
 
@@ -103,7 +109,9 @@ def test_results_are_bounded(lab):
 
 
 def test_a_retry_gets_the_first_answer(lab):
-    """The session keeps what was read: the same request again changes nothing and answers the same."""
+    """The session keeps what was read: the same request again changes nothing and answers
+    the same.
+    """
     first = txn(lab, ["add", "n", 1], ["r", "x", None], client="c", sequence=1)
     lab.put("x", 9, client="other")
 
@@ -115,7 +123,9 @@ def test_a_retry_gets_the_first_answer(lab):
 
 @pytest.mark.parametrize("kind", ["kill", "power"])
 def test_a_crash_leaves_all_or_nothing(kind):
-    """Whenever the batch of the transaction is struck, its keys and its session are all there or all missing."""
+    """Whenever the batch of the transaction is struck, its keys and its session are all there or
+    all missing.
+    """
     lab = Lab()
     lab.put("a", 10)
     lab.machine.flush()
@@ -196,7 +206,9 @@ def test_named_micro_operations_become_three_fields():
     ],
 )
 def test_malformed_transactions(value):
-    """What is no list of micro-operations is no request, alone and in a batch, and its entry is rejected whole."""
+    """What is no list of micro-operations is no request, alone and in a batch, and its entry is
+    rejected whole.
+    """
     request = KvRequest("c", 1, "txn", "", value)
     with pytest.raises(KvMalformed):
         decode_kv(encode_kv(request)[1:])

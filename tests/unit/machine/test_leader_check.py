@@ -62,7 +62,9 @@ def test_registration_in_flight_counts():
 
 
 def test_order_of_the_tail():
-    """Of several registrations in flight the largest epoch counts, and one that will halt changes nothing."""
+    """Of several registrations in flight the largest epoch counts, and one that will halt changes
+    nothing.
+    """
     in_flight = check(
         Lab(),
         registration_payload(3),
@@ -96,7 +98,9 @@ def test_checking_folds_nothing():
 
 
 def test_damaged_row():
-    """A row that the leader cannot read is its own fault, not the caller's, also with one in flight."""
+    """A row that the leader cannot read is its own fault, not the caller's, also with one in
+    flight.
+    """
     lab = registered(5)
     (key, _), *_ = lab.machine.registry_rows()
     lab.platter.written[key] = b"11 bytes..."

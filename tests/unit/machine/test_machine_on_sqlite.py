@@ -1,4 +1,6 @@
-"""The state machine on SQLite over a simulated disk: its durability claims are true when it makes them."""
+"""The state machine on SQLite over a simulated disk: its durability claims are true when it makes
+them.
+"""
 
 import random
 

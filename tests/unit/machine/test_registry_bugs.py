@@ -41,7 +41,9 @@ def test_a_bug_replaces_only_its_parts(bug_id):
 
 @pytest.mark.parametrize("bug_id", [bug for bug in CATALOGUE if bug.startswith("B-S")])
 def test_a_bug_is_quiet_without_its_stimulus(bug_id):
-    """A clean incarnation without replay, faults or poison looks the same with the bug as without."""
+    """A clean incarnation without replay, faults or poison looks the same with the bug
+    as without.
+    """
     payloads = [registration_payload(1), registration_payload(3)]
     clean, buggy = Lab(), lab_with(bug_id)
 
@@ -107,7 +109,9 @@ def test_b_s6_decides_from_a_suspect_value():
 
 
 def test_b_s7_accepts_a_twin_at_an_equal_epoch():
-    """B-S7: a colliding node passes at an equal epoch, is a rollback at a smaller one, and collides at a larger one."""
+    """B-S7: a colliding node passes at an equal epoch, is a rollback at a smaller one, and collides
+    at a larger one.
+    """
     for epoch, decision, error_class in (
         (5, "noop", ""),
         (4, "halt", "LocalEpochRollback"),
@@ -147,7 +151,9 @@ def test_b_s10_claims_what_is_not_durable():
 
 @pytest.mark.parametrize("bug_id", ["B-S6", "B-S10"])
 def test_bugs_of_the_registry_still_refuse_a_wrong_store(bug_id):
-    """A bug is wrong in one way only: these factories refuse a store of memory like the real one."""
+    """A bug is wrong in one way only: these factories refuse a store of memory like the
+    real one.
+    """
     with pytest.raises(UnsupportedStoreForWriterRegistry):
         planted(bug_id).registry(MemoryStore(), LabProbe(), STORE_PATH)
 

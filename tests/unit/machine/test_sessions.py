@@ -1,4 +1,6 @@
-"""Exactly once: retries of a client's request, across flushes, restarts and the bound on sessions."""
+"""Exactly once: retries of a client's request, across flushes, restarts and the bound
+on sessions.
+"""
 
 import pytest
 from machine_lab import Lab

@@ -36,7 +36,7 @@ def row(first, last):
     return encode_row(RegistryRow(NODE, first, last))
 
 
-# -- dispatch ------------------------------------------------------------------------------------------
+# -- dispatch --------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("data", [b"", b"\x03garbage", encode_entry(1, b"")])
@@ -167,7 +167,7 @@ def test_volatile_replay():
     assert lab.platter.written == {}
 
 
-# -- registrations -------------------------------------------------------------------------------------
+# -- registrations ---------------------------------------------------------------------------------
 
 
 def test_outcome_of_a_registration():
@@ -254,7 +254,7 @@ def test_after_return_is_reached_behind_the_row():
     assert lab.probe.reached[-1] == "reg.after_return"
 
 
-# -- durability ----------------------------------------------------------------------------------------
+# -- durability ------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(("mode", "durable"), [("every", 3), ("data", 1), ("snapshot", 1)])
@@ -285,7 +285,9 @@ def test_every_uses_two_commits():
 
 
 def test_a_run_is_one_batch():
-    """Consecutive key-value entries, failed ones too, become one synced batch with the last index."""
+    """Consecutive key-value entries, failed ones too, become one synced batch with the
+    last index.
+    """
     lab = Lab()
     lab.put("a", 1)
     lab.ask("cas", "b", 1, expected=7)
@@ -359,7 +361,7 @@ def test_durable_index_speaks_for_nothing_unflushed():
         lab.machine.dump()
 
 
-# -- failures of this replica ------------------------------------------------------------------------
+# -- failures of this replica ----------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("op", ["get", "cas", "append"])
@@ -418,7 +420,9 @@ def test_store_failure_before_a_registration_halts():
 @pytest.mark.parametrize("point", ["reg.get_error", "reg.close_error", "reg.set_error"])
 @pytest.mark.parametrize("mode", MODES)
 def test_registry_failure_halts_until_the_restart(point, mode):
-    """An injected failure of the registry halts this incarnation only; the next one applies the entry."""
+    """An injected failure of the registry halts this incarnation only; the next one applies the
+    entry.
+    """
     lab = Lab(probe=LabProbe(point, "error"), durability=mode)
 
     outcome = lab.register(1)
@@ -452,11 +456,13 @@ def test_damaged_side_record_refuses_the_start():
         Lab(Platter([(index_key(KEY), b"x")]))
 
 
-# -- recovering ----------------------------------------------------------------------------------------
+# -- recovering ------------------------------------------------------------------------------------
 
 
 def test_recovering_until_the_highest_row():
-    """After a restart the replica recovers until it has applied the entry of the newest row again."""
+    """After a restart the replica recovers until it has applied the entry of the newest
+    row again.
+    """
     lab = Lab()
     payloads = [registration_payload(epoch) for epoch in (1, 2, 2)]
     hashes = [lab.apply(payload).state_hash for payload in payloads]
@@ -475,7 +481,9 @@ def test_recovering_until_the_highest_row():
 
 
 def test_original_guard_halts_at_a_replayed_older_entry():
-    """Under the guard `epoch` the replay of an older registration is taken for a rollback (HZ-1)."""
+    """Under the guard `epoch` the replay of an older registration is taken for a
+    rollback (HZ-1).
+    """
     lab = Lab(guard="epoch")
     lab.register(1)
     lab.register(2)
@@ -485,11 +493,13 @@ def test_original_guard_halts_at_a_replayed_older_entry():
     assert after.register(1).error_class == "LocalEpochRollback"
 
 
-# -- snapshots and the trace -----------------------------------------------------------------------------
+# -- snapshots and the trace -----------------------------------------------------------------------
 
 
 def test_snapshot_restores_the_same_state():
-    """A state restored from the dump has the same hash, rows, sessions, side records and durable index."""
+    """A state restored from the dump has the same hash, rows, sessions, side records and durable
+    index.
+    """
     lab = Lab()
     lab.put("k", [1], client="a", sequence=3)
     lab.register(2)

@@ -1,4 +1,6 @@
-"""A store that keeps versions: reads at a timestamp, deletions, expiry, and the deletion of old versions."""
+"""A store that keeps versions: reads at a timestamp, deletions, expiry, and the deletion of old
+versions.
+"""
 
 import pytest
 from machine_lab import Lab, LabProbe, Platter
@@ -106,7 +108,9 @@ def test_a_timestamp_in_the_future_is_refused():
 
 
 def test_versions_survive_a_restart_and_a_snapshot():
-    """The next incarnation and another replica have all of them, the last timestamp and the same hash."""
+    """The next incarnation and another replica have all of them, the last timestamp and the same
+    hash.
+    """
     lab = Lab(mvcc=True)
     for commit_ts in (10, 20):
         write(lab, commit_ts, "k", commit_ts)
@@ -120,7 +124,9 @@ def test_versions_survive_a_restart_and_a_snapshot():
 
 
 def test_a_compaction_deletes_what_no_later_read_sees():
-    """The newest version of each key stays, but for tombstones and expired values; older reads are refused."""
+    """The newest version of each key stays, but for tombstones and expired values; older reads are
+    refused.
+    """
     lab = Lab(mvcc=True)
     for commit_ts in (10, 20, 40):
         write(lab, commit_ts, "k", commit_ts)
@@ -152,7 +158,9 @@ def test_writing_the_newest_key_again_after_a_compaction_keeps_the_clock():
 @pytest.mark.parametrize("nth", [1, 2])
 @pytest.mark.parametrize("point", ["versions.pending", "versions.some_deleted"])
 def test_a_crash_in_a_compaction_shows_no_gap(point, nth, kind):
-    """Reads before the watermark are refused from the first deletion on, for good; later ones are right."""
+    """Reads before the watermark are refused from the first deletion on, for good; later ones are
+    right.
+    """
     probe = LabProbe(point, kind, nth if point == "versions.some_deleted" else 1)
     lab = Lab(mvcc=True, probe=probe)
     count = 2 * COMPACTION_ROWS + 5

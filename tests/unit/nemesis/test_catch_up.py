@@ -14,7 +14,9 @@ NODES = ("n1", "n2", "n3")
 
 
 class Cluster(TinyWorld):
-    """Three nodes of which one leads from `led_ns` on; `applied` says how far each is from when on, `down` who does not run."""
+    """Three nodes of which one leads from `led_ns` on; `applied` says how far each is from when on,
+    `down` who does not run.
+    """
 
     capabilities: frozenset[str] = frozenset()
     nodes = NODES

@@ -191,9 +191,16 @@ def test_a_step_is_chosen_only_for_the_phase_in_which_it_was_seen() -> None:
 def test_a_fault_lasts_until_it_has_had_its_effect() -> None:
     """The load goes on beyond its time limit for that, and roles follow the nodes."""
     results, done = run(
-        "cut leader", "await-leader", "await-writes 5", "kill leader", "restore behind", "await-leader",
-        "await-writes 5", "await-calm", time_limit_s=1.1,
-    )  # fmt: skip
+        "cut leader",
+        "await-leader",
+        "await-writes 5",
+        "kill leader",
+        "restore behind",
+        "await-leader",
+        "await-writes 5",
+        "await-calm",
+        time_limit_s=1.1,
+    )
     cut, second, writes, killed, restored, *_ = seen(done)
 
     assert results.valid is True

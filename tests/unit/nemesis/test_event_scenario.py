@@ -16,7 +16,9 @@ EXAMPLE = Path(__file__).parents[3] / "examples" / "snapshot-of-a-follower.toml"
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_the_second_renamed_snapshot_of_a_follower_after_the_leader_changed(seed: int) -> None:
-    """Power goes at the node that passed the point, at that moment; it strikes itself there in its next incarnation."""
+    """Power goes at the node that passed the point, at that moment; it strikes itself there in its
+    next incarnation.
+    """
     scenario = load_scenario(EXAMPLE.read_text(encoding="utf-8"), known())
     done = simulate(msgspec.structs.replace(scenario, seed=seed))
     leaders = [

@@ -63,7 +63,9 @@ def test_every_operation_has_one_nemesis_and_stated_needs():
     ],
 )
 def test_wrong_crash_orders_are_refused(value, reported):
-    """An order that makes no sense is its author's mistake, and the message says what is allowed."""
+    """An order that makes no sense is its author's mistake, and the message says what
+    is allowed.
+    """
     with pytest.raises(UserMistake, match=reported):
         crash_order(value)
 
@@ -142,7 +144,12 @@ FAULT = {"target": "one", "order": ["n1", "n2", "n3"]}
         ("kill", ["n9"], {}, "kill: target 'n9' is unknown; allowed: all, down"),
         ("kill", ["led"], {}, "did you mean 'leader'"),
         ("kill", [], {}, "kill needs targets"),
-        ("kill", ["n1"], {"duration": 3}, "argument 'duration' is unknown; did you mean 'duration_ns'"),
+        (
+            "kill",
+            ["n1"],
+            {"duration": 3},
+            "argument 'duration' is unknown; did you mean 'duration_ns'",
+        ),
         ("kill", ["n1"], {"duration_ns": "x"}, "Expected `int`"),
         ("kill", ["n1"], {"duration_ns": -1}, ">= 0"),
         ("kill", [], {"target": "one", "order": ["n1", "n1", "n2"]}, "every node once: n1, n2, n3"),
@@ -156,13 +163,25 @@ FAULT = {"target": "one", "order": ["n1", "n2", "n3"]}
         ("await-exit", [], {"timeout": 4}, "did you mean 'timeout_s'"),
         ("await-exit", [], {"timeout_s": -4}, ">= 0"),
         ("heal", ["n1"], {}, "heal takes no targets"),
-        ("start-partition", [], {"grudge": "x", "around_leader": False, "order": FAULT["order"]}, "isolate-one"),
-        ("crash-point", [], {**FAULT, "point": "reg.x", "action": "kill", "nth": 1, "opcode": -1, "again": False}, "reg.x"),
+        (
+            "start-partition",
+            [],
+            {"grudge": "x", "around_leader": False, "order": FAULT["order"]},
+            "isolate-one",
+        ),
+        (
+            "crash-point",
+            [],
+            {**FAULT, "point": "reg.x", "action": "kill", "nth": 1, "opcode": -1, "again": False},
+            "reg.x",
+        ),
         ("disk-fault", [], {**FAULT, "kind": "eio"}, "path"),
     ],
-)  # fmt: skip
+)
 def test_a_fault_that_could_not_happen_is_refused(f, targets, value, reported):
-    """Nothing starts when a fault names a node, a word or an argument that does not exist; the line says which fault."""
+    """Nothing starts when a fault names a node, a word or an argument that does not exist; the line
+    says which fault.
+    """
     fine = fault("kill", "n1")
     with pytest.raises(UserMistake, match=re.escape(reported)) as mistake:
         finished(fine, FaultEntry(f=f, targets=targets, value=value, when=At(time_s=1.0)))
@@ -171,7 +190,9 @@ def test_a_fault_that_could_not_happen_is_refused(f, targets, value, reported):
 
 @pytest.mark.slow
 def test_drawn_faults_may_be_written_down_again():
-    """What random schedules draw is what `ARGUMENTS` allows: every fault of a random run is an exact one of another."""
+    """What random schedules draw is what `ARGUMENTS` allows: every fault of a random run is an
+    exact one of another.
+    """
     for name in sorted(NEMESES):
         scenario = Scenario(workload="registry", seed=2, nodes=3, time_limit_s=4.0, nemesis=[name])
         done = simulate(scenario)

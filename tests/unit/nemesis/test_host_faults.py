@@ -46,7 +46,9 @@ def completed(done: Finished, f: str) -> dict[str, Any]:
 
 
 def test_a_bumped_clock_is_seen_by_its_node_and_stays_until_it_is_reset() -> None:
-    """Readings before and after differ by the jump; the verdict counts it and holds timestamps to their promise."""
+    """Readings before and after differ by the jump; the verdict counts it and holds timestamps to
+    their promise.
+    """
     hour_ns = 3_600_000_000_000
     done = run(
         fault("bump-clock", "n2", offset_ns=-hour_ns),
@@ -63,7 +65,9 @@ def test_a_bumped_clock_is_seen_by_its_node_and_stays_until_it_is_reset() -> Non
 
 
 def test_a_strobe_flickers_and_ends_right() -> None:
-    """Every period the clock is wrong, then right again; the end of the run puts it right once more."""
+    """Every period the clock is wrong, then right again; the end of the run puts it right once
+    more.
+    """
     done = run(
         fault(
             "strobe-clock",
@@ -83,8 +87,12 @@ def test_a_strobe_flickers_and_ends_right() -> None:
 
 def reading(stamp_ns: int, wall_ns: int = 0, *, at_ns: int = 0, life: int = 1) -> dict[str, Any]:
     return {
-        "node": "n1", "incarnation": life, "at_ns": at_ns, "wall_ns": wall_ns, "stamp_ns": stamp_ns
-    }  # fmt: skip
+        "node": "n1",
+        "incarnation": life,
+        "at_ns": at_ns,
+        "wall_ns": wall_ns,
+        "stamp_ns": stamp_ns,
+    }
 
 
 def judged(*readings: dict[str, Any]) -> Any:
@@ -100,7 +108,9 @@ JUMP_NS = 10_000_000_000
 
 
 def test_a_timestamp_that_goes_back_is_invalid() -> None:
-    """A node that stamps by its wall clock goes back with it: invalid, and the finding names both timestamps."""
+    """A node that stamps by its wall clock goes back with it: invalid, and the finding names both
+    timestamps.
+    """
     verdict = judged(reading(JUMP_NS, JUMP_NS), reading(1, 1))
 
     assert verdict.valid is False
@@ -152,7 +162,9 @@ def test_a_skew_may_stay() -> None:
 
 
 def test_a_flipped_bit_in_the_log_is_refused_by_its_node() -> None:
-    """The node with the damaged log refuses to start, which is forced, and the cluster goes on without it."""
+    """The node with the damaged log refuses to start, which is forced, and the cluster goes on
+    without it.
+    """
     done = run(
         fault("kill", "n1"),
         fault("bitflip", "n1", path="g0/wal", count=300, seed=2),
@@ -213,7 +225,9 @@ def test_random_schedules_survive(name: str) -> None:
 
 
 def test_partial_partitions_have_their_shapes() -> None:
-    """One link: two nodes; star: all but the first are deaf to each other; a minority third stands apart."""
+    """One link: two nodes; star: all but the first are deaf to each other; a minority third stands
+    apart.
+    """
     assert one_link(ORDER) == [("n1", "n2"), ("n2", "n1")]
     assert len(star(ORDER)) == 12
     assert not any("n1" in link for link in star(ORDER))

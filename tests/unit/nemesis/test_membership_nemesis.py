@@ -48,7 +48,9 @@ def reported(done, f):
 
 @pytest.mark.slow
 def test_a_node_joins_by_snapshot_and_leads():
-    """A spare that finds the log compacted gets a snapshot, is promoted, and can be given leadership."""
+    """A spare that finds the log compacted gets a snapshot, is promoted, and can be given
+    leadership.
+    """
     done = finished(
         fault("join", "n4", after_s=1.5),
         fault("transfer", "n4", after_s=3.0),
@@ -65,7 +67,9 @@ def test_a_node_joins_by_snapshot_and_leads():
 
 @pytest.mark.slow
 def test_every_step_by_itself():
-    """A learner is added, promoted, and a voter removed: three changes, each told with its outcome."""
+    """A learner is added, promoted, and a voter removed: three changes, each told with
+    its outcome.
+    """
     done = finished(
         fault("add-learner", "n4", after_s=1.0),
         fault("promote", "n4", after_s=1.5),
@@ -120,7 +124,9 @@ def test_words_for_targets_mean_members():
 
 
 def test_spares_are_named_before_a_run_starts():
-    """A node that is neither a member nor a spare is refused; how many spares there are may be said."""
+    """A node that is neither a member nor a spare is refused; how many spares there are may be
+    said.
+    """
     with pytest.raises(UserMistake, match="'n9' is unknown"):
         simulate(calm(fault("join", "n9", after_s=1.0)))
     with pytest.raises(UserMistake, match="'n4' is unknown"):
@@ -136,7 +142,9 @@ class CountsLearners(Raft):
 
 
 def invalid(peer, *faults, seeds):
-    """The promises that a run with this peer breaks, for the first of some seeds that breaks any."""
+    """The promises that a run with this peer breaks, for the first of some seeds that
+    breaks any.
+    """
     for seed in range(seeds):
         tape = Tape(seed)
         plan = make_plan(calm(*faults, seed=seed, election_timeout_ms=800), tape)
@@ -150,7 +158,9 @@ def invalid(peer, *faults, seeds):
 
 
 def test_counting_learners_is_invalid():
-    """With two learners and one voter at hand, a leader that counts them commits what no quorum holds."""
+    """With two learners and one voter at hand, a leader that counts them commits what no quorum
+    holds.
+    """
     faults = (
         fault("add-learner", "n4", after_s=1.0),
         fault("add-learner", "n5", after_s=1.3),

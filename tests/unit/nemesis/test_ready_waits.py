@@ -39,7 +39,9 @@ class LateNode(SystemWorld):
     ("load", "stated_s", "waited_s"), [(2, None, 30), (9, None, 45), (40, None, 60), (40, 5.0, 5)]
 )
 def test_a_node_gets_more_time_on_an_overloaded_machine(monkeypatch, load, stated_s, waited_s):
-    """Unless the system states a time. With a load of 37 on two cores, etcd needed more than 30 s."""
+    """Unless the system states a time. With a load of 37 on two cores, etcd needed more than
+    30 s.
+    """
     monkeypatch.setattr(os, "getloadavg", lambda: (load, 0, 0))
     monkeypatch.setattr(os, "cpu_count", lambda: 2)
     system = Redis()

@@ -1,4 +1,6 @@
-"""Episodes of the reference cluster: changes of members, named crash points, and what they are made of."""
+"""Episodes of the reference cluster: changes of members, named crash points, and what they are made
+of.
+"""
 
 from __future__ import annotations
 
@@ -49,9 +51,14 @@ def test_a_change_that_a_cut_off_leader_accepted_is_truncated_and_the_node_leads
 def test_a_spare_joins_and_the_leader_leaves() -> None:
     """Roles follow the members."""
     finished, seen = run(
-        "change leader add", "await-writes 5", "change leader promote", "await-writes 5",
-        "change leader leave", "await-calm", "pause all",
-    )  # fmt: skip
+        "change leader add",
+        "await-writes 5",
+        "change leader promote",
+        "await-writes 5",
+        "change leader leave",
+        "await-calm",
+        "pause all",
+    )
     left = next(line.split()[0] for line in seen if " removes " in line)
 
     assert finished.results.valid is True

@@ -15,7 +15,9 @@ from cluster.requests import Reply, Request
 
 
 def test_each_start_of_a_directory_is_counted(tmp_path, monkeypatch):
-    """The configuration is written, names the next incarnation, and this process becomes the node."""
+    """The configuration is written, names the next incarnation, and this process becomes
+    the node.
+    """
     started = []
     monkeypatch.setattr(start_node.os, "execv", lambda _program, words: started.append(words))
     words = ["--name", "n2", "--nodes", "n1=a:7000,n2=b:7001", "--directory", str(tmp_path)]
@@ -62,7 +64,9 @@ class Lines:
 
 
 def test_a_question_finds_the_leader(monkeypatch, capsys):
-    """A node that is away leads to the next, a follower to the leader; the answer is one line of JSON and the exit code."""
+    """A node that is away leads to the next, a follower to the leader; the answer is one line of
+    JSON and the exit code.
+    """
     monkeypatch.setattr(query_cli, "NodeConnection", Lines)
     monkeypatch.setattr(query_cli, "PAUSE_S", 0)
     Lines.asked = []

@@ -122,7 +122,9 @@ def test_answers_find_their_calls_in_any_order():
 
 
 def test_a_late_answer_is_unknown_and_forgotten():
-    """A timeout after sending leaves the outcome open, and the late answer disturbs no other call."""
+    """A timeout after sending leaves the outcome open, and the late answer disturbs no
+    other call.
+    """
 
     async def scenario(client, listener):
         await listener.open()

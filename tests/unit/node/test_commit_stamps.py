@@ -1,4 +1,6 @@
-"""Commit timestamps of a node: only its leader gives them, they increase for ever, and leases are renewed."""
+"""Commit timestamps of a node: only its leader gives them, they increase for ever, and leases are
+renewed.
+"""
 
 import msgspec
 import pytest
@@ -108,7 +110,9 @@ def test_a_read_names_its_timestamp_and_can_be_repeated():
 
 
 def test_a_restarted_node_can_read_what_it_has_applied():
-    """Old versions are deleted up to commit timestamps, not up to leases, which a restart may not know yet."""
+    """Old versions are deleted up to commit timestamps, not up to leases, which a restart may not
+    know yet.
+    """
     lab = Lab(**LEASE, version_retention_ns=100 * MS, peers=("n1",))
     lab.lead()
     assert lab.ask("kv", client="c", sequence=1, op="put", key="k", value=1, ttl_ms=50).value
@@ -161,7 +165,9 @@ def test_a_write_repeated_at_a_follower_ends_the_earlier_request_with_unknown_ou
 
 
 def test_versions_are_encrypted_with_their_key_and_timestamp():
-    """From the cutover on a stored version is an envelope, bound to where it stands; it stays readable."""
+    """From the cutover on a stored version is an envelope, bound to where it stands; it stays
+    readable.
+    """
     lab = lab_with_keys(**LEASE)
     lab.start()
     settled(lab)

@@ -75,7 +75,9 @@ def test_a_life_cycle_ends_with_the_newest_keys_and_all_values():
 
 
 def test_after_both_cutovers_no_value_and_no_key_is_on_the_disk():
-    """Log, store and sidecar have neither the new values nor any data key or the key around them."""
+    """Log, store and sidecar have neither the new values nor any data key or the key
+    around them.
+    """
     lab = lab_with_keys(snapshot_threshold=4)
     live(lab)
     for number in range(10, 20):
@@ -171,7 +173,9 @@ def test_starts_that_cannot_work_are_refused():
 
 
 def test_a_store_with_data_keys_is_not_opened_without_the_key():
-    """A node that was started without its key and got a snapshot would skip every encrypted entry."""
+    """A node that was started without its key and got a snapshot would skip every
+    encrypted entry.
+    """
     lab = lab_with_keys(snapshot_threshold=4)
     live(lab)
     lab.die()
@@ -219,7 +223,9 @@ def node_keys(active, epochs, cutover=0):
 
 
 def test_a_new_epoch_is_later_than_those_of_all_earlier_keys():
-    """A process keeps its epoch over rotations, and the next key may have a later one registered."""
+    """A process keeps its epoch over rotations, and the next key may have a later
+    one registered.
+    """
     keys = node_keys(ActiveKeys(3, 2), {1: ("storage", 5), 2: ("raft", 9), 3: ("storage", 0)})
 
     assert keys.begun_epoch("storage") == 6

@@ -21,7 +21,9 @@ from cluster.reference.storage.state_store import StoreRefused
 
 
 def test_a_rollback_halts_and_halts_again_at_every_start() -> None:
-    """The applied index stays below the poison, the row is unchanged, and two more starts end the same way."""
+    """The applied index stays below the poison, the row is unchanged, and two more starts end the
+    same way.
+    """
     lab = Lab()
     lab.lead()
     lab.register("n1", 5)
@@ -60,7 +62,9 @@ def test_the_last_line_of_a_halted_node_is_one_json_object() -> None:
 
 
 def test_the_leader_refuses_what_would_halt() -> None:
-    """Through ``register`` rollbacks and collisions are refused before they are proposed, for certain."""
+    """Through ``register`` rollbacks and collisions are refused before they are proposed, for
+    certain.
+    """
     lab = Lab()
     lab.lead()
     lab.register("n498", 5)
@@ -140,7 +144,9 @@ def test_another_nodes_disk_is_refused() -> None:
 
 
 def test_a_group_that_cannot_open_closes_those_before_it() -> None:
-    """B-S3: group 1 is damaged; group 0, lock and connections are given back, and a retry in the same process works."""
+    """B-S3: group 1 is damaged; group 0, lock and connections are given back, and a retry in the
+    same process works.
+    """
     lab = Lab(groups=2)
     lab.start()
     lab.die()
@@ -160,7 +166,9 @@ def test_a_group_that_cannot_open_closes_those_before_it() -> None:
 
 
 def test_a_damaged_snapshot_that_the_log_needs_is_refused() -> None:
-    """Behind a snapshot the log begins at its end: without the file there is no state to start from."""
+    """Behind a snapshot the log begins at its end: without the file there is no state to start
+    from.
+    """
     lab = Lab()
     lab.lead()
     for number in range(1, 5):

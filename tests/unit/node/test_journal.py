@@ -37,7 +37,9 @@ def test_entries_come_back_in_order():
 
 
 def test_a_rewritten_entry_drops_what_stood_behind_it():
-    """An entry at an existing index replaces it and everything behind it, and the log goes on from there."""
+    """An entry at an existing index replaces it and everything behind it, and the log goes on from
+    there.
+    """
     found = recovered_after(entries(1, 5, 1), entries(3, 3, 2), entries(4, 4, 2))
     assert found.entries == [*entries(1, 2, 1), *entries(3, 4, 2)]
 
@@ -49,7 +51,9 @@ def test_a_log_may_be_rewritten_from_its_first_entry():
 
 
 def test_a_gap_is_damage():
-    """An entry that does not continue the log means that records are missing: the log is refused."""
+    """An entry that does not continue the log means that records are missing: the log
+    is refused.
+    """
     with pytest.raises(LogDamaged, match="jumps from entry 2 to 4"):
         recovered_after(entries(1, 2, 1), entries(4, 4, 1))
 
@@ -88,7 +92,9 @@ class DiesAtWrite(SilentProbe):
 
 @pytest.mark.parametrize("nth", range(1, 60))
 def test_the_commit_index_on_disk_never_speaks_of_entries_that_are_not(nth):
-    """Whatever frame a kill strikes at, the head of a new segment included, commit stays within the log."""
+    """Whatever frame a kill strikes at, the head of a new segment included, commit stays within the
+    log.
+    """
     disk = SimDisk()
     journal = Journal.open(disk, "wal", DiesAtWrite(nth), 256)
     with pytest.raises(Crash):

@@ -1,4 +1,6 @@
-"""The key-encryption key from a key service: a small server on this machine speaks Vault's transit protocol."""
+"""The key-encryption key from a key service: a small server on this machine speaks Vault's transit
+protocol.
+"""
 
 import json
 import os
@@ -23,7 +25,9 @@ TOKEN = "s.token"
 
 
 class Transit(BaseHTTPRequestHandler):
-    """Encrypts by reversing, under keys that differ by name only; creates a missing key as Vault does."""
+    """Encrypts by reversing, under keys that differ by name only; creates a missing key as Vault
+    does.
+    """
 
     def do_POST(self):
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
@@ -99,7 +103,9 @@ def test_a_node_gets_its_key_from_the_service(file, service):
 
 
 def test_a_running_node_needs_no_service(file, service):
-    """It rotates keys, reads and writes while the service is down; only the next start is refused, in one line."""
+    """It rotates keys, reads and writes while the service is down; only the next start is refused,
+    in one line.
+    """
     server, environment = service
     lab = lab_with_keys()
     lab.kek = key_source(str(file), environment)
@@ -184,7 +190,9 @@ def test_what_is_no_answer_of_a_key_service_is_refused(file, service):
 
 
 def test_the_command_protects_a_key_file(tmp_path, service, monkeypatch):
-    """A plain key stays the same key; a missing file gets a new one; a wrong token changes nothing."""
+    """A plain key stays the same key; a missing file gets a new one; a wrong token
+    changes nothing.
+    """
     for name, value in service[1].items():
         monkeypatch.setenv(name, value)
 

@@ -1,4 +1,6 @@
-"""Where the token of the key service goes: below the path of its address, and after a standby's redirect."""
+"""Where the token of the key service goes: below the path of its address, and after a standby's
+redirect.
+"""
 
 import json
 import threading

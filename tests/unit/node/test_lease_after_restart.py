@@ -9,7 +9,9 @@ from cluster.reference.machine.entries import encode_lease_payload
 @pytest.mark.parametrize("mode", ["every", "data", "snapshot"])
 @pytest.mark.parametrize("snapshot", [False, True])
 def test_a_lease_behind_the_applied_index_holds_after_a_restart(mode, snapshot):
-    """Entries that the store holds already are not applied again, but for leases: those it cannot hold."""
+    """Entries that the store holds already are not applied again, but for leases: those it cannot
+    hold.
+    """
     lab = Lab(applied_index_durability=mode, snapshot_threshold=0)
     node = lab.lead()
     lab.ask("inspect.propose_raw", payload=encode_lease_payload(500).hex())

@@ -31,7 +31,9 @@ def answer(lab, *, capable=True, full_id=N2):
 
 @pytest.mark.parametrize("method", CUTOVERS)
 def test_a_cutover_waits_until_every_member_can_encrypt(method):
-    """It is proposed after the learner's answer and not before, and no other change of keys comes between."""
+    """It is proposed after the learner's answer and not before, and no other change of keys comes
+    between.
+    """
     lab = with_learner()
     number = lab._numbers + 1
     assert lab.ask(f"admin.{method}") is None

@@ -1,4 +1,6 @@
-"""Changes of membership as a node serves them: replies, the membership file, snapshots, restarts, dumps."""
+"""Changes of membership as a node serves them: replies, the membership file, snapshots, restarts,
+dumps.
+"""
 
 import pytest
 from node_lab import MS, Lab
@@ -27,7 +29,9 @@ def peers_file(lab):
 
 
 def test_a_change_is_answered_when_it_is_applied():
-    """The reply names the entry, the status and the membership file what it made, and the trace tells both moments."""
+    """The reply names the entry, the status and the membership file what it made, and the trace
+    tells both moments.
+    """
     lab = leading()
 
     reply = lab.ask("membership.change", adds=["n2"])
@@ -66,7 +70,9 @@ def test_changes_that_are_refused(body, code, words):
 
 
 def test_a_follower_refuses_a_change():
-    """A node that waits to be added does not campaign, and refuses changes and transfers with a hint at most."""
+    """A node that waits to be added does not campaign, and refuses changes and transfers with a
+    hint at most.
+    """
     lab = Lab(name="n2", peers=())
     lab.start()
     lab.wake(10_000 * MS)
@@ -86,7 +92,9 @@ def test_a_transfer_to_the_leader_itself_is_done():
 
 
 def test_a_death_before_the_file_is_mended_at_the_next_start():
-    """The log holds the change, so the next incarnation writes the file that the last one could not."""
+    """The log holds the change, so the next incarnation writes the file that the last one could
+    not.
+    """
     lab = leading()
     lab.node.arm(CrashOrder(point=POINT))
     with pytest.raises(Crash):
@@ -102,7 +110,9 @@ def test_a_death_before_the_file_is_mended_at_the_next_start():
 
 
 def test_a_change_that_died_with_its_leader_never_was():
-    """A leader that dies the moment it has appended a change has written nothing: the next incarnation knows the old members."""
+    """A leader that dies the moment it has appended a change has written nothing: the next
+    incarnation knows the old members.
+    """
     lab = leading()
     lab.node.arm(CrashOrder(point="join.after_confchange_proposed"))
     with pytest.raises(Crash):
@@ -115,7 +125,9 @@ def test_a_change_that_died_with_its_leader_never_was():
 
 
 def test_a_snapshot_keeps_what_the_log_forgets():
-    """Behind a compacted log the configuration comes from the snapshot, in the next incarnation and in a dump of the disk."""
+    """Behind a compacted log the configuration comes from the snapshot, in the next incarnation and
+    in a dump of the disk.
+    """
     lab = leading()
     lab.ask("membership.change", adds=["n2"])
     lab.put("a", 1, 1)

@@ -7,7 +7,9 @@ from cluster.reference.raft.messages import Heartbeat, ReadReply, ReadRequest
 
 
 def test_a_read_without_an_answer_is_given_up_everywhere():
-    """Its asker learns that the outcome is unknown, raft keeps no place for it, and an answer that comes later is nobody's."""
+    """Its asker learns that the outcome is unknown, raft keeps no place for it, and an answer that
+    comes later is nobody's.
+    """
     lab = Lab(name="n2", peers=("n1", "n2", "n3"))
     node = lab.start()
     lab.receive(Heartbeat("n1", "n2", 1, 0, 1))

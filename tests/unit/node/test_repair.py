@@ -63,7 +63,9 @@ def overwrite(disk, path, data):
 
 
 def test_a_node_serves_again_after_the_entry_that_halts_it_is_skipped():
-    """It halts at every start before; afterwards the row is unchanged, also after further restarts."""
+    """It halts at every start before; afterwards the row is unchanged, also after
+    further restarts.
+    """
     lab, halt = poisoned()
     carry_out(lab.disk, plan_skip(copy_disk(lab.disk), halt.index, "one careless call", halt))
 
@@ -104,7 +106,9 @@ def test_a_second_skipped_entry_keeps_the_first_and_a_copy_of_the_list():
     ],
 )
 def test_only_the_entry_that_halts_every_replica_is_skipped(index, error_class, words):
-    """Another entry, or one that only this replica cannot apply, would make it differ from the others."""
+    """Another entry, or one that only this replica cannot apply, would make it differ from the
+    others.
+    """
     lab, halt = poisoned()
     halt.error_class = error_class
     with pytest.raises(RepairRefused, match=words):
@@ -216,7 +220,9 @@ def test_an_epoch_that_the_node_has_used_is_refused():
 
 
 def test_the_cluster_gives_a_damaged_sidecar_back():
-    """It is refused first; keys and epochs then come from the leader's answer, which is the same for every caller."""
+    """It is refused first; keys and epochs then come from the leader's answer, which is the same
+    for every caller.
+    """
     lab, _ = restarted(len(LIFE))
     answer = lab.ask("admin.ResyncSidecar", caller_full_node_id=full_node_id("n1")).value
     other = lab.ask("admin.ResyncSidecar", caller_full_node_id=7).value

@@ -76,7 +76,9 @@ def test_no_durability_claim_of_a_process_is_false() -> None:
 
 
 def test_a_crash_keeps_what_has_left_and_loses_what_has_not() -> None:
-    """Struck between applied and told, the proposer hears nothing, and the effect is there after the restart."""
+    """Struck between applied and told, the proposer hears nothing, and the effect is there after
+    the restart.
+    """
     lab = Lab()
     lab.lead()
     assert lab.node is not None
@@ -111,7 +113,9 @@ def test_a_write_sent_again_after_a_restart_takes_effect_once() -> None:
 
 
 def test_a_registration_replays_as_a_no_op_after_the_last_write() -> None:
-    """In mode ``data`` a registration behind the last write is applied again, and changes nothing."""
+    """In mode ``data`` a registration behind the last write is applied again, and
+    changes nothing.
+    """
     lab = Lab()
     lab.lead()
     lab.put("a", 1, sequence=1)
@@ -130,7 +134,9 @@ def test_a_registration_replays_as_a_no_op_after_the_last_write() -> None:
 
 
 def test_a_proposal_that_lost_its_place_has_an_unknown_outcome() -> None:
-    """A deposed leader that proposes again at the same index answers the first proposal ``unknown``."""
+    """A deposed leader that proposes again at the same index answers the first proposal
+    ``unknown``.
+    """
     lab = Lab(peers=TRIO)
     lab.start()
     lab.wake(400 * MS)

@@ -143,7 +143,9 @@ def test_a_request_is_answered():
 
 
 def test_request_numbers_differ_after_a_restart():
-    """A leader's late answer to a read of an earlier incarnation must not fit a read of this one."""
+    """A leader's late answer to a read of an earlier incarnation must not fit a read of
+    this one.
+    """
     incarnations = []
 
     async def scenario(lab):
@@ -160,7 +162,9 @@ def test_request_numbers_differ_after_a_restart():
 
 
 def test_requests_that_come_together_share_one_turn():
-    """All frames of one read are handed over before the node works once: that is how they share an fsync."""
+    """All frames of one read are handed over before the node works once: that is how they share an
+    fsync.
+    """
 
     async def scenario(lab):
         client = lab.client()
@@ -173,7 +177,9 @@ def test_requests_that_come_together_share_one_turn():
 
 
 def test_answers_leave_before_a_failure_ends_the_node():
-    """What was answered before the node failed arrives; what was not ends unknown; the failure comes out."""
+    """What was answered before the node failed arrives; what was not ends unknown; the failure
+    comes out.
+    """
 
     async def scenario(lab):
         client = lab.client()
@@ -247,7 +253,9 @@ def test_a_port_in_use_is_an_error_of_the_caller():
     ],
 )
 def test_unknown_peers_are_refused(changes, reason):
-    """A caller of another version, cluster, node or peer gets a reason and no word of his is taken."""
+    """A caller of another version, cluster, node or peer gets a reason and no word of his
+    is taken.
+    """
 
     async def scenario(lab):
         reader, writer = await lab.peer_line(**changes)
@@ -262,7 +270,9 @@ def test_unknown_peers_are_refused(changes, reason):
 
 
 def test_a_peer_without_versions_is_refused_by_a_node_with_them():
-    """Its entries have no commit timestamps; the log says what differs, and a client may connect."""
+    """Its entries have no commit timestamps; the log says what differs, and a client
+    may connect.
+    """
 
     async def scenario(lab):
         await lab.said.get()
@@ -323,7 +333,9 @@ def test_garbage_closes_the_connection_and_nothing_else():
 
 
 def test_messages_of_a_cut_sender_are_dropped_until_healed():
-    """``link.cut`` silences a peer in one direction, ``link.heal`` undoes it, and both answer when done."""
+    """``link.cut`` silences a peer in one direction, ``link.heal`` undoes it, and both answer when
+    done.
+    """
 
     async def scenario(lab):
         client = lab.client()
@@ -349,7 +361,9 @@ def test_messages_of_a_cut_sender_are_dropped_until_healed():
 
 
 def test_messages_reach_a_peer_that_comes_up_later_and_not_one_that_is_cut():
-    """The line to a peer opens itself when the peer appears; a cut towards it drops what is sent."""
+    """The line to a peer opens itself when the peer appears; a cut towards it drops what
+    is sent.
+    """
 
     async def scenario(lab):
         heard: asyncio.Queue[bytes] = asyncio.Queue()
@@ -393,7 +407,9 @@ def test_cuts_of_the_configuration_hold_from_the_start():
 
 
 def test_the_nodes_clock_runs_at_the_rate_it_is_told():
-    """``clock.rate`` changes the speed of what the node reads without a jump, and a deadline set before comes by the new speed."""
+    """``clock.rate`` changes the speed of what the node reads without a jump, and a deadline set
+    before comes by the new speed.
+    """
 
     async def scenario(lab):
         client = lab.client()

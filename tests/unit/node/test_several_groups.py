@@ -99,7 +99,9 @@ def test_all_groups_encrypt_with_the_keys_of_the_node() -> None:
 
 
 def test_the_log_is_not_encrypted_beside_another_one() -> None:
-    """The leader refuses the cutover, and an entry that bypasses it is rejected and halts nobody."""
+    """The leader refuses the cutover, and an entry that bypasses it is rejected and
+    halts nobody.
+    """
     lab = encrypted()
     refusal: Any = lab.ask("admin.EnableRaftEnvelope")
     writer = Registration(2, 1, 0)
@@ -112,7 +114,9 @@ def test_the_log_is_not_encrypted_beside_another_one() -> None:
 
 
 def test_a_snapshot_is_refused_until_its_data_keys_are_there() -> None:
-    """A joiner gets data keys through group 0 only, and must not install values that it cannot read."""
+    """A joiner gets data keys through group 0 only, and must not install values that it cannot
+    read.
+    """
     sender = encrypted()
     assert sender.node is not None
     assert sender.ask("inspect.snapshot", 1).value == {"started": True}  # type: ignore[union-attr]

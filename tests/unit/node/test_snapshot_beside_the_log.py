@@ -16,7 +16,9 @@ def snapshot_now(lab: Lab, node: Node) -> None:
 
 
 def test_a_snapshot_that_the_log_does_not_know_does_not_cost_the_one_it_knows():
-    """A node dies between a snapshot's files and its record, takes an older one in its next incarnation, and starts again."""
+    """A node dies between a snapshot's files and its record, takes an older one in its next
+    incarnation, and starts again.
+    """
     lab = Lab(snapshots_kept=1, snapshot_threshold=0, applied_index_durability="snapshot")
     node = lab.lead()
     for sequence in range(1, 6):

@@ -17,8 +17,15 @@ def committed(index: int, node: str = "n1") -> Committed:
 
 def applied(index: int, incarnation: int = 1, decision: str = "kv") -> Applied:
     return Applied(
-        node="n1", incarnation=incarnation, index=index, term=1, opcode=0, digest=0, replay=False, decision=decision
-    )  # fmt: skip
+        node="n1",
+        incarnation=incarnation,
+        index=index,
+        term=1,
+        opcode=0,
+        digest=0,
+        replay=False,
+        decision=decision,
+    )
 
 
 def test_events_are_read_as_they_were_written(tmp_path):
@@ -63,7 +70,9 @@ def test_a_file_with_nothing_but_a_torn_line_becomes_empty(tmp_path):
 
 
 def test_replays_are_recognised_across_restarts(tmp_path):
-    """An entry at or below the highest one ever applied by a data directory is a replay; a halted one was not applied."""
+    """An entry at or below the highest one ever applied by a data directory is a replay; a halted
+    one was not applied.
+    """
     path = tmp_path / "trace.jsonl"
     trace = TraceFile(str(path), 0)
     for event in (

@@ -23,7 +23,9 @@ def test_a_transaction_that_changes_goes_through_the_log():
 
 
 def test_a_read_only_transaction_makes_no_entry():
-    """Reads and comparisons are answered at the read index; nobody has to name a session for them."""
+    """Reads and comparisons are answered at the read index; nobody has to name a session
+    for them.
+    """
     lab = leader()
     lab.put("x", 5, 1)
 

@@ -36,7 +36,9 @@ JOINT = Configuration(("n1", "n2", "n4"), ("n1", "n2", "n3"))
     ],
 )
 def test_what_a_change_makes(change, following):
-    """One voter moves in one step, several through a joint configuration, learners without either."""
+    """One voter moves in one step, several through a joint configuration, learners
+    without either.
+    """
     assert configuration_after(THREE, change) == following
 
 
@@ -105,7 +107,9 @@ def test_a_log_keeps_its_configurations():
 
 
 def test_snapshots_of_before_there_were_changes():
-    """The meta of an old snapshot ends behind the voters, and is read as a configuration that never changed."""
+    """The meta of an old snapshot ends behind the voters, and is read as a configuration that never
+    changed.
+    """
     old = msgspec.msgpack.encode((12, 3, ("n1", "n2")))
 
     meta = msgspec.msgpack.decode(old, type=SnapshotMeta)

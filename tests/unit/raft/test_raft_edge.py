@@ -38,7 +38,9 @@ def test_a_new_peer_has_nothing_to_do():
 
 
 def test_a_vote_is_synced_before_it_is_sent():
-    """Term and vote are in the Ready to be fsynced, the answer among the messages that follow it."""
+    """Term and vote are in the Ready to be fsynced, the answer among the messages that
+    follow it.
+    """
     raft = make()
 
     raft.step(VoteRequest("n1", "n2", 1, False, 0, 0), 0)
@@ -64,7 +66,9 @@ def test_an_acknowledgement_follows_the_fsync():
 
 
 def test_a_leader_sends_before_its_own_disk_and_counts_itself_after():
-    """Appends leave at once, but a leader's own copy counts only once `advance` says that it is durable."""
+    """Appends leave at once, but a leader's own copy counts only once `advance` says that it is
+    durable.
+    """
     raft = lead()
     index, term = raft.propose(b"x", 0)
     ready = raft.ready()
@@ -167,7 +171,9 @@ def test_a_peer_must_be_a_voter():
 
 
 def test_what_is_not_in_the_log_is_an_error():
-    """Terms and entries outside the log are refused by name; the last compacted term is still known."""
+    """Terms and entries outside the log are refused by name; the last compacted term is still
+    known.
+    """
     raft = make(disk=restored(HardState(1, "", 3), entries=entries(1, 5)))
     work(raft)
     raft.compact(2)
@@ -189,7 +195,9 @@ def test_what_is_not_in_the_log_is_an_error():
 
 
 def test_a_restart_hands_out_what_is_committed_and_not_applied():
-    """The first Ready of a restart replays from behind the applied index to the known commit index."""
+    """The first Ready of a restart replays from behind the applied index to the known
+    commit index.
+    """
     raft = make(disk=restored(HardState(2, "n1", 4), entries=entries(1, 5), applied=2))
 
     (ready,) = work(raft)
@@ -288,7 +296,9 @@ def test_a_leader_refuses_proposals_at_its_limit():
 
 
 def test_the_window_bounds_what_is_under_way():
-    """A follower that answers nothing gets no more than the window's appends; each answer frees one."""
+    """A follower that answers nothing gets no more than the window's appends; each answer frees
+    one.
+    """
     raft = lead(appends_in_flight_max=3)
     sent = []
     for _ in range(5):

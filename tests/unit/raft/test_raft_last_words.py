@@ -1,4 +1,6 @@
-"""`Raft.last_words`: the final appends of a leader that halts, and what followers learn from them."""
+"""`Raft.last_words`: the final appends of a leader that halts, and what followers learn
+from them.
+"""
 
 from raft_peers import acknowledged, entries, lead, make, restored, work
 
@@ -6,7 +8,9 @@ from cluster.reference.raft.messages import Append, AppendReply, HardState
 
 
 def test_entries_behind_the_commit_index_are_accepted():
-    """A follower takes in what an append holds beyond what it knows to be committed, and learns what is committed now."""
+    """A follower takes in what an append holds beyond what it knows to be committed, and learns
+    what is committed now.
+    """
     raft = make(disk=restored(HardState(1, "", 2), entries=entries(1, 2), applied=2))
 
     raft.step(Append("n1", "n2", 1, 0, 0, 3, entries(1, 3)), 0)
@@ -18,7 +22,9 @@ def test_entries_behind_the_commit_index_are_accepted():
 
 
 def test_a_last_append_reaches_a_follower_whose_acknowledgements_are_under_way():
-    """A leader that halts knows less of a follower than is true; what it says last commits there all the same."""
+    """A leader that halts knows less of a follower than is true; what it says last commits there
+    all the same.
+    """
     leader, follower = lead(), make("n2", ("n1", "n2"))
     follower.step(Append("n1", "n2", 1, 0, 0, 1, tuple(leader.slice(1, 1))), 0)
     for data in (b"a", b"b"):
@@ -38,7 +44,9 @@ def test_a_last_append_reaches_a_follower_whose_acknowledgements_are_under_way()
 
 
 def test_a_last_append_to_a_follower_that_never_answered_begins_where_the_log_begins():
-    """Compaction may have eaten what would prove agreement; a node that holds the rest of the log can still use them."""
+    """Compaction may have eaten what would prove agreement; a node that holds the rest of the log
+    can still use them.
+    """
     raft = lead()
     acknowledged(raft)
     raft.compact(1)

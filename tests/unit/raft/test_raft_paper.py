@@ -1,4 +1,5 @@
-"""The sentences of the paper, one by one, each as a test (Ongaro & Ousterhout 2014, extended version).
+"""The sentences of the paper, one by one, each as a test (Ongaro & Ousterhout 2014, extended
+version).
 
 Every docstring says in own words what the section demands and where it stands.
 """
@@ -57,7 +58,9 @@ def fill(network, name, *terms):
 
 @pytest.mark.parametrize("role", ["follower", "pre_candidate", "candidate", "leader"])
 def test_a_later_term_makes_a_follower_in_any_role(network, role):
-    """A node that sees a later term takes it over and becomes a follower. Reference: section 5.1."""
+    """A node that sees a later term takes it over and becomes a follower. Reference:
+    section 5.1.
+    """
     if role == "pre_candidate":
         network.raft("n1").campaign(0)
     elif role == "candidate":
@@ -76,7 +79,9 @@ def test_a_later_term_makes_a_follower_in_any_role(network, role):
 
 
 def test_a_message_of_an_earlier_term_changes_nothing(network):
-    """A request with a stale term is rejected, and the answer names the present term. Reference: section 5.1."""
+    """A request with a stale term is rejected, and the answer names the present term. Reference:
+    section 5.1.
+    """
     network.elect("n1")
     network["n2"].step(append(5, 1, 1, sender="n3"))
     network.take()
@@ -92,7 +97,9 @@ def test_a_message_of_an_earlier_term_changes_nothing(network):
 
 
 def test_a_peer_starts_as_a_follower_and_stays_one_while_it_hears_a_leader(network):
-    """A server starts as follower and remains one as long as it hears from a leader. Reference: section 5.2."""
+    """A server starts as follower and remains one as long as it hears from a leader. Reference:
+    section 5.2.
+    """
     assert network.raft("n2").role == "follower"
 
     for moment in range(0, 10_000, 900):
@@ -122,7 +129,9 @@ def test_a_leader_sends_heartbeats_at_their_interval(network):
 
 
 def test_a_candidate_raises_its_term_votes_for_itself_and_asks_every_voter(network):
-    """To begin an election a server raises its term, votes for itself and asks all others. Reference: section 5.2."""
+    """To begin an election a server raises its term, votes for itself and asks all others.
+    Reference: section 5.2.
+    """
     network.now_ns = network.raft("n1").deadline_ns
     network["n1"].wake()
     network.deliver()
@@ -166,7 +175,9 @@ def test_a_majority_of_votes_decides(size, granted, refused, role):
 
 
 def test_each_server_votes_once_in_a_term(network):
-    """A server votes for at most one candidate in a term, first come first served. Reference: section 5.2."""
+    """A server votes for at most one candidate in a term, first come first served. Reference:
+    section 5.2.
+    """
     network["n2"].step(vote(1, 0, 0, sender="n3"))
     first = answer(network, "n3")
     network["n2"].step(vote(1, 0, 0, sender="n1"))
@@ -178,7 +189,9 @@ def test_each_server_votes_once_in_a_term(network):
 
 
 def test_a_vote_outlives_a_crash(network):
-    """Term and vote are on stable storage before a vote is answered. Reference: figure 2, persistent state."""
+    """Term and vote are on stable storage before a vote is answered. Reference: figure 2,
+    persistent state.
+    """
     network["n2"].step(vote(3, 0, 0, sender="n3"))
     network.take()
     network["n2"].crash()
@@ -191,7 +204,9 @@ def test_a_vote_outlives_a_crash(network):
 
 
 def test_a_candidate_follows_a_leader_of_its_own_term(network):
-    """A candidate that hears a leader of a term not below its own becomes a follower. Reference: section 5.2."""
+    """A candidate that hears a leader of a term not below its own becomes a follower. Reference:
+    section 5.2.
+    """
     network.raft("n1").campaign(0)
     network["n1"].work()
     network.deliver()
@@ -222,7 +237,9 @@ def test_a_late_vote_of_an_earlier_election_does_not_count(network):
 
 
 def test_election_waits_are_drawn_anew_and_stay_in_their_range():
-    """Election timeouts are random within a fixed interval, so that votes rarely split. Reference: section 5.2."""
+    """Election timeouts are random within a fixed interval, so that votes rarely split. Reference:
+    section 5.2.
+    """
     draws = iter([0, 999 * MS, 500 * MS, 123 * MS] * 5)
     asked = []
 
@@ -247,7 +264,9 @@ def test_election_waits_are_drawn_anew_and_stay_in_their_range():
 
 
 def test_a_leader_appends_and_sends_to_all(network):
-    """The leader appends a command to its log and sends it to every other server. Reference: section 5.3."""
+    """The leader appends a command to its log and sends it to every other server. Reference:
+    section 5.3.
+    """
     network.elect("n1")
 
     place = network.propose("n1", b"command")
@@ -261,7 +280,9 @@ def test_a_leader_appends_and_sends_to_all(network):
 
 
 def test_an_entry_is_committed_once_a_majority_has_it(network):
-    """An entry is committed once its leader has replicated it on a majority. Reference: section 5.3."""
+    """An entry is committed once its leader has replicated it on a majority. Reference: section
+    5.3.
+    """
     network.elect("n1")
     network.propose("n1", b"command")
     before = network.raft("n1").commit
@@ -275,7 +296,9 @@ def test_an_entry_is_committed_once_a_majority_has_it(network):
 
 
 def test_followers_learn_the_commit_index_from_later_messages(network):
-    """The leader puts the highest committed index into future messages, and followers apply. Reference: section 5.3."""
+    """The leader puts the highest committed index into future messages, and followers apply.
+    Reference: section 5.3.
+    """
     network.elect("n1")
     network.propose("n1", b"one")
     network.stabilize()
@@ -291,7 +314,9 @@ def test_followers_learn_the_commit_index_from_later_messages(network):
 
 
 def test_a_follower_commits_no_further_than_what_was_checked(network):
-    """A follower's commit is the lesser of the leader's and the last new entry. Reference: figure 2, AppendEntries 5."""
+    """A follower's commit is the lesser of the leader's and the last new entry. Reference: figure
+    2, AppendEntries 5.
+    """
     fill(network, "n2", 1, 1, 1)
     raft = network.raft("n2")
 
@@ -302,7 +327,9 @@ def test_a_follower_commits_no_further_than_what_was_checked(network):
 
 
 def test_a_commit_never_goes_back(network):
-    """A new leader that knows less takes no commit back. Reference: figure 2, volatile state (monotone)."""
+    """A new leader that knows less takes no commit back. Reference: figure 2, volatile state
+    (monotone).
+    """
     fill(network, "n2", 1, 1)
     network["n2"].step(append(1, 2, 1, commit=2))
 
@@ -319,7 +346,9 @@ def test_a_commit_never_goes_back(network):
 def test_an_append_is_refused_where_the_entry_before_does_not_match(
     network, prev_index, prev_term, ok
 ):
-    """A follower refuses entries unless it holds the one before them, of the same term. Reference: section 5.3."""
+    """A follower refuses entries unless it holds the one before them, of the same term. Reference:
+    section 5.3.
+    """
     fill(network, "n2", 1, 2)
 
     network["n2"].step(append(3, prev_index, prev_term, sender="n3"))
@@ -338,7 +367,9 @@ def test_an_append_is_refused_where_the_entry_before_does_not_match(
     ],
 )
 def test_a_conflicting_entry_and_all_behind_it_go(network, prev, entries, terms):
-    """A conflicting entry is deleted with all that follow; what matches already stays. Reference: figure 2, AppendEntries 3-4."""
+    """A conflicting entry is deleted with all that follow; what matches already stays. Reference:
+    figure 2, AppendEntries 3-4.
+    """
     fill(network, "n2", 1, 2)
 
     network["n2"].step(append(4, *prev, *[entry(*item) for item in entries], sender="n3"))
@@ -348,7 +379,9 @@ def test_a_conflicting_entry_and_all_behind_it_go(network, prev, entries, terms)
 
 
 def test_a_repeated_old_append_does_not_shorten_the_log(network):
-    """A delayed append that holds a prefix of the log leaves the rest alone. Reference: section 5.3, figure 2."""
+    """A delayed append that holds a prefix of the log leaves the rest alone. Reference: section
+    5.3, figure 2.
+    """
     fill(network, "n2", 1, 1, 1)
 
     network["n2"].step(append(1, 0, 0, entry(1, 1)))
@@ -369,7 +402,9 @@ FIGURE_7 = {
 
 @pytest.mark.parametrize("case", FIGURE_7)
 def test_a_leader_brings_any_follower_into_line(network, case):
-    """The leader forces followers to duplicate its log, whatever they lack or have too much. Reference: figure 7."""
+    """The leader forces followers to duplicate its log, whatever they lack or have too much.
+    Reference: figure 7.
+    """
     leader_terms = (1, 1, 1, 4, 4, 5, 5, 6, 6, 6)
     fill(network, "n1", *leader_terms)
     fill(network, "n3", *leader_terms)
@@ -386,7 +421,9 @@ def test_a_leader_brings_any_follower_into_line(network, case):
 
 
 def test_a_leader_never_overwrites_its_own_entries(network):
-    """A leader only appends; its own log is never cut while it leads. Reference: section 5.3, leader append-only."""
+    """A leader only appends; its own log is never cut while it leads. Reference: section 5.3,
+    leader append-only.
+    """
     network.elect("n1")
     network.propose("n1", b"one")
 
@@ -404,7 +441,9 @@ def test_a_leader_never_overwrites_its_own_entries(network):
     [(2, 2, True), (1, 3, True), (3, 2, True), (1, 2, False), (5, 1, False), (2, 1, False)],
 )
 def test_a_vote_needs_a_log_at_least_as_new(network, last_index, last_term, granted):
-    """A voter denies its vote if its own log is newer: later last term, or same and longer. Reference: section 5.4.1."""
+    """A voter denies its vote if its own log is newer: later last term, or same and longer.
+    Reference: section 5.4.1.
+    """
     fill(network, "n2", 1, 2)
     network.now_ns = 2000 * MS
 
@@ -414,7 +453,9 @@ def test_a_vote_needs_a_log_at_least_as_new(network, last_index, last_term, gran
 
 
 def test_entries_of_earlier_terms_are_not_committed_by_counting(network):
-    """Only entries of the leader's own term are committed by counting copies. Reference: section 5.4.2."""
+    """Only entries of the leader's own term are committed by counting copies. Reference: section
+    5.4.2.
+    """
     fill(network, "n1", 1)
     network.safety.entries.clear()
     network.safety.counted = lambda *_: None  # The answers below are made up: nobody holds a copy.
@@ -473,7 +514,9 @@ def test_a_new_leader_commits_an_empty_entry_first(network):
 
 
 def test_reads_wait_for_a_heartbeat_round(network):
-    """Before it answers a read a leader exchanges heartbeats with a majority. Reference: section 8."""
+    """Before it answers a read a leader exchanges heartbeats with a majority. Reference:
+    section 8.
+    """
     network.elect("n1")
 
     network["n1"].read(7)
@@ -490,7 +533,9 @@ def test_reads_wait_for_a_heartbeat_round(network):
 
 
 def test_a_vote_is_refused_while_a_leader_is_heard(network):
-    """A request within the minimum election timeout of hearing a leader changes no term. Reference: thesis 4.2.3."""
+    """A request within the minimum election timeout of hearing a leader changes no term. Reference:
+    thesis 4.2.3.
+    """
     network["n2"].step(Heartbeat("n1", "n2", 1, 0, 1))
     network.take()
 
@@ -517,7 +562,9 @@ def test_a_pre_vote_changes_nothing_in_the_voter(network):
 
 
 def test_a_leader_without_contact_to_a_majority_steps_down():
-    """A leader steps down when an election timeout passes without a majority answering. Reference: thesis 6.2."""
+    """A leader steps down when an election timeout passes without a majority answering. Reference:
+    thesis 6.2.
+    """
     network = Network(5)
     raft = network.elect("n1")
     for moment, names in [(400, ("n2", "n3")), (600, ("n4",))]:

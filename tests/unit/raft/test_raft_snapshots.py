@@ -1,4 +1,6 @@
-"""Snapshots in the core: one install at a time, chunks in order, and a log that is replaced or kept."""
+"""Snapshots in the core: one install at a time, chunks in order, and a log that is replaced or
+kept.
+"""
 
 import pytest
 from raft_peers import VOTERS, acknowledged, entries, lead, make, restored, work
@@ -20,7 +22,9 @@ def chunk(offset, data, total=4, meta=META, term=1):
 
 
 def test_an_install_comes_alone():
-    """Entries that are not written yet go first; the snapshot that replaces them has a Ready of its own."""
+    """Entries that are not written yet go first; the snapshot that replaces them has a Ready of its
+    own.
+    """
     raft = make()
     raft.step(Append("n1", "n2", 1, 0, 0, 1, entries(1, 3)), 0)
     raft.step(chunk(0, b"abcd"), 0)
@@ -36,7 +40,9 @@ def test_an_install_comes_alone():
 
 
 def test_an_installed_snapshot_replaces_the_log_and_is_answered():
-    """After `advance` log, commit and applied stand at the snapshot, and the leader is told the total."""
+    """After `advance` log, commit and applied stand at the snapshot, and the leader is told the
+    total.
+    """
     raft = make()
     raft.step(Append("n1", "n2", 1, 0, 0, 1, entries(1, 3)), 0)
     work(raft)
@@ -94,7 +100,9 @@ def test_an_old_snapshot_is_answered_as_installed():
 
 @pytest.mark.parametrize(("arrived", "expected"), [([], 0), ([(0, b"ab")], 2)])
 def test_a_chunk_out_of_order_is_answered_with_what_is_needed(arrived, expected):
-    """The spool takes only the next byte; anything else is answered with the offset that is missing."""
+    """The spool takes only the next byte; anything else is answered with the offset that is
+    missing.
+    """
     raft = make()
     for offset, data in arrived:
         raft.step(chunk(offset, data, total=9), 0)
@@ -134,7 +142,9 @@ def test_the_log_stands_still_while_a_snapshot_waits():
 
 
 def test_a_leader_that_compacted_without_a_snapshot_stops():
-    """Compaction beyond the newest snapshot leaves a follower without help: that is said, not hidden."""
+    """Compaction beyond the newest snapshot leaves a follower without help: that is said, not
+    hidden.
+    """
     raft = lead()
     acknowledged(raft)
     raft.compact(2)

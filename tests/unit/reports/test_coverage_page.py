@@ -42,7 +42,9 @@ def test_the_matrix_has_every_crash_point_and_its_empty_fields() -> None:
 def test_one_field_says_which_strikes_and_operations_it_stands_for() -> None:
     """The number is that of the most frequent."""
     cells = [(STRUCK, 7), ((*STRUCK[:2], "power", *STRUCK[3:5], -1), 9)]
-    [mark] = next(row for row in matrix(cells, [Column("leader", "serving")]) if row.point == STRUCK[1]).marks  # fmt: skip
+    [mark] = next(
+        row for row in matrix(cells, [Column("leader", "serving")]) if row.point == STRUCK[1]
+    ).marks
 
     assert mark.runs == 9
     assert mark.words == "kill, entry with opcode 3: 7 runs\npower, no entry: 9 runs"

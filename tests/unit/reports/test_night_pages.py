@@ -25,16 +25,29 @@ from reports.night_page import write_pages
 def step(name: str) -> Step:
     """An entry that is to be valid."""
     return Step(
-        name=name, kind="run", budget_s=90.0, expect="valid", keep_going=False, fresh=False, scenarios=()
-    )  # fmt: skip
+        name=name,
+        kind="run",
+        budget_s=90.0,
+        expect="valid",
+        keep_going=False,
+        fresh=False,
+        scenarios=(),
+    )
 
 
 def done(store: Path, valid: Valid, words: str = "") -> Outcome:
     """An outcome with one run, whose report lies in `store`."""
     line = RunLine(
-        world="sim", workload="set", seed=4, seeds=1, valid=valid, wall_s=2.0, words=words,
-        report=str(store / "set" / "t" / "report.html"), command="./reprise replay store/set/t",
-    )  # fmt: skip
+        world="sim",
+        workload="set",
+        seed=4,
+        seeds=1,
+        valid=valid,
+        wall_s=2.0,
+        words=words,
+        report=str(store / "set" / "t" / "report.html"),
+        command="./reprise replay store/set/t",
+    )
     return Outcome(state="done", wall_s=2.0, runs=(line,))
 
 
@@ -55,7 +68,9 @@ def pages(store: Path) -> NightFolder:
 
 
 def test_the_index_lists_failures_first_and_links_every_report(tmp_path: Path) -> None:
-    """Errors, then failures, then what is left, then what passed; names are escaped, links relative."""
+    """Errors, then failures, then what is left, then what passed; names are escaped, links
+    relative.
+    """
     page = pages(tmp_path).index.read_text(encoding="utf-8")
 
     places = [page.index(name) for name in ("broken", "&lt;bad&gt;", ">left ", ">fine ")]
@@ -69,15 +84,20 @@ def test_junit_counts_what_its_readers_count(tmp_path: Path) -> None:
     suite = ET.parse(pages(tmp_path).junit).getroot()[0]
 
     assert {name: suite.get(name) for name in ("tests", "failures", "errors", "skipped")} == {
-        "tests": "4", "failures": "1", "errors": "1", "skipped": "1"
-    }  # fmt: skip
+        "tests": "4",
+        "failures": "1",
+        "errors": "1",
+        "skipped": "1",
+    }
     failure = suite.find("testcase/failure")
     assert failure is not None
     assert "element 3 & more  was lost" in failure.get("message", "")
 
 
 def test_the_summary_names_what_failed_and_where_its_report_is(tmp_path: Path) -> None:
-    """One line an entry, finding, command and report below where something is wrong, the index at the end."""
+    """One line an entry, finding, command and report below where something is wrong, the index at
+    the end.
+    """
     night = pages(tmp_path)
     lines = night.summary.read_text(encoding="utf-8").splitlines()
 
@@ -91,7 +111,9 @@ def test_the_summary_names_what_failed_and_where_its_report_is(tmp_path: Path) -
 
 
 def test_texts_of_a_night_are_true_for_every_copy_of_its_store(tmp_path: Path) -> None:
-    """Summary and JUnit name no folder of this machine; results.json also names runs relative to the store."""
+    """Summary and JUnit name no folder of this machine; results.json also names runs relative to
+    the store.
+    """
     night = pages(tmp_path)
 
     assert str(tmp_path) not in night.summary.read_text() + night.junit.read_text()
@@ -102,7 +124,9 @@ def test_texts_of_a_night_are_true_for_every_copy_of_its_store(tmp_path: Path) -
 def test_a_night_that_was_copied_alone_has_its_runs(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Its page links the reports beside it, its commands find the runs, and files of nodes are left out."""
+    """Its page links the reports beside it, its commands find the runs, and files of nodes are left
+    out.
+    """
     store, copy = tmp_path / "store", tmp_path / "laptop" / "night"
     run = store / "set" / "t"
     (run / "nodes" / "n1").mkdir(parents=True)
@@ -161,7 +185,9 @@ def test_a_failure_with_another_cause_is_new(tmp_path: Path, cause: str, new: bo
 def test_a_failure_is_told_from_the_entry_that_caused_it_to_the_command(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Its writer has one name, its bug is marked as planted, and its command prints the finding again."""
+    """Its writer has one name, its bug is marked as planted, and its command prints the finding
+    again.
+    """
     plan = tmp_path / "plan.toml"
     entry = (
         '[[entries]]\nname = "{}"\nrun = "registry"\nbudget = "9m"\nscenario = {{ seed = 1{} }}\n'

@@ -12,10 +12,16 @@ def test_each_completed_operation_counts_once() -> None:
     history = [
         Operation(time_ns=at * 1_000_000, process=process, type=kind, f=f)
         for at, process, kind, f in (
-            (0, 0, "invoke", "read"), (100, 0, "ok", "read"), (100, 1, "invoke", "write"), (150, 1, "fail", "write"),
-            (200, 0, "invoke", "read"), (900, 0, "ok", "read"), (950, 2, "invoke", "read"), (960, -1, "info", "kill"),
+            (0, 0, "invoke", "read"),
+            (100, 0, "ok", "read"),
+            (100, 1, "invoke", "write"),
+            (150, 1, "fail", "write"),
+            (200, 0, "invoke", "read"),
+            (900, 0, "ok", "read"),
+            (950, 2, "invoke", "read"),
+            (960, -1, "info", "kill"),
         )
-    ]  # fmt: skip
+    ]
     series = rate_series(rows(history, 10**9), 10**6)
     read, write = series["operation"]
     seconds = series["width_us"] / 1e6

@@ -16,16 +16,30 @@ def act(at_s: float, f: str, **value: Any) -> Operation:
 
 
 def reading(node: str, at_s: float, offset_s: float) -> dict[str, Any]:
-    """What a node said of the time, by a clock that stands at a thousand seconds when it is right."""
+    """What a node said of the time, by a clock that stands at a thousand seconds when it
+    is right.
+    """
     return {"node": node, "at_ns": int(at_s * S), "wall_ns": int((1000 + at_s + offset_s) * S)}
 
 
 def test_wall_clocks_are_measured_from_their_first_reading() -> None:
-    """Offsets are those of the readings, less the first of the node, in order of time and nodes in natural order."""
+    """Offsets are those of the readings, less the first of the node, in order of time and nodes in
+    natural order.
+    """
     history = [
-        act(3, "bump-clock", nodes=["n10", "n2"], readings=[reading("n10", 1, 0), reading("n10", 2, 5)]),
-        act(4, "reset-clock", nodes=["n2"], readings=[reading("n2", 3.5, 0), reading("n2", 3.75, -0.25)]),
-    ]  # fmt: skip
+        act(
+            3,
+            "bump-clock",
+            nodes=["n10", "n2"],
+            readings=[reading("n10", 1, 0), reading("n10", 2, 5)],
+        ),
+        act(
+            4,
+            "reset-clock",
+            nodes=["n2"],
+            readings=[reading("n2", 3.5, 0), reading("n2", 3.75, -0.25)],
+        ),
+    ]
 
     assert clock_series(history, 10 * S) == [
         ClockSeries(node="n2", clock="wall", points=[3_500_000, 0, 3_750_000, -250_000]),
@@ -34,7 +48,9 @@ def test_wall_clocks_are_measured_from_their_first_reading() -> None:
 
 
 def test_monotonic_clocks_gather_what_their_rate_was() -> None:
-    """Half as fast again for two seconds is a second, which stays; without a duration it goes on to the end of the run."""
+    """Half as fast again for two seconds is a second, which stays; without a duration it goes on to
+    the end of the run.
+    """
     history = [
         act(4, "skew", nodes=["n1"], drift_ppm=500_000, duration_ns=2 * S),
         act(6, "skew", nodes=["n1"], drift_ppm=-250_000),

@@ -32,11 +32,23 @@ def embedded(page: str) -> Any:
 
 
 def test_invalid_run_says_what_broke_first() -> None:
-    """Verdict, first finding, both epochs and the crash stand in this order, and the command repeats the run."""
+    """Verdict, first finding, both epochs and the crash stand in this order, and the command
+    repeats the run.
+    """
     page = words(render(synthetic_run(False)))
-    wanted = ["Invalid", "n3 halted while replaying its own registration at entry 66, after a crash at eng.after_apply_before_set_applied", "./reprise run crash-replay --world sim",
-              "--seed 4711 --bug B-S1", "What went wrong",
-              "equal: a replay, no change", "What led to it", "What a pass needs"]  # fmt: skip
+    wanted = [
+        "Invalid",
+        (
+            "n3 halted while replaying its own registration at entry 66, "
+            "after a crash at eng.after_apply_before_set_applied"
+        ),
+        "./reprise run crash-replay --world sim",
+        "--seed 4711 --bug B-S1",
+        "What went wrong",
+        "equal: a replay, no change",
+        "What led to it",
+        "What a pass needs",
+    ]
     places = [page.find(sentence) for sentence in wanted]
 
     assert -1 not in places
@@ -75,9 +87,9 @@ def test_unknown_run_says_what_is_missing() -> None:
     page = words(render(synthetic_run("unknown")))
 
     assert (
-        "Inconclusive: too little happened for a pass (too few replayed noops, crash points hit, restarts)."
-        in page
-    )
+        "Inconclusive: too little happened for a pass (too few replayed noops, "
+        "crash points hit, restarts)."
+    ) in page
     assert page.count("missing, 1 needed") == 3
 
 
@@ -163,7 +175,9 @@ def test_run_folder_becomes_a_page(store: Store) -> None:
 
 
 def test_coverage_is_linked_where_it_was_recorded(store: Store) -> None:
-    """The report of a search links the page of its coverage, which is written with it; without coverage there is no link."""
+    """The report of a search links the page of its coverage, which is written with it; without
+    coverage there is no link.
+    """
     run = run_named(store, 1)
     search = {"seeds": 3, "valid": True, "seeds_not_valid": [], "causes": [], "facts": {}}
     run.write_results({**run.read_results(), "search": search})
@@ -194,7 +208,9 @@ def test_index_lists_the_newest_first(store: Store) -> None:
 
 
 def test_index_says_what_a_run_without_results_was_to_be(store: Store) -> None:
-    """Workload, world and seed of a run that never ended stand in its scenario; where that is damaged nothing is said."""
+    """Workload, world and seed of a run that never ended stand in its scenario; where that is
+    damaged nothing is said.
+    """
     for start, text in (("1", 'workload = "set"\nworld = "local"\nseed = 7\n'), ("2", "workload")):
         store.create("set", f"20261124T05100{start}.000Z").write_scenario(text)
     damaged, begun, *_ = index_rows(store)
@@ -226,7 +242,9 @@ def test_index_says_why_a_run_proved_nothing(store: Store) -> None:
 
 
 def test_runs_of_a_system_with_different_options_can_be_told_apart(store: Store) -> None:
-    """Report and list show the options that differ from the defaults, a long one without its middle."""
+    """Report and list show the options that differ from the defaults, a long one without its
+    middle.
+    """
     options = {
         "reads": "stale",
         "binary": f"/opt/{'x' * 100}/consul-1.20",

@@ -95,7 +95,9 @@ class TestBands:
         assert band.target == "n1 → n2"
 
     def test_process_is_down_until_it_starts(self) -> None:
-        """Death opens a band and the node's next start closes it; what nobody undid lasts to the end."""
+        """Death opens a band and the node's next start closes it; what nobody undid lasts to the
+        end.
+        """
         trace: list[Event] = [
             at(Stopped, 5, cause="kill", exit_code=-9),
             started(9, 2),
@@ -220,7 +222,9 @@ class TestLanes:
         assert lane.applied == []
 
     def test_applied_line_ends_with_the_process(self) -> None:
-        """The line has a gap while the node is down, goes on at what the disk holds, and a refused entry is no step."""
+        """The line has a gap while the node is down, goes on at what the disk holds, and a refused
+        entry is no step.
+        """
         trace: list[Event] = [
             started(0),
             applied(1, 1),
@@ -305,8 +309,8 @@ class TestColumns:
         assert (row.type, row.end_us) == ("info", 9_000)
 
     def test_large_history_is_packed(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        """Beyond the limit the columns are deflated arrays of the smallest type, starts are differences, and texts are
-        kept for what did not end ok.
+        """Beyond the limit the columns are deflated arrays of the smallest type, starts are
+        differences, and texts are kept for what did not end ok.
         """
         monkeypatch.setattr(columns_room, "JSON_ROWS_MAX", 2)
         made = [_row(number, "fail" if number == 1 else "ok") for number in range(3)]
@@ -395,7 +399,9 @@ class TestCards:
         assert (card.what, [other.node for other in card.others]) == ("n1 halted", ["n2", "n1"])
 
     def test_named_operations_are_shown(self) -> None:
-        """Operations may be named by index or given as data; the last one dates a finding without a time."""
+        """Operations may be named by index or given as data; the last one dates a finding without a
+        time.
+        """
         history = [Operation(index=0, time_ns=1 * MS, f="write", value=1)]
         given = {"index": 1, "time_ns": 4 * MS, "type": "ok", "f": "read", "value": 2}
         (card,) = cards(
@@ -476,9 +482,9 @@ class TestPhrases:
         """The one sentence that the page is about."""
         event = applied(1, 66, replay=True, decision="noop", epoch_entry=3, epoch_row=3)
 
-        assert (
-            event_phrase(event)
-            == "replayed entry 66: equal epoch, no change (writer 000000, key 0: epoch 3 over a row at epoch 3)"
+        assert event_phrase(event) == (
+            "replayed entry 66: equal epoch, no change (writer 000000, key 0: "
+            "epoch 3 over a row at epoch 3)"
         )
 
 

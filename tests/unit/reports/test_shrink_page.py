@@ -7,12 +7,19 @@ from reports.shrink_page import run_events
 
 
 def test_a_fault_is_one_line_with_what_it_did() -> None:
-    """Both ends of a fault are told together, without the parts of its value that are empty; one that never ended too."""
+    """Both ends of a fault are told together, without the parts of its value that are empty; one
+    that never ended too.
+    """
     point = {"targets": [], "point": "eng.after_resolve", "stall_ns": 0, "nth": 1}
     ends = [
-        ("crash-point", point, 1), ("crash-point", point, 5), ("resume", None, 5), ("resume", {"nodes": ["n1", "n2"]}, 6),
-        ("heal", None, 7), ("heal", {}, 8), ("start", None, 9),
-    ]  # fmt: skip
+        ("crash-point", point, 1),
+        ("crash-point", point, 5),
+        ("resume", None, 5),
+        ("resume", {"nodes": ["n1", "n2"]}, 6),
+        ("heal", None, 7),
+        ("heal", {}, 8),
+        ("start", None, 9),
+    ]
     history = [
         Operation(process=-1, type="info", f=f, value=value, time_ns=ms * 1_000_000)
         for f, value, ms in ends

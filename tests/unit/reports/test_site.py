@@ -96,7 +96,8 @@ def test_two_runs_are_compared(run: RunFolder) -> None:
             {"valid": True, "facts": {"healed_at_ns": healed_ns, "faults": {"cut": 2}}}
         )
         folder.history.write_text(
-            f'{{"time_ns":1000,"f":"read"}}\n{{"time_ns":{end_us}000,"type":"ok","f":"read"}}\n{{"f":"add"}}\n'
+            f'{{"time_ns":1000,"f":"read"}}\n{{"time_ns":{end_us}000,"type":"ok","f":"read"}}\n'
+            '{"f":"add"}\n'
         )
 
     found = compare(load(run.path), load(other.path))

@@ -31,8 +31,19 @@ def at(kind: Any, ms: int, node: str = "n1", incarnation: int = 1, **fields: Any
 
 
 def started(ms: int, node: str, incarnation: int, last_index: int = 0) -> Started:
-    return at(Started, ms, node, incarnation, have=0, snapshot_index=0, restored=False,
-              last_index=last_index, commit=0, row_horizon=0, torn_bytes=0)  # fmt: skip
+    return at(
+        Started,
+        ms,
+        node,
+        incarnation,
+        have=0,
+        snapshot_index=0,
+        restored=False,
+        last_index=last_index,
+        commit=0,
+        row_horizon=0,
+        torn_bytes=0,
+    )
 
 
 def role(ms: int, node: str, name: str, term: int) -> RoleChanged:
@@ -40,8 +51,21 @@ def role(ms: int, node: str, name: str, term: int) -> RoleChanged:
 
 
 def vote(ms: int, node: str, candidate: str, term: int) -> VoteDecided:
-    return at(VoteDecided, ms, node, candidate=candidate, term=term, pre=False, granted=True, reason="",
-              voted_for="", last_index=9, last_term=1, candidate_index=3, candidate_term=1)  # fmt: skip
+    return at(
+        VoteDecided,
+        ms,
+        node,
+        candidate=candidate,
+        term=term,
+        pre=False,
+        granted=True,
+        reason="",
+        voted_for="",
+        last_index=9,
+        last_term=1,
+        candidate_index=3,
+        candidate_term=1,
+    )
 
 
 def fault(ms: int, action: str, target: str = "") -> Fault:
@@ -73,7 +97,9 @@ def test_a_healed_partition_is_left_out():
 
 
 def test_a_fault_of_the_leader_belongs_to_an_answer_of_another_node():
-    """Another system's node may ask its leader. One that has just ended may have made it answer late."""
+    """Another system's node may ask its leader. One that has just ended may have made it answer
+    late.
+    """
     led = role(1, "n1", "leader", 0)
     paused, resumed = fault(2, "pause", "n1"), fault(6, "resume", "n1")
 
@@ -114,11 +140,27 @@ def test_a_node_that_restarted_without_the_entry_is_reported():
 
 def test_the_contradicting_read_says_how_the_node_stood():
     """Role, term, applied index and read index of the node are on the card."""
-    answer = at(ReadAnswered, 8, "n2", request=1, keys=("x",), index=46, applied=47, role="leader", term=3)  # fmt: skip
-    read = {"f": "read", "type": "ok", "value": 1, "node": "n2", "process": 4,
-            "invoked_ns": 7 * MS, "completed_ns": 9 * MS}  # fmt: skip
-    found = {"checker": "linearizable", "what": "no order", "summary": "n2 answered with 1",
-             "node": "n2", "time_ns": 9 * MS, "contradicts": 0, "operations": [read]}  # fmt: skip
+    answer = at(
+        ReadAnswered, 8, "n2", request=1, keys=("x",), index=46, applied=47, role="leader", term=3
+    )
+    read = {
+        "f": "read",
+        "type": "ok",
+        "value": 1,
+        "node": "n2",
+        "process": 4,
+        "invoked_ns": 7 * MS,
+        "completed_ns": 9 * MS,
+    }
+    found = {
+        "checker": "linearizable",
+        "what": "no order",
+        "summary": "n2 answered with 1",
+        "node": "n2",
+        "time_ns": 9 * MS,
+        "contradicts": 0,
+        "operations": [read],
+    }
     [card] = cards([found], Context(history=[], trace=[answer]))
     assert card.more == [
         ("answered as", "leader of term 3"),
@@ -190,23 +232,47 @@ def test_replicas_that_differ_say_what_they_applied_together():
 
 
 def test_the_power_loss_that_took_an_element_is_reported():
-    """A lost element is explained by the crashes before the first read without it, not by later ones."""
+    """A lost element is explained by the crashes before the first read without it, not by later
+    ones.
+    """
 
     def stopped(ms: int, incarnation: int, cause: str) -> Stopped:
         return at(Stopped, ms, incarnation=incarnation, cause=cause, exit_code=-9)
 
-    calls = [(0, "add", 4, 4), (1, "add", 5, 5), (1, "read", [4, 5], 6), (2, "read", [5], 20), (3, "read", [5], 60)]  # fmt: skip
+    calls = [
+        (0, "add", 4, 4),
+        (1, "add", 5, 5),
+        (1, "read", [4, 5], 6),
+        (2, "read", [5], 20),
+        (3, "read", [5], 60),
+    ]
     history = [
-        Operation(process=process, type=kind, f=f, value=value, time_ns=(ms - begin) * MS, node="n1")
+        Operation(
+            process=process, type=kind, f=f, value=value, time_ns=(ms - begin) * MS, node="n1"
+        )
         for process, f, value, ms in calls
         for kind, begin in (("invoke", 1), ("ok", 0))
-    ]  # fmt: skip
+    ]
     trace = [
-        started(0, "n1", 1), stopped(2, 1, "kill"), started(3, "n1", 2), stopped(8, 2, "power"),
-        at(WorkLost, 8, incarnation=2, files=(("log", 0, 3217),), names=("log",)), started(9, "n1", 3),
-        stopped(10, 3, "kill"), started(11, "n1", 4), stopped(30, 4, "kill"), started(31, "n1", 5),
-    ]  # fmt: skip
-    found = {"checker": "set", "invariant": "I22", "what": "lost", "element": 4, "operations": [1, 5, 9], "time_ns": 60 * MS}  # fmt: skip
+        started(0, "n1", 1),
+        stopped(2, 1, "kill"),
+        started(3, "n1", 2),
+        stopped(8, 2, "power"),
+        at(WorkLost, 8, incarnation=2, files=(("log", 0, 3217),), names=("log",)),
+        started(9, "n1", 3),
+        stopped(10, 3, "kill"),
+        started(11, "n1", 4),
+        stopped(30, 4, "kill"),
+        started(31, "n1", 5),
+    ]
+    found = {
+        "checker": "set",
+        "invariant": "I22",
+        "what": "lost",
+        "element": 4,
+        "operations": [1, 5, 9],
+        "time_ns": 60 * MS,
+    }
 
     (card,) = cards([found], Context(history=history, trace=trace))
 
@@ -221,13 +287,21 @@ def test_the_power_loss_that_took_an_element_is_reported():
 
 
 def test_crashes_after_an_item_was_enqueued_are_reported():
-    """An item that no client ever got names no read, so that every later crash may have taken it."""
+    """An item that no client ever got names no read, so that every later crash may have
+    taken it.
+    """
     history = [
         Operation(process=0, type=kind, f="enqueue", value=1, time_ns=ms * MS)
         for kind, ms in (("invoke", 1), ("ok", 2), ("invoke", 50))
     ]
     trace = [started(0, "n1", 1), at(Stopped, 8, cause="power", exit_code=-9), started(9, "n1", 2)]
-    found = {"checker": "queue", "invariant": "lost", "what": "lost", "element": 1, "operations": [1]}  # fmt: skip
+    found = {
+        "checker": "queue",
+        "invariant": "lost",
+        "what": "lost",
+        "element": 1,
+        "operations": [1],
+    }
 
     (card,) = cards([found], Context(history=history, trace=trace))
 

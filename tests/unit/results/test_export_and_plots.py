@@ -1,4 +1,6 @@
-"""Exported files say what the frames say, and pictures have the names and sizes that a chat can show."""
+"""Exported files say what the frames say, and pictures have the names and sizes that a chat can
+show.
+"""
 
 from __future__ import annotations
 

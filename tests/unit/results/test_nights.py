@@ -31,10 +31,17 @@ def night(store: Path, start: str, runs: list[tuple[str, Any]]) -> None:
         folder = Store(store).create("set", started)
         folder.write_scenario('workload = "set"\n')
         folder.write_results({"valid": valid})
-        lines.append({
-            "world": "sim", "valid": valid, "seeds": 40, "wall_s": 20.0, "operations": 30, "latency_ms": [2.0, 9.0],
-            "report": f"/elsewhere/store/set/{started}/report.html",
-        })  # fmt: skip
+        lines.append(
+            {
+                "world": "sim",
+                "valid": valid,
+                "seeds": 40,
+                "wall_s": 20.0,
+                "operations": 30,
+                "latency_ms": [2.0, 9.0],
+                "report": f"/elsewhere/store/set/{started}/report.html",
+            }
+        )
     path = store / "nights" / "plan" / start
     path.mkdir(parents=True)
     (path / "journal.jsonl").touch()
@@ -44,15 +51,22 @@ def night(store: Path, start: str, runs: list[tuple[str, Any]]) -> None:
 
 def test_old_runs_that_passed_are_deleted_and_failures_stay(tmp_path: Path) -> None:
     """Only valid runs of nights beyond the limit go, also when the store was moved since."""
-    night(tmp_path, "20260101T000000Z", [("old-valid", True), ("old-invalid", False), ("old-unknown", "unknown")])  # fmt: skip
+    night(
+        tmp_path,
+        "20260101T000000Z",
+        [("old-valid", True), ("old-invalid", False), ("old-unknown", "unknown")],
+    )
     night(tmp_path, "20260227T000000Z", [("new-valid", True)])
     Store(tmp_path).create("set", "by-hand").write_scenario("")
 
     assert prune(tmp_path, "plan", 30 * 86400, NOW_S) == Pruned(deleted=1, kept=2)
     assert prune(tmp_path, "plan", 30 * 86400, NOW_S) == Pruned(deleted=0, kept=2)
     assert {run.start_time for run in Store(tmp_path).runs()} == {
-        "old-invalid", "old-unknown", "new-valid", "by-hand"
-    }  # fmt: skip
+        "old-invalid",
+        "old-unknown",
+        "new-valid",
+        "by-hand",
+    }
 
 
 @pytest.mark.slow
@@ -76,21 +90,43 @@ def test_trends_are_a_frame_and_a_picture(tmp_path: Path, old_store: Path) -> No
 def summary(verdicts: dict[str, bool], past: list[dict[str, str]]) -> list[tuple[str, bool, str]]:
     """(name, new, flaky) of the rows of a night after `past`, newest first."""
     steps = [
-        Step(name=name, kind="run", budget_s=1, expect="valid", keep_going=False, fresh=False, scenarios=())
+        Step(
+            name=name,
+            kind="run",
+            budget_s=1,
+            expect="valid",
+            keep_going=False,
+            fresh=False,
+            scenarios=(),
+        )
         for name in verdicts
-    ]  # fmt: skip
+    ]
     lines = []
     for number, valid in enumerate(verdicts.values()):
-        run = RunLine(world="sim", workload="set", seed=1, seeds=1, valid=valid, wall_s=1, words="", report="", command="")  # fmt: skip
+        run = RunLine(
+            world="sim",
+            workload="set",
+            seed=1,
+            seeds=1,
+            valid=valid,
+            wall_s=1,
+            words="",
+            report="",
+            command="",
+        )
         lines.append(Done(number, Outcome(state="done", wall_s=1, runs=(run,))))
     progress: Progress = fold(lines)
     before = [Past(started="", counts={}, grades=grades, index="") for grades in past]
-    view = night_view(NightPlan(name="n", text="", steps=tuple(steps)), progress, started="", past=before)  # fmt: skip
+    view = night_view(
+        NightPlan(name="n", text="", steps=tuple(steps)), progress, started="", past=before
+    )
     return [(row.name, row.new, row.flaky) for row in view.rows]
 
 
 def test_what_is_new_since_the_last_night_comes_first() -> None:
-    """A failure that was there before follows the new one; an entry that only sometimes passes has its rate."""
+    """A failure that was there before follows the new one; an entry that only sometimes passes has
+    its rate.
+    """
     rows = summary(
         {"fine": True, "known": False, "fresh": False},
         [{"fine": "passed", "known": "failed", "fresh": "passed"}, {"known": "failed"}],

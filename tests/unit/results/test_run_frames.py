@@ -1,4 +1,6 @@
-"""`reprise.load`: frames with one row per operation, fault and event, for new and old runs and for checks."""
+"""`reprise.load`: frames with one row per operation, fault and event, for new and old runs and for
+checks.
+"""
 
 from __future__ import annotations
 
@@ -46,16 +48,22 @@ def test_a_run_without_operations_has_an_empty_frame(tmp_path: Path) -> None:
 
 
 def test_an_operation_is_one_row_whatever_became_of_it() -> None:
-    """Pairs, an operation without completion, a lone completion and a keyed value have the columns they should."""
+    """Pairs, an operation without completion, a lone completion and a keyed value have the columns
+    they should.
+    """
     history = [
         Operation(index=0, time_ns=0, process=0, f="write", value=["x", 3]),
         Operation(index=1, time_ns=5, process=-1, type="info", f="kill"),
         Operation(index=2, time_ns=10, process=1, f="read", value=["x", None]),
-        Operation(index=3, time_ns=1_000, process=0, type="ok", f="write", value=["x", 3], node="n2"),
+        Operation(
+            index=3, time_ns=1_000, process=0, type="ok", f="write", value=["x", 3], node="n2"
+        ),
         Operation(index=4, time_ns=1_200, process=0, f="cas", value=["y", [1, 2]], node="n1"),
-        Operation(index=5, time_ns=1_500, process=0, type="fail", f="cas", value=["y", [1, 2]], error="no"),
+        Operation(
+            index=5, time_ns=1_500, process=0, type="fail", f="cas", value=["y", [1, 2]], error="no"
+        ),
         Operation(index=6, time_ns=1_600, process=7, type="ok", f="add", value=9),
-    ]  # fmt: skip
+    ]
     frame = operations_frame(events_of(history))
 
     assert list(frame["f"]) == ["write", "read", "cas", "add"]
@@ -98,15 +106,25 @@ def test_runs_of_the_first_release_are_loaded(old_store: Path) -> None:
 
 
 def test_a_check_is_loaded_with_the_history_it_was_about(tmp_path: Path) -> None:
-    """The folder of `reprise check` has no history of its own; once the file is gone, the error names it."""
+    """The folder of `reprise check` has no history of its own; once the file is gone, the error
+    names it.
+    """
     history = tmp_path / "history.edn"
     history.write_text(
         "{:process 0, :type :invoke, :f :write, :value 1, :time 5}\n"
         "{:process 0, :type :ok, :f :write, :value 1, :time 9}\n"
     )
     command = [
-        sys.executable, "-m", "commands.cli", "check", str(history), "--model", "register", "--out", str(tmp_path / "out"),
-    ]  # fmt: skip
+        sys.executable,
+        "-m",
+        "commands.cli",
+        "check",
+        str(history),
+        "--model",
+        "register",
+        "--out",
+        str(tmp_path / "out"),
+    ]
     subprocess.run(command, check=True, capture_output=True)
     run = reprise.load(tmp_path / "out")
 
@@ -134,7 +152,9 @@ def test_the_questions_of_the_documentation_are_answered(
     data = synthetic_run(True)
     stored(tmp_path / "store", data)
     monkeypatch.chdir(tmp_path)
-    first, *questions = re.findall(r"^```python\n(.*?)^```", DOCS.read_text(), re.MULTILINE | re.DOTALL)  # fmt: skip
+    first, *questions = re.findall(
+        r"^```python\n(.*?)^```", DOCS.read_text(), re.MULTILINE | re.DOTALL
+    )
     names: dict[str, Any] = {}
     exec(first, names)
     for question in questions:

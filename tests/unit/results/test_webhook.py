@@ -1,4 +1,6 @@
-"""The webhook of a night: "sent" only if it was, no secret in any message or file, and each chat's format."""
+"""The webhook of a night: "sent" only if it was, no secret in any message or file, and each chat's
+format.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,9 @@ from harness.records.night_folder import open_night
 
 
 class Chat(BaseHTTPRequestHandler):
-    """Keeps what is posted. ``/301`` redirects, ``/echo`` repeats the request line, any GET succeeds."""
+    """Keeps what is posted. ``/301`` redirects, ``/echo`` repeats the request line, any GET
+    succeeds.
+    """
 
     def do_POST(self):
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))

@@ -1,4 +1,6 @@
-"""Fixtures of the storage tests: a probe that crashes at a point, a disk that fails, and simulated crashes."""
+"""Fixtures of the storage tests: a probe that crashes at a point, a disk that fails, and simulated
+crashes.
+"""
 
 from __future__ import annotations
 
@@ -110,7 +112,9 @@ def striking():
 
 @pytest.fixture
 def strike():
-    """End a simulated node's run as `kind` says: ``kill``, ``power`` (random) or ``lost`` (nothing un-synced stays)."""
+    """End a simulated node's run as `kind` says: ``kill``, ``power`` (random) or ``lost`` (nothing
+    un-synced stays).
+    """
 
     def end(disk, kind, seed=0):
         if kind == "kill":

@@ -43,7 +43,9 @@ def test_operations_are_recorded_in_order(disk):
 
 
 def test_the_fsync_behind_a_write_is_named(disk):
-    """The first fsync after the last write into the piece, and the first directory sync after the name."""
+    """The first fsync after the last write into the piece, and the first directory sync after the
+    name.
+    """
     file = disk.open("a", create=True)  # 1
     file.write(0, b"x" * 100)  # 2
     file.write(100, b"y" * 100)  # 3
@@ -60,7 +62,9 @@ def test_the_fsync_behind_a_write_is_named(disk):
 
 
 def test_a_missing_fsync_is_shown(disk):
-    """Without the fsync of the file, or of the directory after a rename, the piece is not durable."""
+    """Without the fsync of the file, or of the directory after a rename, the piece is
+    not durable.
+    """
     file = disk.open("a.tmp", create=True)
     file.write(0, b"x")
     assert disk.durable_by("a.tmp", 0, 1).fsync == 0

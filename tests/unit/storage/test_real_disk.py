@@ -87,7 +87,9 @@ def test_a_clean_disk_has_an_empty_log(root):
 
 
 def test_the_log_is_bounded_while_something_stays_unsynced(root, monkeypatch):
-    """One file is never synced, another one thousands of times: the log is written anew and stays right."""
+    """One file is never synced, another one thousands of times: the log is written anew and stays
+    right.
+    """
     monkeypatch.setattr(undo_file, "_LOG_BYTES_MAX", 20_000)
     disk = RealDisk(root, undo_log=True)
     busy, idle = disk.open("busy", create=True), disk.open("idle", create=True)
@@ -150,7 +152,9 @@ def test_a_disk_without_undo_log_has_nothing_to_recover(root):
 
 
 def test_errors_of_the_device_have_their_own_classes():
-    """EIO, ENOSPC and EDQUOT become DiskFault and DiskFull, with the path on this disk; others stay."""
+    """EIO, ENOSPC and EDQUOT become DiskFault and DiskFull, with the path on this disk; others
+    stay.
+    """
     for error, kind in (
         (OSError(5, "io"), DiskFault),
         (OSError(28, "full"), DiskFull),

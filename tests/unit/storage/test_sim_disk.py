@@ -1,4 +1,6 @@
-"""Features of the simulated disk only: faults, images, flipped bits, time. tests/contract has the rest."""
+"""Features of the simulated disk only: faults, images, flipped bits, time. tests/contract has the
+rest.
+"""
 
 from __future__ import annotations
 
@@ -147,7 +149,9 @@ def test_time_is_charged_for_every_operation():
 
 
 def test_a_flipped_bit_is_on_the_medium():
-    """Rot shows at once, is no un-synced write, and survives a power loss; un-synced old bytes rot too."""
+    """Rot shows at once, is no un-synced write, and survives a power loss; un-synced old bytes rot
+    too.
+    """
     disk, file = make(data=b"\0" * 4)
     disk.flip_bit("a", 1, 3)
     assert file.read(0, 4) == b"\0\x08\0\0"
@@ -163,7 +167,9 @@ def test_a_flipped_bit_is_on_the_medium():
 
 
 def test_an_image_is_a_disk_of_its_own():
-    """What happens to the image leaves the disk alone and the other way round, un-synced state included."""
+    """What happens to the image leaves the disk alone and the other way round, un-synced state
+    included.
+    """
     disk, file = make(data=b"old")
     disk.mkdir("d")
     file.write(0, b"new")
@@ -200,7 +206,9 @@ def test_equal_draws_give_equal_images():
 
 
 def test_write_and_fsync_cost_microseconds():
-    """A write of 200 bytes with its fsync stays far below ten microseconds, also on a large file."""
+    """A write of 200 bytes with its fsync stays far below ten microseconds, also on a
+    large file.
+    """
     _, file = make(data=bytes(1 << 22))
     data = bytes(200)
 

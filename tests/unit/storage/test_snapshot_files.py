@@ -1,4 +1,6 @@
-"""Snapshot files: formats, order of writes, crash points, the search for a usable pair, purging, spooling."""
+"""Snapshot files: formats, order of writes, crash points, the search for a usable pair, purging,
+spooling.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +43,7 @@ def content(disk, path):
     return file.read(0, file.size())
 
 
-# -- formats --------------------------------------------------------------------------------------------
+# -- formats ---------------------------------------------------------------------------------------
 
 
 def test_the_token_is_the_golden_one():
@@ -67,7 +69,9 @@ def test_the_checksum_is_crc32c():
 
 
 def test_a_stream_file_is_the_stream_and_its_checksum():
-    """The name is the index in 16 hex digits, the footer the checksum, big-endian; the token fits both."""
+    """The name is the index in 16 hex digits, the footer the checksum, big-endian; the token fits
+    both.
+    """
     disk = SimDisk()
     files = open_files(disk)
     token = write(files, 0xAB)
@@ -81,11 +85,13 @@ def test_a_stream_file_is_the_stream_and_its_checksum():
     assert files.indexes() == [0xAB]
 
 
-# -- writing --------------------------------------------------------------------------------------------
+# -- writing ---------------------------------------------------------------------------------------
 
 
 def test_claims_are_true(striking):
-    """D6 for the stream file and D7 for the record are claimed when nothing of them is un-synced."""
+    """D6 for the stream file and D7 for the record are claimed when nothing of them
+    is un-synced.
+    """
     disk = SimDisk()
     probe = striking(disk)
     files = open_files(disk, probe)
@@ -127,7 +133,9 @@ def test_a_crash_leaves_a_whole_stream_file_or_none(
 
 
 def test_a_snapshot_given_up_leaves_nothing():
-    """A later attempt at the same index starts anew, and what nobody tried again is gone at the next opening."""
+    """A later attempt at the same index starts anew, and what nobody tried again is gone at the
+    next opening.
+    """
     disk = SimDisk()
     files = open_files(disk)
     for index in (7, 8):
@@ -141,7 +149,7 @@ def test_a_snapshot_given_up_leaves_nothing():
     assert disk.list("snap") == [f"{7:016x}.fsm"]
 
 
-# -- searching ------------------------------------------------------------------------------------------
+# -- searching -------------------------------------------------------------------------------------
 
 
 def test_no_snapshot_is_not_an_error():
@@ -229,7 +237,7 @@ def test_reading_what_is_not_there():
         files.load(9)
 
 
-# -- purging --------------------------------------------------------------------------------------------
+# -- purging ---------------------------------------------------------------------------------------
 
 
 def test_purge_keeps_the_newest():
@@ -270,7 +278,9 @@ def test_purge_never_removes_the_last_usable_pair():
 
 
 def test_purge_does_not_count_a_pair_that_the_log_does_not_know():
-    """A crash left pairs above the newest recorded one: that one, and its elders, stay as if they were not there."""
+    """A crash left pairs above the newest recorded one: that one, and its elders, stay as if they
+    were not there.
+    """
     files = open_files(SimDisk())
     for index in (1, 2, 3, 7, 8, 9):
         save(files, index)
@@ -297,7 +307,7 @@ def test_purge_of_nothing_usable_removes_nothing():
     assert files.indexes() == [1]
 
 
-# -- receiving ------------------------------------------------------------------------------------------
+# -- receiving -------------------------------------------------------------------------------------
 
 
 def send(source, target, index, piece=300):

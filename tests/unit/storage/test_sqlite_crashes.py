@@ -1,10 +1,10 @@
 """Crashes raised inside the file callbacks of SQLite, at every kind of call, thousands of times.
 
-Goal: after a crash at any call, no acknowledged batch is lost, the store has the state after some batch, and SQLite
-leaves no error in C code, no open connection and no write to the failed disk.
+Goal: after a crash at any call, no acknowledged batch is lost, the store has the state after some
+batch, and SQLite leaves no error in C code, no open connection and no write to the failed disk.
 
-Method: a disk that raises `Crash` at the nth call. Each round opens the store, compares it with the model, and writes
-batches until the crash, which is a kill or a power loss at random.
+Method: a disk that raises `Crash` at the nth call. Each round opens the store, compares it with the
+model, and writes batches until the crash, which is a kill or a power loss at random.
 """
 
 from __future__ import annotations
@@ -89,7 +89,9 @@ def test_crashes_inside_callbacks_lose_nothing(deadly, monkeypatch, thorough):
 
 @pytest.mark.slow
 def test_a_creation_may_die_at_every_call(deadly):
-    """Whatever a power loss leaves of a store that was being created, the next opening makes one."""
+    """Whatever a power loss leaves of a store that was being created, the next opening
+    makes one.
+    """
     calls = 0
     for seed in range(8):
         for calls in range(1, 100):

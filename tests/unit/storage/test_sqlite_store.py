@@ -1,4 +1,6 @@
-"""The SQLite store: damage, failing devices, fences, determinism. What every store does is in the contract suite."""
+"""The SQLite store: damage, failing devices, fences, determinism. What every store does is in the
+contract suite.
+"""
 
 from __future__ import annotations
 
@@ -50,11 +52,13 @@ def filled(disk, rows=300):
     return store
 
 
-# -- files ----------------------------------------------------------------------------------------------
+# -- files -----------------------------------------------------------------------------------------
 
 
 def test_a_new_store_is_durable_at_once():
-    """Creating a store leaves nothing un-synced; an immediate power loss leaves a store that opens."""
+    """Creating a store leaves nothing un-synced; an immediate power loss leaves a store
+    that opens.
+    """
     disk = new_disk()
     store = open_store(disk)
     assert disk.unsynced("") == []
@@ -76,7 +80,9 @@ def test_a_log_without_its_database_is_refused():
 
 
 def test_the_log_is_copied_into_the_main_file():
-    """The log never grows much beyond the bound, and after a checkpoint the main file is durable."""
+    """The log never grows much beyond the bound, and after a checkpoint the main file
+    is durable.
+    """
     disk = new_disk()
     store = open_store(disk)
     for n in range(1000):
@@ -102,7 +108,7 @@ def test_an_unsynced_batch_costs_no_fsync():
     store.close()
 
 
-# -- damage ---------------------------------------------------------------------------------------------
+# -- damage ----------------------------------------------------------------------------------------
 
 
 def test_rot_in_the_first_page_is_refused_at_opening():
@@ -128,7 +134,9 @@ def test_a_file_that_is_no_database_is_refused():
 
 @pytest.mark.parametrize("page", [4, 5])
 def test_rot_in_another_page_is_found_when_it_is_read(page):
-    """Reading a rotten page that opening did not need raises StoreFailed; the store is finished then."""
+    """Reading a rotten page that opening did not need raises StoreFailed; the store is finished
+    then.
+    """
     disk = new_disk()
     filled(disk).close()
     disk.flip_bit(DB, (page - 1) * PAGE_BYTES + 1000)
@@ -152,12 +160,14 @@ def test_a_misdirected_write_is_found():
         store.scan(b"")
 
 
-# -- failing devices ------------------------------------------------------------------------------------
+# -- failing devices -------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("path", [WAL, DB])
 def test_a_failed_fsync_finishes_the_store(path):
-    """EIO from the log or the main file: StoreFailed at once and ever after, and no connection left."""
+    """EIO from the log or the main file: StoreFailed at once and ever after, and no connection
+    left.
+    """
     disk = new_disk()
     store = open_store(disk)
     disk.faults.fail_fsync(path, once=True)
@@ -179,7 +189,9 @@ def test_a_failed_fsync_finishes_the_store(path):
 
 @pytest.mark.parametrize("path", [WAL, DB])
 def test_a_restart_after_a_failed_fsync_stores_the_rows_that_it_shows(path):
-    """Rows that a restarted process reads survive a power loss, whichever file could not be synced."""
+    """Rows that a restarted process reads survive a power loss, whichever file could not
+    be synced.
+    """
     disk = new_disk()
     store = open_store(disk)
     store.batch([(b"old", b"row")], sync=True)
@@ -200,7 +212,9 @@ def test_a_restart_after_a_failed_fsync_stores_the_rows_that_it_shows(path):
 
 
 def test_a_batch_written_again_does_not_bring_back_the_one_behind_it():
-    """Of three batches the second was lost with the power: what follows it in the log is gone for good."""
+    """Of three batches the second was lost with the power: what follows it in the log is gone for
+    good.
+    """
     disk = new_disk()
     store = open_store(disk)
     store.batch([(b"a", b"1")], sync=True)
@@ -257,11 +271,13 @@ def test_an_error_while_opening_is_the_disks_fault():
     assert apsw.connections() == []
 
 
-# -- fences ---------------------------------------------------------------------------------------------
+# -- fences ----------------------------------------------------------------------------------------
 
 
 def test_an_unclosed_store_cannot_change_files_after_a_restart():
-    """A store that nobody closed is collected later and leaves the files of the new incarnation alone."""
+    """A store that nobody closed is collected later and leaves the files of the new incarnation
+    alone.
+    """
     disk = new_disk()
     old = open_store(disk)
     old.batch([(b"k", b"old")], sync=True)
@@ -294,7 +310,9 @@ def test_a_fenced_connection_is_answered_and_changes_nothing():
 
 
 def test_the_first_sync_of_a_new_file_syncs_its_directory():
-    """A commit that SQLite itself syncs survives a power loss with the files that SQLite created."""
+    """A commit that SQLite itself syncs survives a power loss with the files that
+    SQLite created.
+    """
     disk = new_disk()
     install_vfs()
     opening = Opening(disk, "store")
@@ -311,7 +329,9 @@ def test_the_first_sync_of_a_new_file_syncs_its_directory():
 
 
 def test_abandoning_is_quiet_in_every_state():
-    """After a crash, a power loss, a close and twice: no error, no connection, no change of the disk."""
+    """After a crash, a power loss, a close and twice: no error, no connection, no change of the
+    disk.
+    """
     disk = new_disk()
     store = open_store(disk)
     store.batch([(b"k", b"1")], sync=False)
@@ -341,7 +361,7 @@ def test_an_open_store_does_not_crash_the_interpreter_at_exit():
     assert (done.returncode, done.stdout, done.stderr) == (0, b"", b"")
 
 
-# -- determinism ----------------------------------------------------------------------------------------
+# -- determinism -----------------------------------------------------------------------------------
 
 
 def incarnation(seed):
@@ -357,7 +377,9 @@ def incarnation(seed):
 
 
 def test_equal_seeds_give_equal_bytes():
-    """Two runs of one seed leave the same disk image; another seed leaves other salts in the log."""
+    """Two runs of one seed leave the same disk image; another seed leaves other salts in
+    the log.
+    """
     first, second, other = incarnation(5), incarnation(5), incarnation(6)
 
     assert first == second

@@ -1,4 +1,6 @@
-"""Replacement of a whole store: a kill or power loss at every crash point, and the repair at the next start."""
+"""Replacement of a whole store: a kill or power loss at every crash point, and the repair at the
+next start.
+"""
 
 from __future__ import annotations
 
@@ -71,7 +73,9 @@ def test_replace_swaps_the_whole_store(striking):
 @pytest.mark.parametrize("kind", ["kill", "lost", *range(12)])
 @pytest.mark.parametrize("point", POINTS)
 def test_a_swap_may_die_anywhere(striking, strike, point, kind):
-    """After any end at any point the next opening finds the old store or the new one, whole and alone."""
+    """After any end at any point the next opening finds the old store or the new one, whole and
+    alone.
+    """
     disk = with_old_store()
     place = directory_of(disk, striking(disk, point))
     place.open()

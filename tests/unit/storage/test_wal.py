@@ -39,7 +39,7 @@ def log_of(disk, *frames, sync=True):
     return log
 
 
-# -- the plain case -----------------------------------------------------------------------------------
+# -- the plain case --------------------------------------------------------------------------------
 
 
 def test_a_new_log_is_empty_and_durable():
@@ -109,7 +109,7 @@ def test_the_log_goes_on_after_recovery():
     assert open_log(disk)[1] == [(1, b"a"), (1, b"b")]
 
 
-# -- crash points -------------------------------------------------------------------------------------
+# -- crash points ----------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -169,12 +169,14 @@ def test_lost_frames_before_kept_ones_are_a_torn_tail():
     assert log.torn_bytes == 2 * (FRAME_HEADER_BYTES + 5 + 600)
 
 
-# -- damage -------------------------------------------------------------------------------------------
+# -- damage ----------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("offset", [0, 4, 9, FRAME_HEADER_BYTES + 7])
 def test_damage_under_later_synced_frames_is_refused(offset):
-    """A flipped bit anywhere in a frame that a later frame knew as durable: the log is refused, untouched."""
+    """A flipped bit anywhere in a frame that a later frame knew as durable: the log is refused,
+    untouched.
+    """
     disk = SimDisk()
     log_of(disk, [(1, b"a" * 50)], [(1, b"b" * 50)], [(1, b"c" * 50)])
     at = SEGMENT_HEADER_BYTES + FRAME_HEADER_BYTES + 55
@@ -266,7 +268,7 @@ def test_a_witness_must_know_the_bad_frame():
         assert find_later_durable_frame(data, base, SEGMENT_HEADER_BYTES) == found
 
 
-# -- segments -----------------------------------------------------------------------------------------
+# -- segments --------------------------------------------------------------------------------------
 
 
 def test_rolling_carries_records_into_the_new_segment():
@@ -316,7 +318,9 @@ def test_rolling_makes_the_old_segment_durable_first():
 
 @pytest.mark.parametrize("length", [0, 5, SEGMENT_HEADER_BYTES])
 def test_a_segment_that_was_being_made_is_removed(length):
-    """An empty or half header at the end of the log is what a power loss in `roll` leaves: it goes."""
+    """An empty or half header at the end of the log is what a power loss in `roll` leaves:
+    it goes.
+    """
     disk = SimDisk()
     log_of(disk, [(1, b"a")])
     file = disk.open("raft/00000002.wal", create=True)
@@ -330,7 +334,9 @@ def test_a_segment_that_was_being_made_is_removed(length):
 
 
 def test_damage_under_a_half_made_segment_is_refused():
-    """The old segment was synced whole before the new one was begun, so a bad frame in it is damage."""
+    """The old segment was synced whole before the new one was begun, so a bad frame in it is
+    damage.
+    """
     disk = SimDisk()
     log_of(disk, [(1, b"a")])
     disk.flip_bit(FIRST, size_of(disk, FIRST) - 1)
@@ -340,7 +346,7 @@ def test_damage_under_a_half_made_segment_is_refused():
         open_log(disk)
 
 
-# -- failing devices ----------------------------------------------------------------------------------
+# -- failing devices -------------------------------------------------------------------------------
 
 
 def test_a_failed_fsync_is_final():
@@ -364,7 +370,9 @@ def test_a_failed_fsync_is_final():
 
 
 def test_a_full_disk_is_final_and_leaves_a_torn_tail():
-    """ENOSPC in the middle of a frame: the log fails, and the next incarnation cuts the half frame off."""
+    """ENOSPC in the middle of a frame: the log fails, and the next incarnation cuts the half frame
+    off.
+    """
     disk = SimDisk()
     log = log_of(disk, [(1, b"a")])
     disk.faults.fill_up("raft", kept_bytes=10)
@@ -379,7 +387,9 @@ def test_a_full_disk_is_final_and_leaves_a_torn_tail():
 
 
 def test_a_short_read_is_not_a_torn_tail():
-    """A device that delivers too little must not shorten the log: opening fails and changes nothing."""
+    """A device that delivers too little must not shorten the log: opening fails and changes
+    nothing.
+    """
     disk = SimDisk()
     log_of(disk, [(1, b"a" * 1000)])
     disk.faults.shorten_reads("raft", bytes_max=100)
@@ -391,7 +401,9 @@ def test_a_short_read_is_not_a_torn_tail():
 
 
 def test_a_restart_after_a_failed_fsync_stores_what_it_shows():
-    """The kernel has dropped the bytes and shows them still: the log writes them again when it opens."""
+    """The kernel has dropped the bytes and shows them still: the log writes them again when it
+    opens.
+    """
     disk = SimDisk()
     log = log_of(disk, [(1, b"a")])
     disk.faults.fail_fsync("raft", once=True)

@@ -1,7 +1,7 @@
 """The write-ahead log against a list: random appends, rolls, kills and power losses.
 
-Recovery must return a prefix of the appended records with all acknowledged ones, and refuse a log with damaged
-acknowledged frames.
+Recovery must return a prefix of the appended records with all acknowledged ones, and refuse a log
+with damaged acknowledged frames.
 """
 
 from __future__ import annotations
@@ -44,8 +44,8 @@ class Striking(SilentProbe):
 class LogMachine(RuleBasedStateMachine):
     """A log beside a list.
 
-    `frames` are the records appended, each with `acknowledged` as it was then: how many frames were said
-    to be durable. That is what a frame can bear witness to.
+    `frames` are the records appended, each with `acknowledged` as it was then: how many frames were
+    said to be durable. That is what a frame can bear witness to.
     """
 
     @initialize()
@@ -114,7 +114,9 @@ class LogMachine(RuleBasedStateMachine):
     @precondition(lambda self: self.frames)
     @rule(data=st.data())
     def damage(self, data) -> None:
-        """A flipped bit: the log is refused, or only frames are missing that nothing bears witness to."""
+        """A flipped bit: the log is refused, or only frames are missing that nothing bears witness
+        to.
+        """
         image = self.disk.image()
         name = data.draw(st.sampled_from(image.list("raft")))
         size = image.open(f"raft/{name}").size()

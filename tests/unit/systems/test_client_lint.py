@@ -102,7 +102,9 @@ class Retrier(Client):
 
 
 class Conflicted(Client):
-    """Sends a request again, and the server refuses the second one: the first has changed the value."""
+    """Sends a request again, and the server refuses the second one: the first has changed the
+    value.
+    """
 
     async def ask(self, *request: Any) -> Any:
         try:

@@ -1,4 +1,6 @@
-"""Each seed of a system's search is a kind of run, and a passed search says what it went through."""
+"""Each seed of a system's search is a kind of run, and a passed search says what it
+went through.
+"""
 
 from __future__ import annotations
 

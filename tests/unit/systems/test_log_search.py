@@ -11,7 +11,10 @@ import pytest
 from cluster.systems.system import System
 from cluster.worlds.system.log_search import BLOCK_BYTES, matching_lines
 
-PYTHON_THREAD = 'Exception in thread Thread-1 (merge):\nTraceback (most recent call last):\n  File "db.py", line 3, in merge\n    run()\n'
+PYTHON_THREAD = (
+    'Exception in thread Thread-1 (merge):\nTraceback (most recent call last):\n  File "db.py", '
+    "line 3, in merge\n    run()\n"
+)
 
 ERRORS = [
     "panic: runtime error: index out of range [3] with length 3",
@@ -40,9 +43,15 @@ ERRORS = [
 ]
 
 HARMLESS = [
-    "java.io.IOException: Connection reset by peer\n\tat org.apache.zookeeper.server.NIOServerCnxn.doIO(NIOServerCnxn.java:1)",
+    (
+        "java.io.IOException: Connection reset by peer\n"
+        "\tat org.apache.zookeeper.server.NIOServerCnxn.doIO(NIOServerCnxn.java:1)"
+    ),
     'Exception in thread "sender" java.net.SocketException: Broken pipe',
-    "Traceback (most recent call last):\n    except AssertionError:\nConnectionResetError: [Errno 104]",
+    (
+        "Traceback (most recent call last):\n    except AssertionError:\nConnectionResetError: "
+        "[Errno 104]"
+    ),
     PYTHON_THREAD + "BrokenPipeError: [Errno 32] Broken pipe",
     PYTHON_THREAD + "ValueError: not enough values to unpack (expected at least 1, got 0)",
     PYTHON_THREAD,

@@ -101,7 +101,9 @@ def test_a_late_reply_to_an_earlier_request_is_ignored() -> None:
     async def main() -> Any:
         client = Client.__new__(Client)
         client._reader, client._last_id, client._name = asyncio.StreamReader(), 4, "c4"
-        client._node = Node("n1", number=1, address="", port=1, data=Path(), folder=Path(), runs=lambda _: None)  # fmt: skip
+        client._node = Node(
+            "n1", number=1, address="", port=1, data=Path(), folder=Path(), runs=lambda _: None
+        )
         late = {"body": {"type": "read_ok", "in_reply_to": 4, "value": "old"}}
         client._reader.feed_data(json.dumps(late).encode() + b"\n")
         client._writer = Writer(client._reader, [{"type": "read_ok", "value": "new"}])  # type: ignore[assignment]

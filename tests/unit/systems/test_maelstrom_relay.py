@@ -1,4 +1,6 @@
-"""What a node of Maelstrom's protocol gets from its relay: Maelstrom's names, and long messages whole."""
+"""What a node of Maelstrom's protocol gets from its relay: Maelstrom's names, and long messages
+whole.
+"""
 
 from __future__ import annotations
 

@@ -76,7 +76,9 @@ def workload(options):
 
 
 def test_a_workload_without_a_client_needs_a_system(capsys: pytest.CaptureFixture[str]) -> None:
-    """Without one it would run on the reference cluster, which has no methods for its operations."""
+    """Without one it would run on the reference cluster, which has no methods for
+    its operations.
+    """
     assert main(["new", "workload", "ids"]) == 0
     for command in (["run"], ["run", "--world", "local"], ["search"], ["explore", "images"]):
         assert main([*command, "./ids.py"]) == 254

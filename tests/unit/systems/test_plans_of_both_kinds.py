@@ -40,7 +40,9 @@ def run_with(*trace: Fault) -> Run:
 
 @pytest.mark.parametrize("system", ["reprise", "redis"])
 def test_both_kinds_check_wall_clocks(system: str) -> None:
-    """A run whose only nemesis changed no clock is unknown; one of several need not have its turn."""
+    """A run whose only nemesis changed no clock is unknown; one of several need not have
+    its turn.
+    """
     [alone] = clock_checkers(system, "realtime")
     [among_others] = clock_checkers(system, "realtime", "kill")
 

@@ -1,4 +1,6 @@
-"""Whole runs on three nodes in memory, each with one planted bug that only a reader or an optional method shows."""
+"""Whole runs on three nodes in memory, each with one planted bug that only a reader or an optional
+method shows.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""A recorded run of a system becomes a scenario with the same faults, in the same order and at the same times."""
+"""A recorded run of a system becomes a scenario with the same faults, in the same order and at the
+same times.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,9 @@ ORDER = ["n2", "n1", "n3"]
 
 
 def recorded(*faults: tuple[float, str, Any, Any]) -> list[Operation]:
-    """A history with these faults (seconds, name, value, value of the completion) and the healing."""
+    """A history with these faults (seconds, name, value, value of the completion) and
+    the healing.
+    """
     history = []
     for time_s, f, value, completed in (*faults, (9.0, "resume", None, None)):
         time_ns = round(time_s * SECOND_NS)

@@ -18,7 +18,9 @@ SECOND_NS = 1_000_000_000
 def history(
     error: str, worked: str = "read", behind: dict[str, str] | None = None
 ) -> list[Operation]:
-    """A success of `worked`, a kill, and reads that fail with `error` for twenty seconds after it."""
+    """A success of `worked`, a kill, and reads that fail with `error` for twenty seconds
+    after it.
+    """
     nemesis: dict[str, Any] = {"process": NEMESIS, "type": "info", "time_ns": SECOND_NS}
     events = [
         Operation(f=worked),
@@ -67,7 +69,9 @@ def test_a_system_that_never_serves_again_is_invalid(
     ],
 )
 def test_a_node_must_serve_again_if_all_did_at_first(at_first, trace, until_s, valid) -> None:
-    """Not a follower that always refuses, one that was asked only briefly, or one with damaged files."""
+    """Not a follower that always refuses, one that was asked only briefly, or one with damaged
+    files.
+    """
     events = []
     for node in at_first.split():
         events += [Operation(f="read"), Operation(f="read", type="ok", node=node)]

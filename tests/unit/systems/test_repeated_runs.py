@@ -109,7 +109,9 @@ def again(run: RunFolder, times: int | None = None) -> tuple[int, int]:
 def test_a_run_is_repeated_until_the_answer_is_clear(
     failed_run: RunFolder, system: Any, outcomes: list[bool], times: int | None, expected: Any
 ) -> None:
-    """Five failures in a row are enough, unless the user wants a number; a failed repeat is kept."""
+    """Five failures in a row are enough, unless the user wants a number; a failed repeat
+    is kept.
+    """
     outcome = iter(outcomes)
     system(lambda _scenario: next(outcome))
 
@@ -199,7 +201,9 @@ def test_a_partition_is_aimed_at_the_leader_first() -> None:
 
 
 def test_a_scenario_that_fails_by_luck_is_given_up(failed_run: RunFolder, system: Any) -> None:
-    """Fewer than nine faults fail a few times, which is enough to be tried further but not as a result."""
+    """Fewer than nine faults fail a few times, which is enough to be tried further but not as a
+    result.
+    """
     lucky = [True] * 9
 
     def fails(scenario: Scenario) -> bool:
@@ -255,7 +259,9 @@ def test_long_runs_are_shrunk_within_a_short_budget(
 def test_a_budget_that_is_too_short_is_reported_with_one_that_is_enough(
     long_run: RunFolder, system: Any
 ) -> None:
-    """The message has the time that was used; with the budget that it names, nothing is left out."""
+    """The message has the time that was used; with the budget that it names, nothing is
+    left out.
+    """
     runs = system(lambda _scenario: False)
 
     with pytest.raises(UserMistake, match=r"0 of \d+ runs .* one run takes 23 s") as short:
@@ -271,7 +277,9 @@ def test_a_budget_that_is_too_short_is_reported_with_one_that_is_enough(
 def test_an_earlier_result_is_kept_until_a_smaller_one_is_proved(
     long_run: RunFolder, system: Any
 ) -> None:
-    """A second call has too little time to prove the earlier result again, and says what it is smaller than."""
+    """A second call has too little time to prove the earlier result again, and says what it is
+    smaller than.
+    """
     runs = system(lambda scenario: len(scenario.faults) >= 3)
     shrunk(long_run, 150.0, runs)
     scenario = RunFolder(long_run.path / "shrunk").scenario

@@ -28,7 +28,9 @@ SCENARIO = Scenario(workload="set", system="redis", world="local", seed=5)
 
 @pytest.fixture
 def found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
-    """A function that searches a system whose runs end with these verdicts; None: it did not start."""
+    """A function that searches a system whose runs end with these verdicts; None: it did
+    not start.
+    """
 
     def searched(*verdicts: Any, **options: Any) -> tuple[dict[str, Any], list[int]]:
         left = list(verdicts)
@@ -81,7 +83,9 @@ def test_a_search_can_go_on(found: Any) -> None:
 
 
 def test_an_interrupted_search_continues_with_the_next_seed(found: Any) -> None:
-    """What was found before the interruption counts, and a search that was over is not continued."""
+    """What was found before the interruption counts, and a search that was over is
+    not continued.
+    """
     seeds: list[RunBrief] = []
     memory = SearchState(seeds, 3.0, lambda brief, _: seeds.append(brief))
     how = {"stop_at_first": False, "memory": memory, "seeds": None}
@@ -169,7 +173,9 @@ def test_the_idle_share_leaves_out_what_others_use_and_the_wait_for_disks() -> N
 def test_a_search_is_unknown_beyond_one_seed_in_a_hundred(
     found: Any, tmp_path: Path, passed: int, valid: Any
 ) -> None:
-    """The rule is that of simulated searches, and either way the output says why the seed is unknown."""
+    """The rule is that of simulated searches, and either way the output says why the seed is
+    unknown.
+    """
     earlier = [
         RunBrief(5 + number, True, "", {}, 0.0, run=str(tmp_path / "gone"))
         for number in range(passed - 1)

@@ -1,4 +1,6 @@
-"""Clients of systems that ship, against servers that answer as their manuals allow: no false alarm."""
+"""Clients of systems that ship, against servers that answer as their manuals allow: no
+false alarm.
+"""
 
 from __future__ import annotations
 
@@ -68,12 +70,18 @@ def test_an_error_inside_a_transaction_of_redis_is_never_definite(error: bytes) 
 
 
 def read_nats(*contents: bytes) -> list[int]:
-    """Read the elements 1, 2 ... with these contents; the reader's own message is the third of the stream."""
+    """Read the elements 1, 2 ... with these contents; the reader's own message is the third of the
+    stream.
+    """
     subjects = ("elements.1", "elements.2", "elements.read")
     messages = [
-        SimpleNamespace(subject=subject, data=data, metadata=SimpleNamespace(sequence=SimpleNamespace(stream=number)))
+        SimpleNamespace(
+            subject=subject,
+            data=data,
+            metadata=SimpleNamespace(sequence=SimpleNamespace(stream=number)),
+        )
         for number, (subject, data) in enumerate(zip(subjects, contents, strict=False), 1)
-    ]  # fmt: skip
+    ]
     source = AsyncMock()
     source.next_msg.side_effect = [*messages, TimeoutError]
     client = nats.Client.__new__(nats.Client)
@@ -166,7 +174,9 @@ def test_a_server_of_zookeeper_without_a_quorum_answers_no_read(call: tuple[Any,
     client = zookeeper.Client.__new__(zookeeper.Client)
     client._sync = True
     old = (b"0", SimpleNamespace(version=0))
-    client._session = SimpleNamespace(sync=str, set=write, get=lambda _: old, get_children=lambda _: [])  # fmt: skip
+    client._session = SimpleNamespace(
+        sync=str, set=write, get=lambda _: old, get_children=lambda _: []
+    )
 
     with pytest.raises(ConnectionError, match="no quorum"):
         getattr(client, call[0])(*call[1:])
@@ -191,7 +201,9 @@ def test_a_message_that_reaches_no_queue_of_rabbitmq_is_not_acknowledged() -> No
 
 @pytest.mark.slow
 def test_a_connection_to_mysql_loads_no_certificates(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A group is asked for its state several times a second: that starved the clients of a busy machine."""
+    """A group is asked for its state several times a second: that starved the clients of a busy
+    machine.
+    """
     import pymysql  # noqa: PLC0415 - slow
 
     monkeypatch.delattr("ssl.create_default_context")
@@ -210,9 +222,13 @@ def test_a_connection_to_mysql_loads_no_certificates(monkeypatch: pytest.MonkeyP
         ("redis-sentinel", {}, "at a failover, which may lose a write despite WAIT"),
         ("pysyncobj", {}, "at a power loss: PySyncObj never fsyncs"),
         ("valkey", {"appendfsync": "no"}, "with appendfsync=no"),
-        ("zookeeper", {"reads": "local", "forceSync": "no"}, "with reads=local, or with forceSync=no"),
+        (
+            "zookeeper",
+            {"reads": "local", "forceSync": "no"},
+            "with reads=local, or with forceSync=no",
+        ),
     ],
-)  # fmt: skip
+)
 def test_the_source_says_what_the_vendor_does_not_promise(
     name: str, options: dict[str, Any], ending: str
 ) -> None:
@@ -226,10 +242,16 @@ def test_the_source_says_what_the_vendor_does_not_promise(
 
 @pytest.mark.parametrize("name", [one.name for one in SHIPPED if one.name != "maelstrom"])
 def test_defaults_are_safe(name: str) -> None:
-    """No option is unsafe by default, and who does not fsync keeps the power. Unsafe values exist."""
+    """No option is unsafe by default, and who does not fsync keeps the power. Unsafe
+    values exist.
+    """
     kind = load_system(name)
     system = kind()
 
     assert "=" not in system.source
     assert ("power" in system.faults) is (name not in ("nats", "pysyncobj"))
-    assert all({*kind.unsafe.get(option, ())} < {*values} for option, values in kind.options.items() if isinstance(values, tuple))  # fmt: skip
+    assert all(
+        {*kind.unsafe.get(option, ())} < {*values}
+        for option, values in kind.options.items()
+        if isinstance(values, tuple)
+    )

@@ -43,5 +43,7 @@ def test_a_write_that_no_replica_has_is_not_acknowledged() -> None:
 
 @pytest.mark.parametrize(("code", "definite"), [(1213, True), (1020, True), (2013, False)])
 def test_mariadb_tells_a_conflict_from_a_lost_connection(code: int, definite: bool) -> None:
-    """After a conflict the statement has changed nothing; after a lost connection the outcome is unknown."""
+    """After a conflict the statement has changed nothing; after a lost connection the outcome is
+    unknown.
+    """
     assert isinstance(outcome(RuntimeError(code, "text")), Fail) is definite

@@ -67,7 +67,9 @@ system = "./db.toml"
 
 
 def test_files_are_found_beside_the_plan(tmp_path: Path) -> None:
-    """A night is started by cron, in another folder: system, workload, nemesis and paths in options."""
+    """A night is started by cron, in another folder: system, workload, nemesis and paths in
+    options.
+    """
     (tmp_path / "db.toml").write_text(
         '[system]\ncommand = ["db"]\nprotocol = "redis"\noptions = { conf = "" }\n'
     )

@@ -24,7 +24,11 @@ PAGE, PYTHON, SHIPS = (
 def first_cells(heading: str, page: str = PAGE) -> set[str]:
     """The names in the first column of all tables below a heading."""
     part = page.partition(f"{heading}\n")[2].partition("\n## ")[0]
-    return {name for row in re.findall(r"^\| (`.*?) \|", part, re.MULTILINE) for name in re.findall(r"`([\w-]+)", row)}  # fmt: skip
+    return {
+        name
+        for row in re.findall(r"^\| (`.*?) \|", part, re.MULTILINE)
+        for name in re.findall(r"`([\w-]+)", row)
+    }
 
 
 def test_every_part_of_a_system_is_explained() -> None:

@@ -73,7 +73,9 @@ def test_a_timeout_is_a_positive_number(value: Any) -> None:
 
 
 def test_the_timeout_of_final_operations_grows_and_is_spent_once() -> None:
-    """A dropped request is soon tried again, and a node that never answers costs the longest wait once."""
+    """A dropped request is soon tried again, and a node that never answers costs the longest wait
+    once.
+    """
     timeouts = ClientTimeouts(2, 60)
     under_load = timeouts.of_call("n1", 1000)
     timeouts.end_load()

@@ -49,7 +49,9 @@ def test_a_version_replaces_the_program_of_the_command() -> None:
 
 
 def test_a_version_replaces_a_program_that_a_shell_starts() -> None:
-    """In the script and as a word of its own, but not in the names of files; quoted where it must be."""
+    """In the script and as a word of its own, but not in the names of files; quoted where it must
+    be.
+    """
 
     class Sentinel(System):
         version = ("db-server", "--version")

@@ -90,7 +90,9 @@ def test_missing_methods_are_named() -> None:
 
 
 def test_registers_become_reads_and_writes() -> None:
-    """A read completes with its value; an unknown write stays unknown, an unknown read has failed."""
+    """A read completes with its value; an unknown write stays unknown, an unknown read
+    has failed.
+    """
     line = Connection(read=ok(5), write=unknown("Timeout", "late"), cas=ok(False))
     read = Operation(f="read", value=["r0", None])
     write = Operation(f="write", value=["r0", 6])
@@ -128,7 +130,9 @@ def test_a_set_needs_no_more_than_keys() -> None:
 
 
 def test_few_of_the_refused_elements_are_read() -> None:
-    """A node that is down refuses thousands; the newest still tell whether a refused one is there."""
+    """A node that is down refuses thousands; the newest still tell whether a refused one
+    is there.
+    """
     line = Connection(read=ok(3), write=refused("failed", "connection refused"))
     adds = [Operation(f="add", value=number) for number in range(2 * REFUSED_READ)]
 
@@ -170,7 +174,9 @@ def test_a_queue_is_judged_by_what_it_promises(promise: str, judge: str, fact: s
 
 
 class SlowWorld(WallTimeline):
-    """Every read of a key takes a millisecond; one of `lost` fails. Keeps the number of connections."""
+    """Every read of a key takes a millisecond; one of `lost` fails. Keeps the number of
+    connections.
+    """
 
     def __init__(self, *lost: str) -> None:
         super().__init__()
@@ -193,7 +199,9 @@ class SlowWorld(WallTimeline):
 
 @pytest.mark.parametrize(("lost", "ended"), [((), "ok"), (("e399",), "fail")])
 def test_many_keys_are_read_over_several_connections(lost: tuple[str, ...], ended: str) -> None:
-    """One after the other, a slow system would need as long as for all writes; a failed read fails them all."""
+    """One after the other, a slow system would need as long as for all writes; a failed read fails
+    them all.
+    """
     world = SlowWorld(*lost)
     done: list[Operation] = []
 

@@ -86,12 +86,18 @@ def test_what_makes_no_sense_is_refused(step: dict[str, object], says: str) -> N
 def test_a_listed_load_is_all_that_clients_do() -> None:
     """Nothing of the workload's own load or last reads is left."""
     scenario = Scenario(
-        workload="register", nemesis=["none"], nodes=3, concurrency=2, time_limit_s=2.0,
-        options={"exact_operations": [
-            {"f": "write", "at_s": 0.6, "client": 1, "value": ["r0", 5]},
-            {"f": "read", "at_s": 0.0, "value": ["r0", {}], "last": True},
-        ]},
-    )  # fmt: skip
+        workload="register",
+        nemesis=["none"],
+        nodes=3,
+        concurrency=2,
+        time_limit_s=2.0,
+        options={
+            "exact_operations": [
+                {"f": "write", "at_s": 0.6, "client": 1, "value": ["r0", 5]},
+                {"f": "read", "at_s": 0.0, "value": ["r0", {}], "last": True},
+            ]
+        },
+    )
     invoked = [one for one in simulate(scenario).history if one.type == "invoke"]
 
     assert [(one.f, one.process, one.value) for one in invoked] == [

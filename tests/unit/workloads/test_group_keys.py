@@ -21,7 +21,9 @@ def test_with_one_group_keys_have_their_plain_names() -> None:
 
 @pytest.mark.parametrize("groups", [2, 3, 16])
 def test_every_group_gets_its_share_of_the_keys(groups: int) -> None:
-    """Key number n belongs to group n modulo the number of groups, also where few keys are wanted."""
+    """Key number n belongs to group n modulo the number of groups, also where few keys
+    are wanted.
+    """
     keys = keys_over(groups, "r", 2 * groups)
 
     assert [group_of(key, groups) for key in keys] == [*range(groups), *range(groups)]

@@ -107,7 +107,9 @@ def test_elements_that_were_never_added_are_invalid():
 
 
 def test_a_forgotten_answer_is_no_failure():
-    """A request that the store calls stale may have taken effect: its operation is indeterminate."""
+    """A request that the store calls stale may have taken effect: its operation
+    is indeterminate.
+    """
     results = with_machine(ForgottenAnswers, "set")
     assert results["facts"]["operations"]["add"]["info"] > 0
     assert results["valid"] is True
@@ -115,7 +117,9 @@ def test_a_forgotten_answer_is_no_failure():
 
 @pytest.mark.parametrize("workload", ["register", "set"])
 def test_asking_a_load_changes_nothing(workload):
-    """A generator may be asked, and the answer thrown away: the next value is only used up when it is dispatched."""
+    """A generator may be asked, and the answer thrown away: the next value is only used up when it
+    is dispatched.
+    """
     entry = WORKLOADS[workload]
     options = entry.swarm(Stream("plan", 0), {"nodes": ("n1",), "read_percent": 0})
     load = entry.make(options).generator

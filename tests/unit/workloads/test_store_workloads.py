@@ -117,7 +117,9 @@ def test_asking_a_load_changes_nothing(workload):
 
 
 def test_a_connection_with_retries_sends_the_same_request_again():
-    """The request that nobody answered is asked with its number until somebody does, and is one operation."""
+    """The request that nobody answered is asked with its number until somebody does, and is one
+    operation.
+    """
     add = Operation(f="txn", value=[["append", 1, 7]])
     completed, world = ask(TransactionClient, add, LATE, LATE, done(None), insists=True)
     assert completed.type == "ok"
@@ -153,7 +155,9 @@ def test_a_first_refusal_is_definite():
 
 
 def test_reads_of_a_transaction_are_put_into_it():
-    """The completion has what was read, and what was written as it was asked; the store's keys are strings."""
+    """The completion has what was read, and what was written as it was asked; the store's keys are
+    strings.
+    """
     asked = Operation(f="txn", value=[["r", 3, None], ["append", 3, 9]])
     completed, world = ask(TransactionClient, asked, done([1], None))
     assert completed.value == [["r", 3, [1]], ["append", 3, 9]]
@@ -175,7 +179,9 @@ def test_keys_are_given_up_together():
 
 
 def test_a_transfer_compares_what_it_read():
-    """Both balances are written only if both are as they were; an account never written holds its opening balance."""
+    """Both balances are written only if both are as they were; an account never written holds its
+    opening balance.
+    """
     asked = Operation(f="transfer", value={"from": "a0", "to": "a1", "amount": 3})
     completed, world = ask(BankClient, asked, done(None, 12), done(None, None, None, None))
     assert completed.type == "ok"
@@ -192,7 +198,9 @@ def test_a_transfer_compares_what_it_read():
     [((done(2, 12),), "overdrawn"), ((done(5, 12), mismatch()), "mismatch")],
 )
 def test_a_transfer_that_cannot_be_made_fails(replies, error):
-    """One that would overdraw is not asked, one whose balances changed is refused; both certainly moved nothing."""
+    """One that would overdraw is not asked, one whose balances changed is refused; both certainly
+    moved nothing.
+    """
     asked = Operation(f="transfer", value={"from": "a0", "to": "a1", "amount": 3})
     completed, _ = ask(BankClient, asked, *replies)
     assert (completed.type, completed.error) == ("fail", error)
@@ -218,7 +226,9 @@ def test_a_lock_is_granted_with_the_next_token():
     ],
 )
 def test_what_a_lock_refuses(f, value, replies, error):
-    """A held lock is not granted, a free one not taken away, and who has lost it neither writes nor releases."""
+    """A held lock is not granted, a free one not taken away, and who has lost it neither writes nor
+    releases.
+    """
     completed, _ = ask(LockClient, Operation(f=f, value=value), *replies)
     assert (completed.type, completed.error, completed.value) == ("fail", error, value)
 

@@ -32,7 +32,9 @@ def test_a_cut_names_one_direction() -> None:
 
 
 def test_the_table_is_replaced_in_one_transaction() -> None:
-    """The script declares, deletes and defines the table: there is no moment without it, and no error when it is new."""
+    """The script declares, deletes and defines the table: there is no moment without it, and no
+    error when it is new.
+    """
     text = rules(Matrix(addresses=ADDRESSES))
 
     assert text.startswith(render_removal("reprise_x", "bridge") + "table bridge reprise_x {\n")
@@ -49,7 +51,9 @@ def test_every_address_but_those_of_nodes_is_a_client() -> None:
 
 
 def test_links_of_equal_loss_share_a_set() -> None:
-    """Loss is rounded to a ten-thousandth and drawn before the lookup, so that an element counts what was dropped."""
+    """Loss is rounded to a ten-thousandth and drawn before the lookup, so that an element counts
+    what was dropped.
+    """
     loss = {("n1", "n2"): 0.25, ("n2", "n1"): 0.25, ("n1", "n3"): 0.00001, ("n3", "n1"): 1.0}
     text = rules(Matrix(addresses=ADDRESSES, loss=loss))
 
@@ -95,7 +99,9 @@ def counted(value: object, packets: int) -> object:
 
 
 def test_only_bad_links_reach_the_queue() -> None:
-    """One rule for each bad link; packets that were already handled pass, and so do all when no process reads the queue."""
+    """One rule for each bad link; packets that were already handled pass, and so do all when no
+    process reads the queue.
+    """
     text = render_rules("REPRISE-x", 7, {("10.0.0.1", "10.0.0.2"): LinkFault(delay_ns=MS)})
 
     assert text == (
@@ -112,7 +118,10 @@ def test_bandwidth_is_a_class_for_each_peer() -> None:
     assert text.splitlines() == [
         "qdisc add dev eth0 root handle 7e57: htb",
         "class add dev eth0 parent 7e57: classid 7e57:10 htb rate 8000000bit burst 16384",
-        "filter add dev eth0 parent 7e57: protocol ip prio 1 u32 match ip dst 10.0.0.2/32 flowid 7e57:10",
+        (
+            "filter add dev eth0 parent 7e57: "
+            "protocol ip prio 1 u32 match ip dst 10.0.0.2/32 flowid 7e57:10"
+        ),
         "qdisc add dev eth0 parent 7e57:10 handle 10: pfifo limit 1000",
     ]
 
@@ -131,7 +140,9 @@ def test_netem_says_the_same_fault_in_its_own_words() -> None:
 
 
 def test_links_with_the_same_fault_share_a_queue() -> None:
-    """Current kernels allow one netem queue at a device if it duplicates packets; one is enough for equal faults."""
+    """Current kernels allow one netem queue at a device if it duplicates packets; one is enough for
+    equal faults.
+    """
     fault = LinkFault(duplication=0.1)
     text = render_tree("eth0", {"10.0.0.2": fault, "10.0.0.3": fault}, netem=True)
 
@@ -157,7 +168,9 @@ def test_netem_is_left_out_where_the_kernel_would_refuse_it(
 
 
 def test_packets_overtake_only_delayed_ones() -> None:
-    """Reordering without a delay gets one: tc refuses it otherwise, and the packet queue would do nothing."""
+    """Reordering without a delay gets one: tc refuses it otherwise, and the packet queue would do
+    nothing.
+    """
     fault = overtakable(LinkFault(reordering=0.5))
 
     assert fault == LinkFault(reordering=0.5, delay_ns=10 * MS)

@@ -73,7 +73,9 @@ def test_a_dead_run_is_repaired_and_said(tmp_path: Path) -> None:
 
 
 def test_what_is_gone_needs_no_repair(tmp_path: Path) -> None:
-    """A file that went with its group, a namespace that went with its node: nothing to undo, and no error."""
+    """A file that went with its group, a namespace that went with its node: nothing to undo, and no
+    error.
+    """
     log = ChangeLog(tmp_path, "run")
     log.open(Change("kernel-file", str(tmp_path / "gone"), before="old"))
     log.open(Change("nft-table", "bridge reprise_x", str(tmp_path / "no namespace")))

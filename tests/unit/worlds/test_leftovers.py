@@ -18,7 +18,9 @@ pytestmark = pytest.mark.real
 
 @pytest.fixture
 def sleeper():
-    """A process that waits for its standard input, with the word ``leftover`` on its command line."""
+    """A process that waits for its standard input, with the word ``leftover`` on its
+    command line.
+    """
     process = subprocess.Popen(
         [sys.executable, "-c", "import sys; sys.stdin.read()", "leftover"], stdin=subprocess.PIPE
     )
@@ -28,7 +30,9 @@ def sleeper():
 
 
 def of_a_dead_harness(path):
-    """Make the list at `path` one whose harness is dead: it bears the id of a process that started at another time."""
+    """Make the list at `path` one whose harness is dead: it bears the id of a process that started
+    at another time.
+    """
     content = msgspec.json.decode(path.read_bytes())
     content["harness"]["started"] -= 1
     path.write_bytes(msgspec.json.encode(content))

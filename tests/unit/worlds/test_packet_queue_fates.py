@@ -40,7 +40,9 @@ def test_a_fate_is_a_function_of_seed_link_and_number() -> None:
 
 
 def test_shares_are_what_was_asked_for() -> None:
-    """Lost, doubled and overtaking packets are as many as their probabilities say, within two hundredths."""
+    """Lost, doubled and overtaking packets are as many as their probabilities say, within two
+    hundredths.
+    """
     fault = LinkFault(delay_ns=MS, loss=0.2, duplication=0.3, reordering=0.4)
     drawn = fates(fault)
     passed = [fate for fate in drawn if fate.delays_ns]

@@ -66,7 +66,9 @@ def test_what_main_raises_comes_out():
 
 
 def test_an_exception_while_undoing_comes_out_too():
-    """A failure in main's ``finally`` after a failure beside is not swallowed: both are in the chain or the group."""
+    """A failure in main's ``finally`` after a failure beside is not swallowed: both are in the
+    chain or the group.
+    """
     timeline = WallTimeline()
 
     async def beside():

@@ -89,8 +89,12 @@ def test_the_last_write_is_torn_at_a_byte():
     durable_file(disk, "a", b"").write(0, b"12345678")
 
     assert sorted(image["a"] for image in images_of(disk)) == [
-        b"", b"1", b"1234", b"1234567", b"12345678",
-    ]  # fmt: skip
+        b"",
+        b"1",
+        b"1234",
+        b"1234567",
+        b"12345678",
+    ]
 
 
 def test_an_fsync_leaves_one_image():
@@ -105,7 +109,9 @@ def test_an_fsync_leaves_one_image():
 
 @pytest.mark.parametrize("seed", [1, 2])
 def test_more_than_the_bound_is_said(seed):
-    """Twenty sectors and a bound of a hundred: the ends are tried, the bound is kept, and the album says that it is not all."""
+    """Twenty sectors and a bound of a hundred: the ends are tried, the bound is kept, and the album
+    says that it is not all.
+    """
     disk = SimDisk()
     file = durable_file(disk, "a", b"o" * 512 * 20)
     file.write(0, b"n" * 512 * 20)

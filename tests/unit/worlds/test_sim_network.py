@@ -14,7 +14,9 @@ def arrivals_with(model: LinkModel, fate: float) -> tuple[int, ...]:
 
 
 def test_a_link_without_chances_draws_nothing():
-    """A link that neither loses nor duplicates nor spreads delivers after its delay, off the tape."""
+    """A link that neither loses nor duplicates nor spreads delivers after its delay, off
+    the tape.
+    """
     tape = Tape(0)
     assert Network(STEADY, tape).arrivals("a", "b", 1000) == (1100,)
     assert tape.draws() == {}
@@ -74,7 +76,9 @@ def test_a_cut_is_one_way_and_heals():
 
 
 def test_a_link_of_its_own_lasts_until_heal():
-    """A model given to one link holds for that link only, and `heal` gives it the common one again."""
+    """A model given to one link holds for that link only, and `heal` gives it the common
+    one again.
+    """
     network = Network(STEADY, Tape(0))
     network.set_link("a", "b", LinkModel(delay_min_ns=500, delay_max_ns=500))
     assert network.arrivals("a", "b", 0) == (500,)

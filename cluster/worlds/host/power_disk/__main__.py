@@ -27,7 +27,10 @@ def main() -> int:
         "--name-rule",
         choices=["ext4", "posix"],
         default="posix",
-        help="which sync makes names durable: each that commits the journal, or that of their directory",
+        help=(
+            "which sync makes names durable: each that commits the journal, "
+            "or that of their directory"
+        ),
     )
     arguments = parser.parse_args()
     try:

@@ -128,7 +128,9 @@ class Control:
         return None
 
     def _end(self) -> None:
-        """Unmount and exit. Repeat the signal, because FUSE's loop misses one between two requests."""
+        """Unmount and exit. Repeat the signal, because FUSE's loop misses one between
+        two requests.
+        """
         assert self._operations is not None
         self._operations.healed.set()
         self._operations.gate.release()

@@ -17,7 +17,9 @@ import msgspec
 
 
 class DeviceFault(msgspec.Struct, frozen=True):
-    """One fault, for all paths that begin with `path` (relative to the mount point; ``""``: all)."""
+    """One fault, for all paths that begin with `path` (relative to the mount point;
+    ``""``: all).
+    """
 
     kind: Literal["eio", "full", "short", "slow"]
     path: str = ""

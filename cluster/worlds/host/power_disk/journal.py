@@ -1,8 +1,9 @@
 """Which sync commits the journal of ext4. Pure; a file is its inode number.
 
-A commit stores all names and all lengths that were set. A sync of a directory always commits; a sync
-of a file only if the journal has a change of that file, and fdatasync only if that change is needed
-to read the data. `tests/real/test_power_disk_beside_ext4.py` compares these rules with the kernel.
+A commit stores all names and all lengths that were set. A sync of a directory always commits; a
+sync of a file only if the journal has a change of that file, and fdatasync only if that change is
+needed to read the data. `tests/real/test_power_disk_beside_ext4.py` compares these rules with the
+kernel.
 """
 
 from __future__ import annotations

@@ -76,7 +76,8 @@ Request = Arm | Release | Settle | PowerLoss | PowerOn | Fail | Heal | Limit | L
 class LostWork(msgspec.Struct, frozen=True):
     """What programs had not synced when the power was lost.
 
-    `files` has (path, first byte, end) of each file, `names` the paths that were created, renamed or removed.
+    `files` has (path, first byte, end) of each file, `names` the paths that were created, renamed
+    or removed.
     """
 
     files: list[tuple[str, int, int]] = []

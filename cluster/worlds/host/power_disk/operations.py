@@ -124,7 +124,9 @@ class Operations:
         self._reports: dict[int, bytes] = {}
         """Open handle of `UNSYNCED_FILE` -> content."""
         self._ranged: dict[int, int] = {}
-        """Open handle -> inode, after a synchronous write, or one of mapped pages (without flags)."""
+        """Open handle -> inode, after a synchronous write, or one of mapped pages
+        (without flags).
+        """
 
     def init(self, path: str) -> None:
         """Start the control thread: FUSE is ready."""
@@ -258,7 +260,9 @@ class Operations:
 
     @_operation
     def utimens(self, path: str, times: tuple[tuple[int, int], tuple[int, int]]) -> None:
-        """`times` are (seconds, nanoseconds) of access and change, or utimensat's special values."""
+        """`times` are (seconds, nanoseconds) of access and change, or utimensat's
+        special values.
+        """
         found = self.volume.attributes(path[1:])
         old = (found.st_atime_ns, found.st_mtime_ns)
         access_ns, change_ns = (
@@ -302,8 +306,8 @@ class Operations:
     def _flush_slowly(self, path: str) -> None:
         """Wait for the delay of a slow device, or until it is healed.
 
-        A sync whose caller is killed meanwhile stores nothing. The kill waits for it, so a power loss
-        would otherwise never fall into a sync.
+        A sync whose caller is killed meanwhile stores nothing. The kill waits for it, so a power
+        loss would otherwise never fall into a sync.
         """
         with self.alone:
             delay_ns = self.volume.device.fsync_delay_ns(path) if self.volume.device.faults else 0
@@ -322,7 +326,9 @@ class Operations:
 
 
 class _Fuse(mfusepy.FUSE):  # type: ignore[misc]  # it has no types
-    """mfusepy's adapter, with what it lacks: flags of rename and write, exact times, uncached handles."""
+    """mfusepy's adapter, with what it lacks: flags of rename and write, exact times, uncached
+    handles.
+    """
 
     def write(self, path: bytes, buf: Any, size: int, offset: int, fip: Any) -> int:
         file, name = fip.contents, path.decode(self.encoding, self.errors)

@@ -129,7 +129,8 @@ class PowerDisk:
     `owner` (user, group) owns the root of the mount, by default the current user; set it if nodes
     run as another user. `name_rule` says which sync makes file names durable: ``posix``, only an
     fsync of their directory; ``ext4``, also each sync that commits the journal (`journal`).
-    Methods return when the daemon has carried them out, and raise WorldFailed if it does not answer.
+    Methods return when the daemon has carried them out, and raise WorldFailed if it does not
+    answer.
     """
 
     def __init__(

@@ -60,7 +60,9 @@ class Recorder:
         source: str = "",
         data: bytes = b"",
     ) -> None:
-        """Append one record; `inode` is 0 if the operation does not concern the content of a file."""
+        """Append one record; `inode` is 0 if the operation does not concern the content of
+        a file.
+        """
         self._sequence += 1
         number = self._number(inode) if inode else 0
         self._records.append(

@@ -19,7 +19,9 @@ _REPLACED_BYTES_MAX = 256 << 20
 
 
 class UnsyncedBytes:
-    """Un-synced writes by file. Call `changing` before every write, `resizing` before a truncate."""
+    """Un-synced writes by file. Call `changing` before every write, `resizing` before
+    a truncate.
+    """
 
     def __init__(
         self,

@@ -116,7 +116,9 @@ class UnsyncedNames:
             self._sync_failed[directory] = None
 
     def synced(self, directory: int) -> list[Link]:
-        """Record a successful sync of the directory; return the links whose removal is durable now."""
+        """Record a successful sync of the directory; return the links whose removal is
+        durable now.
+        """
         if directory in self._sync_failed:
             return []
         return self._settle(self._reached(directory))
@@ -216,7 +218,9 @@ class UnsyncedNames:
         return [link for link in removed if link is not None]
 
     def _outcome(self, survives: Callable[[Change], bool]) -> Names:
-        """Return the link of each name if only the changes for which `survives` is true were made."""
+        """Return the link of each name if only the changes for which `survives` is true
+        were made.
+        """
         durable: Names = {}
         for change in self._changes.values():
             if change.gone:

@@ -374,7 +374,9 @@ class Volume:
         return self._bytes.written_back
 
     def unsynced(self) -> tuple[list[tuple[str, int, int]], list[tuple[str, str]]]:
-        """Return un-synced work: (path, first byte, end) of files, and (directory, name) of names."""
+        """Return un-synced work: (path, first byte, end) of files, and (directory, name)
+        of names.
+        """
         if self._bytes.clean and self._names.clean:
             return [], []
         paths = self._backing.paths()
@@ -521,7 +523,9 @@ class Volume:
             self._kept[link.inode] = left
 
     def _delete_unless_open(self, link: Link) -> None:
-        """Delete what a durably removed name referred to, or do it later if a program has it open."""
+        """Delete what a durably removed name referred to, or do it later if a program has
+        it open.
+        """
         if link in self._last_names.values():
             self._removed_open[link] = None
         else:

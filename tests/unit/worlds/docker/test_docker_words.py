@@ -39,7 +39,9 @@ def network(text: str) -> ipaddress.IPv4Network:
 
 
 def test_an_unused_subnet_is_taken():
-    """Routes and other networks of Docker are avoided, a wide one that covers many subnets of ours, too."""
+    """Routes and other networks of Docker are avoided, a wide one that covers many subnets of ours,
+    too.
+    """
     assert routed_networks(ROUTES) == [network("172.17.0.0/16"), network("10.213.0.0/24")]
     assert next(iter(free_subnets(routed_networks(ROUTES)))) == network("10.213.1.0/24")
     assert next(iter(free_subnets([network("10.213.0.0/17")]))) == network("10.213.128.0/24")
@@ -47,7 +49,9 @@ def test_an_unused_subnet_is_taken():
 
 
 def test_a_label_says_whether_its_harness_is_dead():
-    """Ours lives; one with our id that started earlier is dead; one of another boot is; of another namespace nobody knows."""
+    """Ours lives; one with our id that started earlier is dead; one of another boot is; of another
+    namespace nobody knows.
+    """
     boot, namespace, pid, started = this_harness().split(" ")
 
     assert labels("run")["reprise.harness"] == this_harness()
@@ -69,7 +73,9 @@ def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
 
 @pytest.mark.parametrize("name", ["Dockerfile", "Dockerfile.sshd"])
 def test_any_builder_takes_the_dockerfiles(name):
-    """No mounts of RUN, no options of COPY that only BuildKit knows, no here-documents, no syntax line."""
+    """No mounts of RUN, no options of COPY that only BuildKit knows, no here-documents, no syntax
+    line.
+    """
     text = (IMAGE / name).read_text()
 
     assert text.count("ARG BASE_IMAGE=") == 1
@@ -87,7 +93,9 @@ def test_wheels_fit_the_python_of_the_image():
 
 
 def test_a_daemon_that_is_not_there_is_said_with_the_remedy(monkeypatch, tmp_path):
-    """No socket, another machine's daemon, no root, no nft: each is one line and a command, before anything starts."""
+    """No socket, another machine's daemon, no root, no nft: each is one line and a command, before
+    anything starts.
+    """
     monkeypatch.setenv("DOCKER_HOST", "tcp://somewhere:2375")
     with pytest.raises(WorldMissing, match="another machine's daemon") as refused:
         daemon.connect()
@@ -110,7 +118,9 @@ def test_a_daemon_that_is_not_there_is_said_with_the_remedy(monkeypatch, tmp_pat
 
 
 def test_a_program_beside_its_system_is_asked_for_its_version(monkeypatch, tmp_path):
-    """The container of the version command can read the folder of the system's file, as the nodes can."""
+    """The container of the version command can read the folder of the system's file, as the nodes
+    can.
+    """
     client = Mock()
     client.containers.run.return_value = b"db 1.2\nbuilt today\n"
     monkeypatch.setattr(system_hosts, "connect", lambda: client)

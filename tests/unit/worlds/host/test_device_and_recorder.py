@@ -11,7 +11,9 @@ from cluster.worlds.host.power_disk.recorder import Recorder
 
 
 def test_faults_hold_below_their_path():
-    """Each fault is on for names that begin with its path, several add up, and none is on elsewhere."""
+    """Each fault is on for names that begin with its path, several add up, and none is on
+    elsewhere.
+    """
     device = Device()
     device.faults += [
         DeviceFault("eio", "wal"),
@@ -37,7 +39,9 @@ def test_a_full_device_takes_nothing():
 
 
 def test_a_small_device_takes_what_fits():
-    """Growth up to the room that is left, ENOSPC where none is; without a limit, and without growth, everything."""
+    """Growth up to the room that is left, ENOSPC where none is; without a limit, and without
+    growth, everything.
+    """
     device = Device()
     assert device.fitting("a", 1 << 40, 10) == 10
     device.room_bytes = 100

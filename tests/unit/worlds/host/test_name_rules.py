@@ -1,4 +1,6 @@
-"""Which sync makes the names of files durable on a mounted disk: one that commits the journal (ext4), or of the directory (POSIX)."""
+"""Which sync makes the names of files durable on a mounted disk: one that commits the journal
+(ext4), or of the directory (POSIX).
+"""
 
 from __future__ import annotations
 
@@ -51,7 +53,9 @@ def test_a_synced_file_keeps_its_name_on_ext4_only(
 
 
 def test_ext4_never_leaves_an_empty_file_after_a_replacing_rename(tmp_path: Path) -> None:
-    """The new content is written before the rename is stored; without a sync of anything the old file comes back."""
+    """The new content is written before the rename is stored; without a sync of anything the old
+    file comes back.
+    """
     volume = volume_in(tmp_path, ext4=True)
     put(volume, "conf", b"old", sync=True)
     put(volume, "new", b"new", sync=False)

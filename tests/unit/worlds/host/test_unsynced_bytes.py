@@ -42,7 +42,9 @@ def test_an_overwrite_between_appends_keeps_them_apart():
 
 
 def test_too_much_counts_as_written_back():
-    """Beyond the bounds the older half is durable: the state left is one that the file went through."""
+    """Beyond the bounds the older half is durable: the state left is one that the file went
+    through.
+    """
     content, unsynced = bytearray(b"0000"), UnsyncedBytes(records_max=4)
     for number in range(1, 6):
         overwrite(content, unsynced, number % 4, b"%d" % number)

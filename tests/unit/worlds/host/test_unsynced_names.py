@@ -45,7 +45,9 @@ def test_a_sync_of_one_directory_leaves_another_alone():
 
 
 def test_hard_links_stand_side_by_side():
-    """Two names of one file are kept or lost each for itself; a rename of one does not take the other."""
+    """Two names of one file are kept or lost each for itself; a rename of one does not take the
+    other.
+    """
     names = UnsyncedNames()
     names.created(ROOT, "a", FILE)
     names.synced(ROOT)
@@ -72,7 +74,9 @@ def test_a_move_between_directories_is_one_change():
 
 
 def test_either_directory_makes_a_move_durable():
-    """A sync of source or target carries the move, and what was done before it in both, but not what came behind."""
+    """A sync of source or target carries the move, and what was done before it in both, but not
+    what came behind.
+    """
     for synced in (ROOT, OTHER):
         names = UnsyncedNames()
         names.created(ROOT, "before", 20)
@@ -86,7 +90,9 @@ def test_either_directory_makes_a_move_durable():
 
 
 def test_directories_never_end_inside_each_other():
-    """Moves between directories are kept up to one of them: no outcome puts two directories into each other."""
+    """Moves between directories are kept up to one of them: no outcome puts two directories into
+    each other.
+    """
     names = UnsyncedNames()
     first, second = 30, 31
     names.moved((ROOT, "x"), (second, "x"), first, None)
@@ -101,7 +107,9 @@ def test_directories_never_end_inside_each_other():
 
 
 def test_what_a_rename_replaced_comes_back():
-    """An un-synced rename over a file: the old file or the new one, and after the sync the old one is let go."""
+    """An un-synced rename over a file: the old file or the new one, and after the sync the old one
+    is let go.
+    """
     names = UnsyncedNames()
     replaced = names.link(ROOT, "a", FILE)
     names.moved((ROOT, "new"), (ROOT, "a"), SECOND, replaced)
@@ -125,7 +133,9 @@ def test_a_file_moved_out_of_a_removed_directory_stays_where_it_was_moved():
 
 
 def test_a_doomed_directory_stays_unsynced():
-    """After a failed sync later ones answer success and make nothing durable, until the power goes."""
+    """After a failed sync later ones answer success and make nothing durable, until the
+    power goes.
+    """
     names = UnsyncedNames()
     names.created(ROOT, "a", FILE)
     names.doom(ROOT)

@@ -63,7 +63,9 @@ def is_directory(volume, path):
 
 
 def move(volume, path, other):
-    """A rename as the kernel lets it through: it checks kinds first, and that nothing moves into itself."""
+    """A rename as the kernel lets it through: it checks kinds first, and that nothing moves into
+    itself.
+    """
     if f"{other}/".startswith(f"{path}/") or f"{path}/".startswith(f"{other}/"):
         return
     if other not in tree(volume) or is_directory(volume, path) == is_directory(volume, other):
@@ -105,7 +107,9 @@ def random_work(volume, draw, steps, kinds=WORK):
 
 @pytest.mark.parametrize("seed", range(20))
 def test_power_losses_leave_a_sound_disk(volume, tmp_path, seed):
-    """After any work and any draw: nothing is kept, nothing un-synced, a second loss changes nothing, and what is synced stays."""
+    """After any work and any draw: nothing is kept, nothing un-synced, a second loss changes
+    nothing, and what is synced stays.
+    """
     draw = random.Random(seed)
     for below in (None, draw.randrange, draw.randrange):
         random_work(volume, draw, 40)
@@ -150,7 +154,9 @@ def test_a_disk_tells_what_a_power_loss_took(volume):
 
 
 def test_an_open_file_without_a_name_goes_with_its_last_handle(volume, tmp_path):
-    """Hidden, its directory synced, written on: the file is there until its last name goes, and then nowhere."""
+    """Hidden, its directory synced, written on: the file is there until its last name goes, and
+    then nowhere.
+    """
     handle = write(volume, "a", b"x")
     sync(volume)
     volume.hide("a", ".fuse_hidden1")
@@ -166,7 +172,9 @@ def test_an_open_file_without_a_name_goes_with_its_last_handle(volume, tmp_path)
 
 
 def test_a_hidden_target_belongs_to_the_rename_behind_it(volume):
-    """Hiding and renaming over the name are one change when nothing came between, and two when something did."""
+    """Hiding and renaming over the name are one change when nothing came between, and two when
+    something did.
+    """
     for between, outcomes in ((False, {b"old", b"new"}), (True, {b"old", b"new", None})):
         seen = set()
         for seed in range(20):
@@ -195,7 +203,9 @@ def test_a_dead_handle_never_meets_a_new_file(volume):
 
 
 def test_a_small_disk_takes_what_fits_and_shrinking_makes_room(volume):
-    """A write is cut to the room left, the next one fails with ENOSPC, overwriting goes on, and removed files count no more."""
+    """A write is cut to the room left, the next one fails with ENOSPC, overwriting goes on, and
+    removed files count no more.
+    """
     handle = write(volume, "a", bytes(60))
     volume.device.room_bytes = 100
     other = volume.create("b", os.O_RDWR, 0o644, None)

@@ -1,4 +1,6 @@
-"""What `ssh HOST` reaches, `--hosts HOST` reaches: known host keys, and the configuration of ssh."""
+"""What `ssh HOST` reaches, `--hosts HOST` reaches: known host keys, and the configuration
+of ssh.
+"""
 
 from __future__ import annotations
 
@@ -61,10 +63,20 @@ def certificate(
         ("[db1]:2222", "db1", 22, "unknown"),
         ("[db?]:*", "db1", 2222, "known"),
         ("db1", "db1", 2222, "known"),
-        ("|1|F1E1KeoE/eEWhi10WpGv4OdiO6Y=|3988QV0VE8wmZL7suNrYQLITLCg=", "192.168.1.61", 22, "known"),
-        ("|1|F1E1KeoE/eEWhi10WpGv4OdiO6Y=|3988QV0VE8wmZL7suNrYQLITLCg=", "192.168.1.62", 22, "unknown"),
+        (
+            "|1|F1E1KeoE/eEWhi10WpGv4OdiO6Y=|3988QV0VE8wmZL7suNrYQLITLCg=",
+            "192.168.1.61",
+            22,
+            "known",
+        ),
+        (
+            "|1|F1E1KeoE/eEWhi10WpGv4OdiO6Y=|3988QV0VE8wmZL7suNrYQLITLCg=",
+            "192.168.1.62",
+            22,
+            "unknown",
+        ),
     ],
-)  # fmt: skip
+)
 def test_hosts_are_found_by_pattern_hash_and_port(
     hosts: str, host: str, port: int, verdict: str
 ) -> None:
@@ -75,7 +87,9 @@ def test_hosts_are_found_by_pattern_hash_and_port(
 
 
 def test_other_keys_are_changed_or_revoked() -> None:
-    """A second key of the same type is a change; a revoked key is refused even where it is known."""
+    """A second key of the same type is a change; a revoked key is refused even where it
+    is known.
+    """
     text = f"db1 {line(OLD)}\n"
 
     assert known_keys(text, "db1").judge(wire(NEW), b"", NOW_S) == "changed"
@@ -86,7 +100,9 @@ def test_other_keys_are_changed_or_revoked() -> None:
 
 
 def test_an_authority_vouches_for_hosts() -> None:
-    """A valid certificate for this host is enough; one that is old, for another or for users is not."""
+    """A valid certificate for this host is enough; one that is old, for another or for users is
+    not.
+    """
     known = known_keys(f"@cert-authority db* {line(AUTHORITY)}\n", "db1")
 
     assert known.judge(wire(NEW), certificate(), NOW_S) == "known"
@@ -107,8 +123,10 @@ def test_a_host_is_asked_for_the_key_by_which_it_is_known() -> None:
     offered = ("rsa-sha2-512", "ssh-ed25519", "ssh-ed25519-cert-v01@openssh.com")
 
     assert known_keys(f"db1 {line(OLD)}", "db1").sort_algorithms(offered) == (
-        "ssh-ed25519", "rsa-sha2-512", "ssh-ed25519-cert-v01@openssh.com"
-    )  # fmt: skip
+        "ssh-ed25519",
+        "rsa-sha2-512",
+        "ssh-ed25519-cert-v01@openssh.com",
+    )
     authority = known_keys(f"@cert-authority db1 {line(OLD)}", "db1")
     assert authority.sort_algorithms(offered)[0] == "ssh-ed25519-cert-v01@openssh.com"
 

@@ -59,7 +59,9 @@ def test_what_is_no_host_is_refused(written):
 
 
 def test_the_configuration_of_ssh_fills_what_is_left_open():
-    """An alias of ~/.ssh/config stands for its address, user, port and keys; what is written out wins."""
+    """An alias of ~/.ssh/config stands for its address, user, port and keys; what is written out
+    wins.
+    """
     reported = {"hostname": "10.0.0.9", "user": "ops", "port": "2200", "identityfile": ["/k"]}
 
     place = parse_host("db", "me", lambda _name: reported)
@@ -100,7 +102,9 @@ def role(at_ns, name):
 
 
 def test_what_a_leader_commits_comes_after_what_others_made_durable():
-    """Times are put into the run's; an effect that may seem too early by the uncertainty of two clocks is not."""
+    """Times are put into the run's; an effect that may seem too early by the uncertainty of two
+    clocks is not.
+    """
     clock = HostClock(same=False)
     clock.learn(0, 500 + 50, 100)
     translator = Translator(clock, start_ns=1_000)
@@ -112,8 +116,12 @@ def test_what_a_leader_commits_comes_after_what_others_made_durable():
 
     decoder = msgspec.json.Decoder(Committed | RoleChanged | Appended)
     assert [decoder.decode(line).at_ns for line in reported.splitlines()] == [
-        1_510, 1_510, 1_510, 1_610, 1_610
-    ]  # fmt: skip
+        1_510,
+        1_510,
+        1_510,
+        1_610,
+        1_610,
+    ]
     assert translator.moment(3_015) == 1_610
     assert translator.moment(4_000) == 2_500
 
@@ -170,8 +178,9 @@ def test_kernels_cut_where_every_user_may_and_the_harness_is_elsewhere():
 
     assert link_fault_obstacle({"n1": able, "n2": unable}, "link-faults") == ("", "")
     assert link_fault_obstacle({"n1": able, "n2": unable}, "cut") == (
-        "on the host of n2, nft is missing", "install it"
-    )  # fmt: skip
+        "on the host of n2, nft is missing",
+        "install it",
+    )
     assert "would be cut off" in link_fault_obstacle({"n1": beside}, "cut")[0]
 
 
