@@ -102,10 +102,10 @@ def _history(operations: int) -> list[Operation]:
             process = 10 * crashed + process
         threads.append((start + length + dice.randrange(130_000_000), process))
         threads.sort()
-    return _numbered([*history, *_faults()])
+    return _numbered([*history, *_nemesis_operations()])
 
 
-def _faults() -> list[Operation]:
+def _nemesis_operations() -> list[Operation]:
     history: list[Operation] = []
     for at, f, target in (
         (2.0, "arm", "n3"),
