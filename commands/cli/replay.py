@@ -49,6 +49,12 @@ from harness.errors import UserMistake
     metavar="NODE",
     help="Write the system calls of this node of a simulated system, or of the clients, to a file.",
 )
+@click.option(
+    "--debug",
+    "debugged",
+    metavar="NODE",
+    help="With --until: leave this node stopped for gdb or py-spy, until Enter or Ctrl-C.",
+)
 @store_option
 @host_options
 @output_options
@@ -69,17 +75,20 @@ def command(
     """
     from commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
     from commands.campaign.subjects.catalogue import subject_of_run
+    from commands.campaign.subjects.interface import Look
     from commands.cli.output import print_finding, print_notice
     from commands.cli.stored_run import conclude, conclude_reproduction, job_for
     from harness.store import Store, open_run
 
     job = job_for(open_run(run), values, quiet=quiet)
-    if values["until_s"] is not None or values["calls_of"] is not None:
+    look = Look(until_s=values["until_s"], calls_of=values["calls_of"], debugged=values["debugged"])
+    if look != Look():
         if world is not None or times is not None:
             raise UserMistake(
-                "--until and --calls replay once in simulation: give neither --world nor --times"
+                "--until, --calls and --debug replay once in simulation: "
+                "give neither --world nor --times"
             )
-        found = subject_of_run(job.run).look_into(job, values["until_s"], values["calls_of"])
+        found = subject_of_run(job.run).look_into(job, look)
         return conclude(found, json=json, quiet=quiet)
     if world is None:
         conclusion = subject_of_run(job.run).replay(job, times)

@@ -40,6 +40,16 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     reach: SshAccess | None = None
 
 
+class Look(msgspec.Struct, frozen=True, kw_only=True):
+    """What to look at in a replay: up to which time of the load it goes, whose system calls are
+    written, and which node is left stopped for a debugger.
+    """
+
+    until_s: float | None = None
+    calls_of: str | None = None
+    debugged: str | None = None
+
+
 class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a replay or of shrinking: its `summary` for ``--json``, and the same
     as `text`.
@@ -198,9 +208,9 @@ class Subject(Protocol):
     def replay(self, job: Job, times: int | None) -> Conclusion:
         """Repeat the run where it ran; `times` is how often, if the user says so."""
 
-    def look_into(self, job: Job, until_s: float | None, calls_of: str | None) -> Conclusion:
+    def look_into(self, job: Job, look: Look) -> Conclusion:
         """Replay the run up to a time, and keep disks and logs, and the system calls of a node."""
-        raise UserMistake("--until and --calls are for runs with --system and --world sim")
+        raise UserMistake("--until, --calls and --debug are for runs with --system and --world sim")
 
     def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
         """Return the scenario that repeats `run`, which had `scenario`, in another `world`."""

@@ -21,7 +21,7 @@ from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import Needs, Say, prepared_image
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.shrink.statistical import describe_shrunk, shrink_system
-from commands.campaign.subjects.interface import Conclusion, Job, Subject
+from commands.campaign.subjects.interface import Conclusion, Job, Look, Subject
 from commands.campaign.systems.catalogue import absolute_paths, load_system
 from commands.campaign.systems.execution import (
     check_system,
@@ -155,12 +155,12 @@ class SystemUnderTest(Subject):
 
         return first_difference(scenario)
 
-    def look_into(self, job: Job, until_s: float | None, calls_of: str | None) -> Conclusion:
+    def look_into(self, job: Job, look: Look) -> Conclusion:
         if not _is_simulated(job):
-            return super().look_into(job, until_s, calls_of)
-        from commands.campaign.systems.exact_repeats import look_into
+            return super().look_into(job, look)
+        from commands.campaign.systems.look_into import look_into
 
-        return look_into(job, until_s, calls_of)
+        return look_into(job, look)
 
     def replay(self, job: Job, times: int | None) -> Conclusion:
         if _is_simulated(job):
