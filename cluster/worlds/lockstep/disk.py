@@ -37,9 +37,13 @@ class Crashed(Exception):
 
 
 class _Ledger(Recorder):
-    """A ledger without the written data."""
+    """A ledger without the written data; `watcher` gets all arguments of each record."""
+
+    watcher: Callable[..., None] | None = None
 
     def record(self, operation: str, path: str, **more: Any) -> None:
+        if self.watcher:
+            self.watcher(operation, path, **more)
         more.pop("data", None)
         super().record(operation, path, **more)
 
@@ -83,14 +87,23 @@ class Disk:
         backing = Backing(Path(source))
         os.makedirs(self.data)
         mount(backing.files, self.data, flags=BIND)
-        ledger, ext4 = _Ledger(_RECORDS_MAX), name_rule == "ext4"
-        self.volume = _Volume(backing, ledger, Device(), any_sync_stores_names=ext4)
+        self._ledger, ext4 = _Ledger(_RECORDS_MAX), name_rule == "ext4"
+        self.volume = _Volume(backing, self._ledger, Device(), any_sync_stores_names=ext4)
         self.gate = CrashGate(print)
         self.mapped: dict[int, MappedFile] = {}
         self.modified_ns: dict[int, int] = {}
         """Both by inode."""
         self.writing: dict[Thread, Callable[[], object]] = {}
         """Threads in a write with O_SYNC or O_DSYNC -> what makes their bytes durable."""
+
+    def watch(self, watcher: Callable[..., None]) -> None:
+        """Give `watcher` each record of the ledger with its data, and the beginnings of syncs."""
+        self._ledger.watcher = watcher
+
+    def sync_begins(self, descriptor: int) -> None:
+        """Tell the watcher: what is written from now on may not be part of this sync."""
+        if self._ledger.watcher:
+            self._ledger.watcher("sync_begins", self.path_of(descriptor))
 
     def path_of(self, descriptor: int) -> str:
         """Return the path of an open file, relative to `data`; ``""`` if it has none."""

@@ -159,6 +159,7 @@ class Files:
             if thread.node.watcher:
                 thread.node.watcher(thread, "sync")
 
+        disk.sync_begins(copy)
         thread.handler, thread.streak = go_on, 0
         self._scheduler.park(thread, usual_ns)
         if thread.node.watcher:

@@ -23,6 +23,7 @@ from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.guests import Node
 from cluster.worlds.lockstep.links import CLIENTS, Link, Links, retry_ns
 from cluster.worlds.lockstep.linux import NEW_NETWORK, call
+from cluster.worlds.lockstep.recording import Recording
 from cluster.worlds.lockstep.scheduler import NOW, Scheduler
 
 Address = tuple[bytes, int]
@@ -85,6 +86,7 @@ class Network:
         """Ready when `collect` has something to do."""
         self.sharers = 1
         """The most sockets that have shared one port; connections go to them in turn."""
+        self.recording: Recording | None = None
         self._scheduler, self._links = scheduler, links
         self._nodes = {socket.inet_aton(node.address): node for node in nodes}
         self._ends: dict[int, _End] = {}
@@ -147,6 +149,8 @@ class Network:
                     end.held = True
                     end.socket.shutdown(socket.SHUT_RDWR)
                 sizes[end.link] = len(data) or sizes.get(end.link, _UNDER_WAY_MAX)
+            if self.recording and data:
+                self.recording.sent(end.serial, end.link, end.other.address[1], data)
             self._send(end, data or _CLOSE)
             self._scheduler.changed[end.node] = None
             if not data or end.under_way > _UNDER_WAY_MAX:
@@ -159,8 +163,11 @@ class Network:
         packet = pack("!B7xBB2x4s4s", 0x45, 64, socket.IPPROTO_UDP, source, target[0])
         packet += pack("!HHH2x", port, target[1], 8 + len(data)) + data
 
-        def deliver(_: None) -> None:
-            if not self._links.loses(link):
+        def deliver(sent_ns: int) -> None:
+            lost = self._links.loses(link)
+            if self.recording:
+                self.recording.datagram(sent_ns, link, target[1], data, lost=lost)
+            if not lost:
                 with self._socket(
                     receiver, socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW
                 ) as raw:
@@ -169,7 +176,7 @@ class Network:
 
         for _ in range(self._links.copies(link)):
             due_ns = self._links.arrival_ns(link, self._scheduler.clock[NOW], len(data))
-            self._scheduler.at(due_ns, deliver, None)
+            self._scheduler.at(due_ns, deliver, self._scheduler.clock[NOW])
 
     def hold(self, node: Node, duration_ns: int) -> None:
         """Hold what a node sends to its peers from now on, on the connections that it has now."""
@@ -237,7 +244,7 @@ class Network:
         except BlockingIOError:
             return False
         except OSError:
-            end.packets.clear()
+            self._drop_packets(end)
             end.closing = True
             self._read(end, on=False)
             self._send(end.other, _RESET)
@@ -246,6 +253,8 @@ class Network:
         end.under_way -= count
         if count < len(data):
             end.packets.appendleft((0, data[count:]))
+        elif self.recording:
+            self.recording.arrived(end.serial)
         if not end.closing and not end.reading and end.under_way <= _UNDER_WAY_MAX:
             self._read(end, on=True)
         return count == len(data)
@@ -297,10 +306,15 @@ class Network:
         self._send(server, answer)
         return True
 
+    def _drop_packets(self, end: _End) -> None:
+        end.packets.clear()
+        if self.recording:
+            self.recording.dropped(end.serial)
+
     def _close(self, one: _End) -> None:
         """End a connection at both sides."""
         for end in (one, one.other):
-            end.packets.clear()
+            self._drop_packets(end)
             self._read(end, on=False)
             self._scheduler.changed[end.node] = None
             if end.socket is not None:

@@ -178,6 +178,8 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
     ending.simulated_ns, ending.calls = now_ns - START_NS, tracer.calls
     own, guests = map(resource.getrusage, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
     ending.cpu_s, ending.memory_bytes = sum(own[:2]) + sum(guests[:2]), own.ru_maxrss * 1024
+    if supervisor.recording:
+        supervisor.recording.store(Path(RUN), supervisor.began_ns)
     if simulation.folder:
         _copy_files(os.open(outside + simulation.folder, os.O_PATH))
     return ending

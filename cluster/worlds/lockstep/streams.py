@@ -16,6 +16,7 @@ from termios import FIONREAD
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.files import Files
 from cluster.worlds.lockstep.guests import PAIR, Thread
+from cluster.worlds.lockstep.recording import Recording
 from cluster.worlds.lockstep.scheduler import NOW, Scheduler
 from cluster.worlds.lockstep.sockets import Sockets
 from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled, handles
@@ -33,7 +34,10 @@ _BYTES_MAX, _BUFFERED_BYTES = 1 << 28, 1 << 16
 class Streams:
     """The handlers."""
 
-    def __init__(self, scheduler: Scheduler, sockets: Sockets, files: Files) -> None:
+    def __init__(
+        self, scheduler: Scheduler, sockets: Sockets, files: Files, recording: Recording | None
+    ) -> None:
+        self._recording = recording
         self._scheduler, self._sockets, self._files = scheduler, sockets, files
         self._step = scheduler.step
 
@@ -85,7 +89,10 @@ class Streams:
                 self._send_all(thread, descriptor, data=read())
             elif thread.node.watcher:
                 self._watch(thread, descriptor, "send")
-        elif self._files.on_disk(found) and flags & os.O_ACCMODE and self._step(thread):
+        elif not self._files.on_disk(found):
+            if self._recording:
+                self._recording.writes(thread.node.name, found)
+        elif flags & os.O_ACCMODE and self._step(thread):
             if thread.number == NUMBERS["pwritev2"]:
                 flags |= sum(same for flag, same in _WRITE_FLAGS.items() if more[2] & flag)
             offset = more[0] if thread.number in _AT_OFFSET else -1

@@ -8,6 +8,7 @@ import shutil
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from random import Random
 from signal import SIGCONT, SIGSTOP
@@ -31,6 +32,7 @@ from cluster.worlds.lockstep.linux import read_file
 from cluster.worlds.lockstep.moments import ArmedMoment
 from cluster.worlds.lockstep.names import Names
 from cluster.worlds.lockstep.network import Network
+from cluster.worlds.lockstep.recording import Recording
 from cluster.worlds.lockstep.scheduler import NOW, Scheduler
 from cluster.worlds.lockstep.signals import Signals
 from cluster.worlds.lockstep.sockets import Sockets
@@ -54,7 +56,7 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     named: str = ""
     """Text with the paths that the runner needs, see `FixedWorld.show_named`."""
     folder: str = ""
-    """Gets the files of the run: logs and disks."""
+    """Gets the files of the run: logs, disks, and those of `Recording`."""
     calls: str = ""
     """A file for the system calls of `calls_of`, by default of all guests."""
     calls_of: str = ""
@@ -94,7 +96,9 @@ class Supervisor:
         self.network = Network(scheduler, self.links, [self._clients, *self._nodes.values()])
         waits, files = Waits(scheduler), Files(scheduler, [*self.disks.values()])
         sockets = Sockets(self.network, waits)
-        parts = [Streams(scheduler, sockets, files), Names(files, world, page), Facts(page.clock)]
+        self.recording = self._record() if simulation.folder else None
+        streams = Streams(scheduler, sockets, files, self.recording)
+        parts = [streams, Names(files, world, page), Facts(page.clock)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
         self.moment = ArmedMoment(scheduler, self.network, self.links, self._nodes, self._report)
         self._deadline: list[Any] = []
@@ -155,6 +159,12 @@ class Supervisor:
                     f"it has run for {self._simulation.spin_s:g} s "
                     "without waiting or reading the clock, and no other thread can run meanwhile"
                 )
+
+    def _record(self) -> Recording:
+        self.network.recording = recording = Recording(self.clock, self._nodes)
+        for name, disk in self.disks.items():
+            disk.watch(partial(recording.disk_call, name))
+        return recording
 
     def _draws(self, purpose: str) -> Callable[[], float]:
         return Random(f"{self._simulation.seed}/{purpose}").random  # noqa: S311 - it must repeat
