@@ -23,10 +23,11 @@ _DIGITS_MAX: Final = 100
 _TOO_DEEP: Final = f"lists and tables are nested more than {DEPTH_MAX} deep"
 _TOO_LONG: Final = f"a number has more than {_DIGITS_MAX} digits"
 
+# Before Python 3.11.5, a possessive group without `|(?!)` keeps what its failed round has read.
 _TEXT_OR_COMMENT: Final = re.compile(
-    r'"""(?:[^"\\]++|\\.|"(?!""))*+"{0,5}'
-    r"|'''(?:[^']++|'(?!''))*+'{0,5}"
-    r'|"(?:[^"\\\n]++|\\.)*+"?'
+    r'"""(?:[^"\\]++|\\.|"(?!"")|(?!))*+"{0,5}'
+    r"|'''(?:[^']++|'(?!'')|(?!))*+'{0,5}"
+    r'|"(?:[^"\\\n]++|\\.|(?!))*+"?'
     r"|'[^'\n]*+'?"
     r"|#[^\n]*+",
     re.DOTALL,

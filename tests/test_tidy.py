@@ -50,6 +50,7 @@ EDGES = {
     "cluster/reference/node/start_rotation.py": "an administrator inside a real process",
     "cluster/reference/node/start_node.py": "a person starts a real process",
     "cluster/worlds/docker/": "containers, the daemon, programs that build images",
+    "cluster/worlds/host/archives.py": "real files",
     "cluster/worlds/host/clock_library.py": "builds the library; tells it when a drift began",
     "cluster/worlds/host/files.py": "real files",
     "cluster/worlds/host/guard.py": "waits for the end of another process",

@@ -23,9 +23,10 @@ NAMES = ("name", "number", "address", "port", "data", "folder", *_LISTS, "versio
 _ALIKE = 0.75
 """Words in braces that are less like a placeholder may mean something to the program."""
 
+# Before Python 3.11.5, a possessive group without `|(?!)` keeps what its failed round has read.
 _PLACEHOLDER = re.compile(
     r"\$\{\w+\}"
-    r"|\{(?P<list>\w+):(?P<item>\d+(?:\|[^{}]*)?|[^{}]*+(?:\{\w+\}[^{}]*+)++)\}"
+    r"|\{(?P<list>\w+):(?P<item>\d+(?:\|[^{}]*)?|[^{}]*+(?:\{\w+\}[^{}]*+|(?!))++)\}"
     r"|\{(?P<name>[^{}]+)\}"
 )
 

@@ -65,7 +65,8 @@ class Format(msgspec.Struct, frozen=True, kw_only=True):
 _ELLE_TOLERATES: Final = ("phantom",)
 """Elle ignores reads of values that were never written."""
 
-_BLANK: Final = r"[\s,]*+(?:;[^\n]*+\n[\s,]*+)*+"
+# Before Python 3.11.5, a possessive group without `|(?!)` keeps what its failed round has read.
+_BLANK: Final = r"[\s,]*+(?:;[^\n]*+\n[\s,]*+|(?!))*+"
 _RECORD: Final = r"(?:#[\w.-]+\s*)?"
 _MAP: Final = rf"(?:#?\^:|(?:#?\^)?{_RECORD}\{{{_BLANK}:)"
 _VECTOR: Final = r"\[\s*:?[\w-]+\s*,?\s*:(?:invoke|ok|fail|info)\b"

@@ -50,18 +50,19 @@ _INTEGERS_PER_TOKEN: Final = 5
 ATOMS_KEPT_MAX: Final = 1 << 17
 """Maximum number of cached tokens; then the cache is emptied."""
 
-_BLANK: Final = re.compile(r"(?:[\s,]++|;[^\n]*+)*+")
+# Before Python 3.11.5, a possessive group without `|(?!)` keeps what its failed round has read.
+_BLANK: Final = re.compile(r"(?:[\s,]++|;[^\n]*+|(?!))*+")
 
 _TOKEN: Final = re.compile(
-    r"""(?:[\s,]++|;[^\n]*+)*+
+    r"""(?:[\s,]++|;[^\n]*+|(?!))*+
     (?: (?P<open>\#?[{(]|\[|<-\()
       | (?P<tag>\#(?:[^\W\d_]|:)[^\s,;"\\()\[\]{}]*+ | \#['=] | \#\?@? | ['`~@]++(?=[(\[{"\#]))
       | (?P<atom>[^\s,;"\\()\[\]{}#^][^\s,;"\\()\[\]{}]*+ | \#\#-?[A-Za-z]++ | \#(?=[\s,)\]}]))
       | (?P<close>[\]}]|\)(?:-<)?)
-      | (?P<string>\#?"(?:[^"\\]++|\\.)*+")
+      | (?P<string>\#?"(?:[^"\\]++|\\.|(?!))*+")
       | (?P<discard>\#_|\#?\^)
       | (?P<character>\\(?:u[0-9a-fA-F]{4}|o[0-7]{1,3}|[A-Za-z]++|.))
-      | (?P<object>\#<(?:\#<[^<>]*+>|[^>]|>(?![\s,)\]}]|\Z)|(?<=[-=\ ])>(?=\ ))*+>)
+      | (?P<object>\#<(?:\#<[^<>]*+>|[^>]|>(?![\s,)\]}]|\Z)|(?<=[-=\ ])>(?=\ )|(?!))*+>)
     )""",
     re.VERBOSE | re.DOTALL,
 )

@@ -43,9 +43,10 @@ _SHAPE_KEYS_MAX: Final = 32
 _SHAPE_CHARACTERS_MAX: Final = 1 << 22
 """Larger operations are left to `read_form`, which has bounds."""
 
+# Before Python 3.11.5, a possessive group without `|(?!)` keeps what its failed round has read.
 _SCALAR: Final = r'(?:[^\s,;"\\()\[\]{}#^]++|"[^"\\]*+")'
-_FLAT: Final = r"""(?:[^\[\](){}"\\#;^'`~@]++|"[^"\\]*+")*+"""
-_VECTOR: Final = rf"\[{_FLAT}(?:\[{_FLAT}(?:\[{_FLAT}\]{_FLAT})*+\]{_FLAT})*+\]"
+_FLAT: Final = r"""(?:[^\[\](){}"\\#;^'`~@]++|"[^"\\]*+"|(?!))*+"""
+_VECTOR: Final = rf"\[{_FLAT}(?:\[{_FLAT}(?:\[{_FLAT}\]{_FLAT}|(?!))*+\]{_FLAT}|(?!))*+\]"
 FIELD: Final = rf"({_SCALAR}|{_VECTOR})"
 """Text that `parse_field` can decode."""
 

@@ -15,6 +15,7 @@ import offered
 import pytest
 
 import reprise
+from cluster.worlds.host.archives import unpack
 from commands.cli.error_handling import run_command
 from harness.records.night_folder import nights_of
 from harness.records.shrunk import ShrunkFiles
@@ -35,7 +36,7 @@ SHORT = ["set", "--time-limit", "1", "--rate", "20", "--nemesis", "none", "--qui
 @pytest.fixture
 def store(tmp_path, monkeypatch):
     with tarfile.open(HERE / "store_0c2c3e5.tar.gz") as archive:
-        archive.extractall(tmp_path, filter="data")
+        unpack(archive, tmp_path)
     monkeypatch.chdir(tmp_path)
     return tmp_path / "store"
 

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from cluster.trace import Fault, Installed
+from cluster.worlds.host.archives import unpack
 from commands.cli.error_handling import run_command
 from harness.records.night_folder import nights_of
 from harness.store import NotARunFolder, RunFolder, Store
@@ -27,7 +28,7 @@ INSTALLED = b'["installed",16,17228923164115161685,2654568016,"n1",3,0]\n'
 def store(tmp_path: Path) -> Path:
     """The store of format 1."""
     with tarfile.open(STORED) as archive:
-        archive.extractall(tmp_path, filter="data")
+        unpack(archive, tmp_path)
     return tmp_path / "store"
 
 

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.host.archives import unpack
 from cluster.worlds.ssh.agent_messages import (
     Answer,
     Call,
@@ -121,7 +122,7 @@ class AgentClient:
         self.call(f"{prefix}pack", _PACK_TIMEOUT_S)
         if (folder / DISK).exists():
             with tarfile.open(folder / DISK) as archive:
-                archive.extractall(folder / "data", filter="data")
+                unpack(archive, folder / "data")
             (folder / DISK).unlink()
         self.call(f"{prefix}forget")
 

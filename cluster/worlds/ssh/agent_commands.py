@@ -20,6 +20,7 @@ import msgspec
 
 from cluster.reference.node.process_config import ProcessConfig
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.host.archives import unpack
 from cluster.worlds.host.control_group import ControlGroup
 from cluster.worlds.host.files import DirectoryTree
 from cluster.worlds.host.guard import Guard
@@ -254,6 +255,6 @@ def _unpack(packed: Path, directory: Path) -> None:
     tree = DirectoryTree(directory, directory.parent / "kept")
     tree.remove("")
     with tarfile.open(packed) as tar:
-        tar.extractall(directory)  # noqa: S202 - packed by another node of this run
+        unpack(tar, directory)
     packed.unlink()
     tree.files()

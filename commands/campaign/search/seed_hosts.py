@@ -25,6 +25,7 @@ from typing import Any, Final, Protocol
 
 import msgspec
 
+from cluster.worlds.host.archives import unpack
 from commands.campaign.extensions import registered_files, reload
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.parallel_runs import AttemptResult, WorkerDied
@@ -250,7 +251,7 @@ class _OnWorkers:
         there = Path(result.brief.run)
         folder = self._store.create(there.parent.name, there.name)
         with tarfile.open(fileobj=io.BytesIO(archive)) as files:
-            files.extractall(folder.path, filter="tar")
+            unpack(files, folder.path)
         results = folder.read_results()
         command = results.command.replace(str(there), str(folder.path))
         folder.write_results(results.replace(command=command))

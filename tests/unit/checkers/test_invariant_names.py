@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from cluster.worlds.host.archives import unpack
 from harness.checkers.evidence import finding
 from harness.checkers.finding_order import summary
 from harness.checkers.invariant_names import NAMES, named_cause
@@ -63,7 +64,7 @@ def test_a_durable_write_is_shown_in_words_and_values_are_left_alone() -> None:
 def test_the_page_of_a_run_of_the_first_release_shows_names(tmp_path: Path) -> None:
     """The stored code appears as its name, and not as itself."""
     with tarfile.open(ROOT / "tests/compat/store_1.tar.gz") as archive:
-        archive.extractall(tmp_path, filter="data")
+        unpack(archive, tmp_path)
     run = next(run for run in Store(tmp_path / "store").runs() if run.test_name == "registry")
     code = main_cause(run.read_results()).anomaly
 

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from cluster.worlds.host import sparse_files
+from cluster.worlds.host.archives import unpack
 from commands.campaign.run.outcome import Finished, store_run
 from commands.cli import main
 from harness.scenario import Scenario
@@ -97,7 +98,7 @@ def test_holes_stay_holes_in_copies_and_archives(tmp_path: Path) -> None:
 
     sparse_files.pack(data, tmp_path / "packed")
     with tarfile.open(tmp_path / "packed") as archive:
-        archive.extractall(tmp_path / "unpacked", filter="data")
+        unpack(archive, tmp_path / "unpacked")
     for name in ("deep/map", "empty", "link", "small"):
         sparse_files.copy_file(data / name, tmp_path / "copy")
         for copy in (tmp_path / "unpacked" / name, tmp_path / "copy"):

@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from cluster.worlds.host.archives import unpack
+
 ARCHIVE = Path(__file__).parents[2] / "compat" / "store_1.tar.gz"
 
 
@@ -15,5 +17,5 @@ def old_store(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The unpacked store; tests do not change it."""
     folder = tmp_path_factory.mktemp("first-release")
     with tarfile.open(ARCHIVE) as archive:
-        archive.extractall(folder, filter="data")
+        unpack(archive, folder)
     return folder / "store"

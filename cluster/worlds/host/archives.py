@@ -1,0 +1,74 @@
+"""Unpack a tar archive from another machine without touching anything outside its folder.
+
+The filters of `tarfile` do this only since Python 3.11.4, and Debian 12 has 3.11.2.
+"""
+
+from __future__ import annotations
+
+import os
+import tarfile
+from pathlib import Path
+
+from cluster.worlds.errors import WorldFailed
+
+_KEPT_MODE = 0o755
+"""No set-user-id, and nobody else may write."""
+
+
+def unpack(archive: tarfile.TarFile, folder: Path) -> None:
+    """Extract the files, folders and links of `archive` into `folder`, as files of this user.
+
+    Devices, pipes and symbolic links that lead out of `folder` are left out: they mean nothing on
+    this machine. Raises WorldFailed for a member that would be written outside.
+    """
+    folder.mkdir(parents=True, exist_ok=True)
+    root = folder.resolve()
+    # Without a filter, newer Pythons warn or apply their own; older ones ignore the attribute.
+    archive.extraction_filter = lambda member, _: member
+    links: list[tarfile.TarInfo] = []
+    for member in archive:
+        if member.issym():
+            links.append(member)
+        elif member.isdir():
+            _place(root, member.name).mkdir(parents=True, exist_ok=True)
+        elif member.islnk():
+            _new_place(root, member.name).hardlink_to(_place(root, member.linkname))
+        elif member.isreg():
+            place = _new_place(root, member.name)
+            archive.extract(member, root, set_attrs=False)
+            place.chmod(member.mode & _KEPT_MODE | 0o600)
+            os.utime(place, (member.mtime, member.mtime))
+    _make_links(root, links)
+
+
+def _make_links(root: Path, links: list[tarfile.TarInfo]) -> None:
+    """Make symbolic links after all files, so that no file is written through one."""
+    made: list[Path] = []
+    try:
+        for link in links:
+            place = _new_place(root, link.name)
+            if os.path.lexists(place):
+                raise WorldFailed(f"an archive for {root} has {link.name!r} twice")
+            place.symlink_to(link.linkname)
+            made.append(place)
+    finally:
+        # Only now: where a link leads can depend on later ones.
+        for place in [one for one in made if not _real(one).is_relative_to(root)]:
+            place.unlink()
+
+
+def _new_place(root: Path, name: str) -> Path:
+    place = _place(root, name)
+    place.parent.mkdir(parents=True, exist_ok=True)
+    return place
+
+
+def _place(root: Path, name: str) -> Path:
+    place = _real(root / name)
+    if ".." in Path(name).parts or not place.is_relative_to(root):
+        raise WorldFailed(f"an archive for {root} has {name!r}, which leads out of this folder")
+    return place
+
+
+def _real(path: Path) -> Path:
+    return Path(os.path.realpath(path))  # `Path.resolve` raises an error at a loop of links
