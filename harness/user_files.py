@@ -11,36 +11,39 @@ from types import ModuleType
 
 from cluster.systems.missing_library import with_remedy
 from harness.errors import UserMistake
-from harness.text_files import read_bytes
+from harness.user_imports import UserSource, allow_imports_from, hidden_module, source_of
 
 _PREFIX = "reprise_file_"
 """Modules from files of users have names that begin so."""
-_BYTES_MAX = 16 << 20
 
 
 def load_module(path: Path) -> ModuleType:
-    """Import a Python file of the user, of any name and also in UTF-16. Raises UserMistake with the
-    line that failed.
+    """Import a Python file of the user, of any name and also in UTF-16. It may import the
+    modules beside it. Raises UserMistake with the line that failed.
     """
     for ours in map(import_module, ("cluster", "commands", "harness", "reports", "workloads")):
         # The user's project may have a package of this name: its modules are found after ours.
         ours.__path__ = extend_path(ours.__path__, ours.__name__)
     name = f"{_PREFIX}{path.stem}"
     module = ModuleType(name)
-    module.__file__ = str(path.resolve())
+    file = path.resolve()
+    module.__file__ = str(file)
+    module.__loader__ = source = UserSource(name, file, file.parent)
     sys.modules[name] = module
+    allow_imports_from(source.folder)
     try:
-        content = read_bytes(path, _BYTES_MAX)
+        code = source.get_code(name)
     except OSError as error:
         raise UserMistake(f"cannot read {path}: {error.strerror or error}") from None
-    try:
-        with with_remedy():
-            code = compile(content, module.__file__, "exec", dont_inherit=True)
-            exec(code, vars(module))  # noqa: S102 - the user asked for it
     except SyntaxError as error:
         raise UserMistake(f"{path}:{error.lineno}: {words_of(error)}") from error
-    except Exception as error:
-        raise UserMistake(mistake_in_file(error) or f"{path}: {words_of(error)}") from error
+    except ValueError as error:  # a null byte
+        raise UserMistake(f"{path}: {words_of(error)}") from error
+    try:
+        with with_remedy():
+            exec(code, vars(module))  # noqa: S102 - the user asked for it
+    except (Exception, SystemExit) as error:
+        raise UserMistake(mistake_in_file(error)) from error
     return module
 
 
@@ -57,12 +60,21 @@ def mistake_in_file(error: BaseException) -> str:
     """
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
-    places = [
-        f"{frame.f_code.co_filename}:{line}"
-        for frame, line in walk_tb(error.__traceback__)
-        if frame.f_globals.get("__name__", "").startswith(_PREFIX)
-    ]
-    return f"{places[-1]}: {words_of(error)}" if places else ""
+    for frame, line in reversed([*walk_tb(error.__traceback__)]):
+        if source := source_of(frame):
+            return f"{frame.f_code.co_filename}:{line}: {words_of(error)}{_hint(error, source)}"
+    return ""
+
+
+def _hint(error: BaseException, source: UserSource) -> str:
+    """Return what to do if `error` comes of a module that hides one beside `source`."""
+    name = ""
+    if isinstance(error, ImportError):
+        name = error.name or ""
+    elif isinstance(error, AttributeError) and isinstance(error.obj, ModuleType):
+        name = error.obj.__name__
+    hidden = hidden_module(name, source) if name else None
+    return f"; Python, Reprise or a library has a module {name}: rename {hidden}" if hidden else ""
 
 
 def words_of(error: BaseException) -> str:

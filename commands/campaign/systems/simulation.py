@@ -38,6 +38,7 @@ from harness.errors import UserMistake
 from harness.history.journal import Journal
 from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
+from harness.user_imports import importable_beside
 from workloads.on_systems import ON_SYSTEMS
 
 Recorded = Mapping[str, Sequence[int]] | None
@@ -85,8 +86,11 @@ def run_simulator(
     )
     named = [sys.executable, sys.base_prefix, __file__, dump_scenario(scenario), task.folder]
     named += [*task.environment.values(), *task.files[0], *task.files[1], *task.files[2].values()]
+    files = [task.files[2].get(name, name) for name in (*task.files[0], *task.files[1])]
     if is_file(scenario.system):
         named.append(Path(scenario.system).read_text(errors="replace"))
+        files.append(scenario.system)
+    named += [str(one) for file in files for one in importable_beside(Path(file))]
     simulation = Simulation(
         task=pickle.dumps(task),
         nodes=node_names(scenario.nodes),
