@@ -70,7 +70,7 @@ _TOKEN: Final = re.compile(
 ``<-(1)-<`` is a queue, and ``#`` alone stands for what was too deep to print.
 """
 
-_INTEGERS: Final = re.compile(r"(?:(?:-?[1-9][0-9]{0,17}|0)[ \n]++){8,100000}+")
+_INTEGERS: Final = re.compile(r"(?:(?:-?[1-9][0-9]{0,17}|0)[ \n]++|(?!)){8,100000}+")
 """Many integers in a row, as in the read of a set; they are read at once."""
 
 _WORD: Final = re.compile(r'[^\s,;"\\()\[\]{}#^][^\s,;"\\()\[\]{}]*+')

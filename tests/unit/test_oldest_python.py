@@ -17,7 +17,7 @@ TOO_NEW = {
     (
         "before 3.11.5 a possessive group keeps what its last, failed round has read; "
         "end it with the alternative (?!), which goes back"
-    ): r"(?<!\|\(\?!\))\)[*+?]\+",
+    ): r"(?<!\|\(\?!\))\)([*+?]|\{[\d,]+\})\+",
 }
 
 
@@ -34,3 +34,4 @@ def test_patterns_with_possessive_groups_read_what_they_should() -> None:
     """Python 3.11.2 read these texts differently."""
     assert read_form("#<Object 1>,:next")[1] == len("#<Object 1>")
     assert unknown_placeholders(['{a:[{other}"{}'], ()) == ["other"]
+    assert read_form("[1 2 3 4 5 6 7 8 9 10]")[0] == [*range(1, 11)]
