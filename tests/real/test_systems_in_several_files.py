@@ -31,10 +31,11 @@ class MyDb(System):
     "wire/client.py": "from commands.templates.system import Client",
     "load/mine.py": "from parts import workload",
     "load/parts.py": """
-from workloads import register
+from reprise import Workload, repeat
 
 def workload(options):
-    return register.workload({**register.OPTIONS, **options})
+    read = {"f": "read", "value": "key"}
+    return Workload(name="mine", generator=repeat(read), final_generator=read, checkers=())
 """,
     "faults/mine.py": """
 def nemesis(options):
