@@ -285,6 +285,15 @@ NAMES: Final = {
     "cluster.raft.peer:LEADER_WORDS": "LEADER_MESSAGES",
     "cluster.storage.disk:SECTOR_BYTES": "cluster.power_loss:SECTOR_BYTES",
     "cluster.storage.wal_frames:witness_behind": "find_later_durable_frame",
+    "cluster.worlds.system.world:IN_ORDER_WAIT_S": (
+        "cluster.worlds.system.processes:IN_ORDER_WAIT_S"
+    ),
+    "cluster.worlds.system.world:PREPARE_TIMEOUT_S": (
+        "cluster.worlds.system.preparation:PREPARE_TIMEOUT_S"
+    ),
+    "cluster.worlds.system.world:RESTART_DELAY_S": (
+        "cluster.worlds.system.processes:RESTART_DELAY_S"
+    ),
     "cluster.worlds.damage:Tree": "DamageTarget",
     "cluster.worlds.damage:must_be_down": "require_stopped",
     "cluster.worlds.docker.container:ContainerLife": "ContainerProcess",

@@ -15,7 +15,7 @@ from typing import Any, Protocol
 
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.tape import Stream
-from cluster.worlds.world import FileDamage, World
+from cluster.worlds.world import FileDamage
 
 
 class DamageImpossible(WorldFailed):
@@ -141,7 +141,14 @@ class Damager:
         raise DamageImpossible(f"no file matches {pattern!r}; existing files: {existing}")
 
 
-def require_stopped(world: World, node: str, damage: FileDamage) -> list[str]:
+class _Nodes(Protocol):
+    @property
+    def nodes(self) -> tuple[str, ...]: ...
+
+    def running(self, node: str) -> bool: ...
+
+
+def require_stopped(world: _Nodes, node: str, damage: FileDamage) -> list[str]:
     """Return the nodes whose disks `damage` affects.
 
     Raises WorldFailed if one is running or unknown.

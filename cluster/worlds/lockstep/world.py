@@ -11,7 +11,8 @@ from contextlib import suppress
 
 from cluster.worlds.lockstep.clocks import SECOND_NS
 from cluster.worlds.lockstep.hosts import SUPERVISOR
-from cluster.worlds.system.world import PREPARE_TIMEOUT_S, SystemWorld
+from cluster.worlds.system.preparation import PREPARE_TIMEOUT_S
+from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.world import Moment
 
 _GRACE_NS = 60 * SECOND_NS

@@ -1,0 +1,120 @@
+"""The faults of a system's network, disks, wall clocks and limits; each goes into the trace."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from cluster.systems.system import System
+from cluster.worlds.damage import require_stopped
+from cluster.worlds.process.data_directories import DataDirectories
+from cluster.worlds.system.hosts import SystemHosts
+from cluster.worlds.system.leadership import Leadership
+from cluster.worlds.system.processes import NodeProcesses
+from cluster.worlds.world import DiskCrash, DiskFault, FileDamage, Limits, LinkFault
+
+
+class HostFaults(NodeProcesses):
+    """The part of `cluster.worlds.system.world.SystemWorld` that passes faults on to the hosts."""
+
+    def __init__(
+        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path
+    ) -> None:
+        super().__init__(system, nodes, hosts)
+        self._leadership = Leadership(system, self._slots, self._record)
+        self._network_turn = asyncio.Lock()
+        self._limits: dict[str, Limits] = {}
+        self._directories = DataDirectories({name: folder / "nodes" / name for name in nodes})
+
+    # -- network and disks -------------------------------------------------------------------------
+
+    async def cut(self, links: Sequence[tuple[str, str]]) -> None:
+        """See `World`. The trace says who led before, because a cut works by whom it isolates."""
+        await self._leadership.update()
+        self._is_cut = bool(links)
+        self._fault("cut" if links else "heal", _links(links))
+        await self._network("cut", links)
+
+    async def cut_clients(self, nodes: Sequence[str]) -> None:
+        """See `ClientFaults`."""
+        self._fault("cut-clients", " ".join(nodes))
+        await self._network("cut_clients", nodes)
+
+    async def degrade(self, links: Sequence[tuple[str, str]], fault: LinkFault) -> None:
+        """See `LinkFaults`."""
+        self._fault("degrade", _links(links))
+        await self._network("degrade", links, fault)
+
+    async def heal(self) -> None:
+        """See `World`."""
+        await self._network("heal")
+        self._is_cut = False
+        self._fault("heal", "")
+
+    async def _network(self, change: str, *arguments: Any) -> None:
+        async with self._network_turn:
+            await asyncio.to_thread(getattr(self._hosts.network, change), *arguments)
+
+    async def disk_fault(self, node: str, fault: DiskFault) -> None:
+        """See `DiskFaults`."""
+        await self._slots[node].host.disk_fault(fault)
+        self._fault(f"disk-{fault.kind}", node)
+
+    async def arm_disk(self, node: str, crash: DiskCrash | None) -> None:
+        """See `DiskCrashes`."""
+        await asyncio.to_thread(self._slots[node].host.arm, crash)
+
+    def crashed_at(self, node: str) -> str:
+        """See `DiskCrashes`."""
+        killed_by = self._slots[node].host.killed_by
+        if killed_by is None:
+            return ""
+        met = getattr(killed_by, "strike", killed_by.crash)  # other hosts do not tell the file
+        return f"{met.operation} of {met.path}"
+
+    async def disk_heal(self, node: str) -> None:
+        """See `DiskFaults`."""
+        await self._slots[node].host.disk_heal()
+        self._fault("disk-heal", node)
+
+    async def limit_disk(self, node: str, disk_bytes: int) -> None:
+        """See `DiskLimits`."""
+        await self._slots[node].host.limit_disk(disk_bytes)
+        self._fault("disk-small" if disk_bytes else "disk-heal", node)
+
+    async def damage(self, node: str, damage: FileDamage) -> dict[str, Any]:
+        """See `FileFaults`."""
+        affected = require_stopped(self, node, damage)
+        done = await asyncio.to_thread(self._directories.damage, affected, damage)
+        for name in affected:
+            await self._slots[name].host.settle()
+            if damage.kind != "keep":
+                self._slots[name].damaged = True
+                self._fault(f"disk-{damage.kind}", name)
+        return done
+
+    # -- wall clocks and limits --------------------------------------------------------------------
+
+    async def set_realtime(self, node: str, offset_ns: int, drift_ppm: int) -> None:
+        """See `RealtimeFaults`."""
+        await self._slots[node].host.set_realtime(offset_ns, drift_ppm)
+        self._fault("clock-set" if offset_ns or drift_ppm else "clock-right", node)
+
+    async def limit(self, node: str, limits: Limits) -> None:
+        """See `ResourceFaults`."""
+        self._limits[node] = limits
+        await self._slots[node].host.limit(limits)
+        self._fault("limit", node)
+
+    async def limit_files(self, node: str, open_files: int) -> None:
+        """See `FileLimits`."""
+        limits = self._limits.get(node, Limits())
+        await self.limit(node, msgspec.structs.replace(limits, open_files=open_files))
+
+
+def _links(links: Sequence[tuple[str, str]]) -> str:
+    return " ".join(f"{source}>{target}" for source, target in links)

@@ -1,0 +1,239 @@
+"""The processes of a system's nodes: start, kill, cut the power, pause, and record how they end.
+
+Readiness may need a quorum, so a start returns when the process runs. A node that ends by itself
+is started again, as an init system would do.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import msgspec
+
+from cluster.systems.system import Node, System
+from cluster.trace import Event, Fault, Stopped, VersionStarted, WorkLost
+from cluster.worlds.isolated.first import LEFT_RUNNING
+from cluster.worlds.process.node import log_tail
+from cluster.worlds.process.timeline import WallTimeline
+from cluster.worlds.system import readiness
+from cluster.worlds.system.calls import CallThread, call
+from cluster.worlds.system.hosts import SystemHosts
+from cluster.worlds.system.node import NodeSlot, started
+from cluster.worlds.system.programs import command_of
+
+RESTART_DELAY_S = 0.5
+"""How long a node that ended by itself stays down."""
+IN_ORDER_WAIT_S = 3.0
+"""The least time for which the restart of a system with `in_order` waits for a node."""
+
+
+class NodeProcesses(WallTimeline):
+    """The part of `cluster.worlds.system.world.SystemWorld` that owns processes and the trace."""
+
+    def __init__(self, system: System, nodes: Sequence[str], hosts: SystemHosts) -> None:
+        super().__init__()
+        self.nodes = tuple(nodes)
+        self.system = system
+        self._hosts = hosts
+        self._slots: dict[str, NodeSlot] = {}
+        self._trace: list[Event] = []
+        self._is_up = False
+        """Whether the first start is over; until then, a node that ends fails the run."""
+        self._closing = False
+        self._is_cut = False
+        self._starting = asyncio.Lock()
+        """Held while nodes are started, so that `System.recover` is called once."""
+        self._thread = CallThread()
+        self.first_start_ns = 0
+        """How long it took to prepare all nodes and to start them."""
+
+    def running(self, node: str) -> bool:
+        """See `World`."""
+        return self._slots[node].running
+
+    async def start(self, node: str, **changes: Any) -> None:
+        """See `World`. Returns when the process runs, because it may need others to serve.
+
+        The only change is `version` (see `Versions`).
+
+        Crashes may hit a node during its recovery, but not every time: one that did not serve since
+        its last start may do so before the next fault, as soon as all nodes run.
+        """
+        await self.start_together([node], **changes)
+
+    async def start_together(self, nodes: Sequence[str], **changes: Any) -> None:
+        """Like `start`, for several nodes."""
+        if all(self._slots[name].running for name in nodes):
+            return
+        await self.launch(nodes, **changes)
+        starved = [slot for slot in self._slots.values() if slot.starved]
+        if self._may_serve():
+            for slot in starved:
+                slot.starved = False
+            await asyncio.gather(
+                *(readiness.let_serve(self.system, slot, self._may_serve) for slot in starved)
+            )
+
+    async def launch(self, nodes: Sequence[str], **changes: Any) -> None:
+        """See `Programs`. They start together, or by their numbers if the system has `in_order`."""
+        async with self._starting:
+            slots = [one for name, one in self._slots.items() if name in nodes and not one.running]
+            if not slots or self._closing:
+                return
+            if slots[0].incarnations and not self._running_nodes():
+                await call(self._thread, self.system.recover, self.places())
+            if self.system.in_order:
+                await self._launch_in_order(slots, changes)
+            else:
+                launches = [self._launch(slot, changes) for slot in slots]
+                for outcome in await asyncio.gather(*launches, return_exceptions=True):
+                    if isinstance(outcome, BaseException):
+                        raise outcome
+
+    async def _launch_in_order(self, slots: Sequence[NodeSlot], changes: Mapping[str, Any]) -> None:
+        """Start each node when the one before is ready.
+
+        A node that began alone may need a majority when it starts again. So if one takes much
+        longer than the first start of all, the others start without waiting.
+        """
+        timeout_s = max(IN_ORDER_WAIT_S, 2 * self.first_start_ns / 1e9)
+        waits = not self._is_cut
+        for slot in slots:
+            await self._launch(slot, changes)
+            if waits and slot is not slots[-1]:
+                waits = await readiness.await_ready(self.system, slot, timeout_s)
+
+    def _may_serve(self) -> bool:
+        """Return whether no fault is left that may keep a node from serving."""
+        all_run = all(slot.running and not slot.paused for slot in self._slots.values())
+        return all_run and not self._is_cut and not self._closing
+
+    async def _launch(self, slot: NodeSlot, changes: Mapping[str, Any]) -> None:
+        node = slot.node.name
+        async with slot.turn:
+            if slot.running or self._closing:
+                return
+            slot.starved = self._is_up and not slot.served
+            if slot.host.killed_by is not None and slot.host.killed_by.crash.power:
+                await self._record_lost_work(slot)
+            slot.node.version = changes.get("version", slot.node.version)
+            command = command_of(self.system, slot.node)
+            environment = dict(self.system.environment(slot.node))
+            slot.keep_command(command, environment)
+            incarnation = slot.begin()
+            await slot.host.launch(
+                self._hosts.command(command, self.system.install),
+                user=self.system.user,
+                environment=environment,
+                ended=lambda code, at_ns: self._ended(slot, code, at_ns),
+            )
+            self._record(started(node, incarnation))
+            if slot.node.version != slot.running_version:
+                slot.running_version = slot.node.version
+                self._record(
+                    VersionStarted(node=node, incarnation=incarnation, version=slot.running_version)
+                )
+
+    def version_of(self, node: str) -> str:
+        """See `Versions`."""
+        return self._slots[node].node.version
+
+    def _ended(self, slot: NodeSlot, exit_code: int, at_ns: int) -> None:
+        slot.running, slot.exit_code = False, exit_code
+        if slot.host.killed_by is not None:
+            slot.intent = "power" if slot.host.killed_by.crash.power else "kill"
+        slot.failed_starts = 0 if slot.served else slot.failed_starts + (not slot.intent)
+        incarnation = slot.incarnations[-1]
+        incarnation.ended_ns = at_ns - self.start_ns
+        tail = log_tail(slot.host.log, incarnation.log_start)
+        slot.went_to_background |= incarnation.number == 1 and LEFT_RUNNING in tail
+        self._trace.append(
+            Stopped(
+                at_ns=incarnation.ended_ns,
+                node=slot.node.name,
+                incarnation=incarnation.number,
+                cause=slot.intent or "error",
+                exit_code=exit_code,
+                message="" if slot.intent else tail.rpartition("\n")[2],
+            )
+        )
+        if not slot.intent and self._is_up and not self._closing:
+            self.spawn(self._restart(slot, incarnation.number))
+
+    async def _restart(self, slot: NodeSlot, incarnation: int) -> None:
+        """Start a node that ended by itself, unless somebody else has."""
+        await asyncio.sleep(RESTART_DELAY_S)
+        if len(slot.incarnations) == incarnation:
+            await self.start(slot.node.name)
+
+    async def kill(self, node: str) -> None:
+        """See `World`."""
+        await self._stop(self._slots[node], "kill")
+
+    async def power_loss(self, node: str) -> None:
+        """See `World`. All unsynced data is lost; a stopped node loses it too."""
+        slot = self._slots[node]
+        await self._stop(slot, "power", lose_power=True)
+
+    async def _stop(self, slot: NodeSlot, intent: str, *, lose_power: bool = False) -> None:
+        async with slot.turn:
+            if slot.running:
+                slot.intent = intent
+                await slot.host.kill()
+            if lose_power:
+                await slot.host.lose_power()
+                await self._record_lost_work(slot)
+
+    async def _record_lost_work(self, slot: NodeSlot) -> None:
+        lost = await slot.host.lost_work()
+        if lost.files or lost.names:
+            node, incarnation = slot.node.name, len(slot.incarnations)
+            files, names = tuple(lost.files), tuple(lost.names)
+            self._record(WorkLost(node=node, incarnation=incarnation, files=files, names=names))
+
+    async def pause(self, node: str) -> None:
+        """See `World`."""
+        slot = self._slots[node]
+        async with slot.turn:
+            if slot.running and not slot.paused:
+                await slot.host.pause()
+                slot.paused = True
+                self._fault("pause", node)
+
+    async def resume(self, node: str) -> None:
+        """See `World`."""
+        slot = self._slots[node]
+        async with slot.turn:
+            if slot.running and slot.paused:
+                await slot.host.resume()
+                slot.paused = False
+                self._fault("resume", node)
+
+    async def wait_exit(self, node: str, timeout_ns: int) -> int | None:
+        """See `World`."""
+        slot = self._slots[node]
+        if not slot.running:
+            return slot.exit_code
+        return await slot.host.wait(timeout_ns / 1e9)
+
+    def places(self) -> list[Node]:
+        """Return all nodes as the system's methods get them; only after `up`."""
+        return [slot.node for slot in self._slots.values()]
+
+    def trace(self) -> Sequence[Event]:
+        """See `World`."""
+        self._trace.sort(key=lambda event: event.at_ns)
+        return self._trace
+
+    def _running_nodes(self) -> list[Node]:
+        return [slot.node for slot in self._slots.values() if slot.running]
+
+    def _fault(self, action: str, target: str) -> None:
+        node = target if target in self.nodes else ""
+        self._record(Fault(node=node, incarnation=0, action=action, target=target))
+
+    def _record(self, event: Event) -> None:
+        msgspec.structs.force_setattr(event, "at_ns", self.now_ns())
+        self._trace.append(event)
