@@ -8,6 +8,7 @@ import time
 from typing import Any
 
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.process.log_watch import LogWatch
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished, final_state, judge_run
@@ -41,13 +42,14 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
         finally:
             await world.down()
 
-    with folder.open_history() as file:
+    with folder.open_history() as file, LogWatch(folder.path, plan.test.nodes) as logs:
         journal = Journal(file, time.monotonic_ns)
         try:
             world = make_world(plan, folder.path, reach)
             world.run(main())
         except WorldFailed as failure:
             raise RunFailed(str(failure)) from failure
+    logs.store(world.start_ns)
     journal.facts |= world.facts()
     return judge_run(
         plan=plan,

@@ -15,6 +15,7 @@ import msgspec
 
 from cluster.systems.system import System
 from cluster.worlds.platforms import require_simulator
+from cluster.worlds.process.log_watch import LogWatch
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
@@ -146,7 +147,9 @@ def execute_system(
     plans: list[SystemPlan] = []
     world = partial(_world, scenario, system, folder.path, reach)
     tape = Tape(scenario.seed)
-    observed = observe(scenario, world, folder, tape, planned=plans.append, beside=beside)
+    with LogWatch(folder.path, node_names(scenario.nodes)) as logs:
+        observed = observe(scenario, world, folder, tape, planned=plans.append, beside=beside)
+    logs.store(observed.began_ns)
     finished = judge_system(plans[0], system, observed)
     return msgspec.structs.replace(finished, replayable=finished.results.valid is False)
 

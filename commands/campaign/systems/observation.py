@@ -35,6 +35,8 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     trace: list[Event] = []
     state: dict[str, Any] = {}
     draws: dict[str, list[int]] = {}
+    began_ns: int = 0
+    """CLOCK_MONOTONIC at which the load began."""
     duration_ns: int = 0
     program: str = ""
 
@@ -93,6 +95,7 @@ def observe(
             for name in world.nodes
         },
         draws=tape.draws(),
+        began_ns=world.start_ns,
         duration_ns=world.now_ns(),
         program=world.program,
     )
