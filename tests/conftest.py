@@ -81,6 +81,7 @@ NEEDS: dict[str, Callable[[], str | None]] = {
     "etcd": _program("etcd"),
     "ext4": _loop("mkfs.ext4"),
     "fuse": _fuse,
+    "gdb": _program("gdb"),
     "kvrocks": _program("kvrocks"),
     "mariadb": _program("mariadbd"),
     "mongodb": _program("mongod"),

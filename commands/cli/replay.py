@@ -9,6 +9,7 @@ from typing import Any
 
 import click
 
+from commands.cli.debugger_wait import wait_for_user
 from commands.cli.find_run import StoredPath
 from commands.cli.options import WORLDS, check_store, host_options, output_options, store_option
 from commands.cli.parameter_types import DURATION
@@ -89,7 +90,11 @@ def command(
                 "give neither --world nor --times"
             )
         found = subject_of_run(job.run).look_into(job, look)
-        return conclude(found, json=json, quiet=quiet)
+        code = conclude(found, json=json, quiet=quiet)
+        if found.release is not None:
+            wait_for_user()
+            found.release()
+        return code
     if world is None:
         conclusion = subject_of_run(job.run).replay(job, times)
         if conclusion.summary.get("identical") and not (json and quiet):

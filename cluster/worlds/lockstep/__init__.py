@@ -26,6 +26,7 @@ wait. The first guest is the *runner*, which has the clients and gives orders (`
 `fixed_world`    folders, /proc and randomness, as guests see them
 `call_log`       the system calls of a run as text, and the first that differs between two runs
 `recording`      messages, disk calls and the times of logs, for the page of a stored run
+`debugging`      leaves a node stopped for a debugger
 `linux`          calls that Python lacks
 ===============  ===================================================================================
 """

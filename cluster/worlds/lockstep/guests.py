@@ -36,6 +36,8 @@ class Node:
         self.network = -1
         """The descriptor of its network namespace."""
         self.processes: dict[int, Process] = {}
+        self.ended_ns = 0
+        """When it last lost its last process."""
         self.pollers: dict[Thread, None] = {}
         """Threads that wait for descriptors."""
         self.futexes: dict[int, list[Thread]] = {}

@@ -15,7 +15,7 @@ ptrace = libc.ptrace
 _checked = ctypes.PyDLL(None, use_errno=True)
 
 TRACE_ME, CONTINUE, GET_REGISTERS, SET_REGISTERS, TO_RETURN = 0, 7, 12, 13, 24
-SET_OPTIONS, GET_EVENT = 0x4200, 0x4201
+DETACH, SET_OPTIONS, GET_EVENT, SET_SIGNAL_MASK = 17, 0x4200, 0x4201, 0x420B
 """Requests of ptrace."""
 ALL_THREADS = 0x40000000
 """``__WALL`` of waitpid."""

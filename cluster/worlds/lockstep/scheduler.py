@@ -29,6 +29,11 @@ would otherwise keep the clock from moving.
 _CANCELLED_MAX = 4096
 
 
+def throw(error: Exception) -> None:
+    """Raise `error`; the action of a timer that ends the simulation."""
+    raise error
+
+
 class Scheduler:
     """The threads that can run, and the timers. `draw` returns a number in [0, 1)."""
 
@@ -43,6 +48,7 @@ class Scheduler:
         self._set = 0
         self._timers_max = _CANCELLED_MAX
         self._skewed: Node | None = None
+        self._stop_ns, self._stop = NEVER, Exception()
 
     def at(self, when_ns: int, action: Callable[[Any], object], argument: object) -> list[Any]:
         """Call `action` with `argument` at this time of the world; return the timer."""
@@ -55,6 +61,12 @@ class Scheduler:
             self._timers_max = 2 * len(self._timers) + _CANCELLED_MAX
         return timer
 
+    def stop_at(self, when_ns: int, stop: Exception) -> None:
+        """Raise `stop` at this time, also in the middle of a thread's turn, before its call."""
+        # Users take the time from a trace of calls, which rounds it to microseconds.
+        self._stop_ns, self._stop = when_ns - 500, stop
+        self.at(when_ns, throw, stop)
+
     def cancel(self, timer: list[Any]) -> None:
         """Keep a timer from firing."""
         timer[2] = timer[3] = None
@@ -65,6 +77,8 @@ class Scheduler:
             return True
         percent = thread.node.cpu_percent
         self.clock[NOW] = thread.began_ns = self.clock[NOW] + _CALL_NS
+        if thread.began_ns >= self._stop_ns:
+            raise self._stop
         thread.streak += 1
         if self._draw() >= _PREEMPTION:
             return True

@@ -24,10 +24,11 @@ from typing import NoReturn
 
 import msgspec
 
-from cluster.worlds.errors import WorldMissing
+from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS
 from cluster.worlds.lockstep import linux, programs
 from cluster.worlds.lockstep.clocks import START_NS
+from cluster.worlds.lockstep.debugging import hand_over
 from cluster.worlds.lockstep.fixed_world import RUN, FixedWorld
 from cluster.worlds.lockstep.linux import call, libc, stand_for
 from cluster.worlds.lockstep.scheduler import NOW
@@ -62,6 +63,12 @@ class Ending(msgspec.Struct, kw_only=True):
     cpu_s: float = 0.0
     memory_bytes: int = 0
     """The most that the supervisor has used."""
+    stopped: list[int] = []
+    """The processes of `Simulation.debugged`, by their ids on the real machine."""
+    down_since_ns: int | None = None
+    """If it has none: when they ended, since the load began. None: before that, or never."""
+    release: Callable[[], None] | None = None
+    """Ends the `stopped` processes."""
 
 
 def serve(runner: Callable[[], None]) -> None:
@@ -114,8 +121,8 @@ def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
         with open(0, "rb", closefd=False) as requests:
             simulation = pickle.load(requests)  # noqa: S301 - from the harness
         ending = _supervise(simulation, world, outside, pid, network)
-    except WorldMissing as missing:
-        ending = Ending(error=missing)
+    except (WorldMissing, WorldFailed) as error:
+        ending = Ending(error=error)
     except BaseException:  # noqa: BLE001 - this copy of the server must not go on
         ending = Ending(error=RuntimeError(f"the simulator has failed:\n{traceback.format_exc()}"))
     _reply(ending)
@@ -168,7 +175,13 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
             ending.obstacle = str(obstacle)
         finally:
             signal.setitimer(signal.ITIMER_REAL, 0)
-    supervisor.tracer.kill_all()
+    if simulation.debugged and ending.result is None and not ending.obstacle:
+        node = supervisor.node(simulation.debugged)
+        ending.stopped = hand_over(node, supervisor.tracer, outside)
+        if node.ended_ns > supervisor.began_ns:
+            ending.down_since_ns = node.ended_ns - supervisor.began_ns
+    if not ending.stopped:
+        supervisor.tracer.kill_all()
     tracer, now_ns = supervisor.tracer, supervisor.clock[NOW]
     digest = blake2b(str(supervisor.fingerprint or tracer.fingerprint).encode(), digest_size=16)
     for log in sorted(Path(RUN).glob("nodes/*/node.log")):
@@ -203,4 +216,7 @@ def _copy_files(folder: int) -> None:
 def _reply(ending: Ending) -> NoReturn:
     with suppress(OSError), open(0, "wb") as replies:
         pickle.dump(ending, replies)
+        replies.flush()
+        if ending.stopped:
+            os.read(0, 1)  # they end with this process, when the socket is closed
     os._exit(0)

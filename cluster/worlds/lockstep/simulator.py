@@ -12,6 +12,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 from cluster.worlds.errors import WorldFailed
@@ -20,7 +21,7 @@ from cluster.worlds.lockstep.supervisor import Simulation
 from cluster.worlds.platforms import no_simulator, require_simulator
 
 _FIXED_ADDRESSES = 0x40000
-_INTERRUPT_S = 0.1
+_INTERRUPT_S, _END_TIMEOUT_S = 0.1, 3.0
 _ENVIRONMENT = {
     "PYTHONHASHSEED": "0",
     "PYTHONPATH": str(Path(__file__).parents[3]),
@@ -62,8 +63,10 @@ class _Server:
         atexit.unregister(self.close)
         self.socket.close()
         if self.owner == os.getpid():
-            if at_once:
-                self._process.kill()
+            # A debugger that is still attached keeps the dead guests, and so their supervisor.
+            with suppress(subprocess.TimeoutExpired):
+                self._process.wait(0 if at_once else _END_TIMEOUT_S)
+            self._process.kill()
             self._process.wait()
 
 
@@ -87,7 +90,10 @@ def simulate(
     except BaseException:
         server.close(at_once=True)
         raise
-    _own.server = server
+    if ending.stopped:
+        ending.release = server.close
+    else:
+        _own.server = server
     return ending
 
 

@@ -33,7 +33,7 @@ from cluster.worlds.lockstep.moments import ArmedMoment
 from cluster.worlds.lockstep.names import Names
 from cluster.worlds.lockstep.network import Network
 from cluster.worlds.lockstep.recording import Recording
-from cluster.worlds.lockstep.scheduler import NOW, Scheduler
+from cluster.worlds.lockstep.scheduler import NOW, Scheduler, throw
 from cluster.worlds.lockstep.signals import Signals
 from cluster.worlds.lockstep.sockets import Sockets
 from cluster.worlds.lockstep.streams import Streams
@@ -62,6 +62,8 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     calls_of: str = ""
     until_ns: int | None = None
     """Stop so long after the load has begun."""
+    debugged: str = ""
+    """The node that is left stopped at `until_ns`, until `Ending.release`."""
     spin_s: float = 20.0
     """How much processor time guests may use while the simulated clock stands still."""
 
@@ -166,6 +168,10 @@ class Supervisor:
             disk.watch(partial(recording.disk_call, name))
         return recording
 
+    def node(self, name: str) -> Node:
+        """Return a node, or that of the clients."""
+        return self._clients if name == CLIENTS else self._nodes[name]
+
     def _draws(self, purpose: str) -> Callable[[], float]:
         return Random(f"{self._simulation.seed}/{purpose}").random  # noqa: S311 - it must repeat
 
@@ -216,7 +222,7 @@ class Supervisor:
         if self._log is not None:
             self._log.began_ns = began_ns
         if self._simulation.until_ns is not None:
-            self._scheduler.at(began_ns + self._simulation.until_ns, _raise, Stopped(None))
+            self._scheduler.stop_at(began_ns + self._simulation.until_ns, Stopped(None))
 
     def end(self) -> None:
         """Keep the `fingerprint` as it is: Python ends threads and tasks in the order of their
@@ -233,7 +239,7 @@ class Supervisor:
             f"{duration_ns // SECOND_NS} simulated seconds"
         )
         end_ns = self.clock[NOW] + duration_ns
-        self._deadline = self._scheduler.at(end_ns, _raise, NotModelled(late))
+        self._deadline = self._scheduler.at(end_ns, throw, NotModelled(late))
 
     def start(self, name: str, command: programs.Command, report: int) -> int:
         """Start a program and return its id. The runner's pipe `report` gets its exit code and
@@ -247,6 +253,7 @@ class Supervisor:
                 with open(f"{RUN}/nodes/{name}/node.log", "a") as log:
                     log.write(f"\n{LEFT_RUNNING}\n")
             if not node.processes:
+                node.ended_ns = self.clock[NOW]
                 self._scheduler.resume(node)
                 self.disks[name].forget_mappings()
                 shutil.rmtree(programs.shared_memory(node), ignore_errors=True)
@@ -285,10 +292,6 @@ class Supervisor:
         node.cpu_percent, node.open_files = cpu_percent, open_files
         for pid in node.processes:
             programs.limit_files(pid, open_files)
-
-
-def _raise(error: Exception) -> None:
-    raise error
 
 
 def _runner_ended(code: int) -> None:

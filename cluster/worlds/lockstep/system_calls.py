@@ -93,6 +93,9 @@ munlock munlockall
 """
 """These succeed and do nothing."""
 
+REAL_PAUSE = 0x5EE9F00D
+"""With this as its unused sixth argument, the kernel carries out `pause`; see `debugging`."""
+
 _LOAD, _IF_EQUAL, _IF_SET, _RETURN = 0x20, 0x15, 0x45, 0x06
 _ALLOW, _STOP, _FAIL = 0x7FFF0000, 0x7FF00000, 0x50000
 _X86_64 = 0xC000003E
@@ -141,5 +144,6 @@ def seccomp_filter(*, everything: bool) -> bytes:
     for names, result in results.items():
         for name in names.split():
             lines += [(_IF_EQUAL, 0, 1, NUMBERS[name]), (_RETURN, 0, 0, result)]
-    lines.append((_RETURN, 0, 0, _STOP))
+    lines += [(_IF_EQUAL, 0, 3, NUMBERS["pause"]), (_LOAD, 0, 0, 16 + 8 * 5)]
+    lines += [(_IF_EQUAL, 0, 1, REAL_PAUSE), (_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _STOP)]
     return b"".join(pack("HBBI", *line) for line in lines)

@@ -61,6 +61,8 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
     quiet_text: str = ""
     """What is printed even with ``--json --quiet``."""
     write_pages: Callable[[], object] = lambda: None
+    release: Callable[[], None] | None = None
+    """Ends the processes that were left stopped for a debugger."""
 
     @classmethod
     def of_replay(cls, again: dict[str, Any]) -> Conclusion:

@@ -1,41 +1,41 @@
-"""Replay a simulated system up to a moment, to look at its disks, logs and system calls."""
+"""Replay a simulated system up to a moment, to look at its disks, logs, system calls and stacks."""
 
 from __future__ import annotations
 
 import shutil
+from typing import Any
 
+import msgspec
+
+from cluster.worlds.lockstep.server import Ending
 from commands.campaign.subjects.interface import Conclusion, Job, Look
+from commands.campaign.systems.debuggers import debugger_lines, stopped_processes
 from commands.campaign.systems.exact_repeats import stored_scenario
 from commands.campaign.systems.simulation import run_simulator
 from harness.errors import RunFailed, UserMistake, allowed_names
 from harness.store import RunFolder
 
+_BEFORE_END_NS = 4000
+"""A replay stops only at a system call; the last before a node ends is within this time."""
+
 
 def look_into(job: Job, look: Look) -> Conclusion:
-    """Replay the run up to `until_s` seconds of its load, and keep its files as they are then, with
-    the system calls of the node `calls_of`.
-    """
-    until_s, calls_of = look.until_s, look.calls_of
-    scenario, results = stored_scenario(job, job.run), job.run.read_results()
-    nodes = [*results.nodes, "clients"]
-    if calls_of is not None and calls_of not in nodes:
-        raise UserMistake(
-            f"--calls: {calls_of!r} is no node of the run; {allowed_names(calls_of, nodes)}"
-        )
-    if until_s is not None and until_s * 1e9 > results.duration_ns:
-        raise UserMistake(f"--until: the run has ended after {results.duration_ns / 1e9:.3f} s")
+    """Replay the run as far as `look` says, and keep its files as they are then."""
+    _check(job.run, look)
+    scenario, until_s = stored_scenario(job, job.run), look.until_s
     folder = job.run.path / ("replayed" if until_s is None else f"until-{until_s:g}s")
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir()
-    calls = str(folder / f"calls-{calls_of}.txt") if calls_of else ""
+    calls = str(folder / f"calls-{look.calls_of}.txt") if look.calls_of else ""
     with job.progress("replaying", 0):
         ending = run_simulator(
             scenario,
             job.run.read_tape(),
             folder=str(folder),
             calls=calls,
-            calls_of=calls_of or "",
+            calls_of=look.calls_of or "",
             until_ns=None if until_s is None else round(until_s * 1e9),
+            debugged=look.debugged or "",
         )
     if not ending.load_ns and until_s != 0 and not ending.obstacle:
         raise RunFailed(f"the nodes did not start this time; their logs are in {folder / 'nodes'}")
@@ -47,7 +47,49 @@ def look_into(job: Job, look: Look) -> Conclusion:
         f"  disks and logs:  {folder / 'nodes'}",
         *([f"  system calls:    {calls}"] if calls else []),
     ]
-    summary = {"identical": same, "until_ns": ending.load_ns, "folder": str(folder), "calls": calls}
+    summary: dict[str, Any] = {
+        "identical": same,
+        "until_ns": ending.load_ns,
+        "folder": str(folder),
+        "calls": calls,
+    }
+    if look.debugged is not None:
+        if not ending.stopped:
+            raise UserMistake(f"--debug: {_why_not_stopped(look.debugged, ending)}")
+        processes = stopped_processes(ending.stopped)
+        summary["processes"] = msgspec.to_builtins(processes)
+        lines += [f"{look.debugged} is stopped. Look at it from another terminal:"]
+        lines += debugger_lines(processes)
     return Conclusion(
-        summary=summary, text="\n".join(lines), end="confirmed" if same else "unconfirmed"
+        summary=summary,
+        text="\n".join(lines),
+        end="confirmed" if same else "unconfirmed",
+        release=ending.release,
     )
+
+
+def _check(run: RunFolder, look: Look) -> None:
+    results = run.read_results()
+    nodes = [*results.nodes, "clients"]
+    for option, node in (("--calls", look.calls_of), ("--debug", look.debugged)):
+        if node is not None and node not in nodes:
+            raise UserMistake(
+                f"{option}: {node!r} is no node of the run; {allowed_names(node, nodes)}"
+            )
+    duration = f"{results.duration_ns / 1e9:.3f} s"
+    if look.debugged is not None and look.until_s is None:
+        raise UserMistake(f"--debug needs --until, the time to stop at; the run lasts {duration}")
+    if look.until_s is not None and look.until_s * 1e9 > results.duration_ns:
+        raise UserMistake(f"--until: the run has ended after {duration}")
+
+
+def _why_not_stopped(node: str, ending: Ending) -> str:
+    now = f"{ending.load_ns / 1e9:.3f} s"
+    if ending.obstacle:
+        return f"the replay has ended at {now}, because {ending.obstacle}; give an earlier --until"
+    if ending.result is not None:
+        return f"the replay has ended at {now}; give an earlier --until"
+    if ending.down_since_ns is None:
+        return f"{node} has not been started at {now}; give a later --until"
+    before_s = max(0, ending.down_since_ns - _BEFORE_END_NS) / 1e9
+    return f"{node} is down at {now}; to see it just before it ended, give --until {before_s:.6f}s"

@@ -1,0 +1,79 @@
+"""The commands that show the stopped processes of a simulated node in gdb and py-spy."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import shutil
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+import msgspec
+
+from cluster.worlds.lockstep.fixed_world import RUN
+from harness.history.shown import printable
+
+_PYTHON = re.compile(r"/(lib)?python\d[\d.]*[a-z]?(\.so[\d.]*)?$", re.MULTILINE)
+_SHELLS = ("sh", "ash", "bash", "dash", "zsh", "busybox")
+_PROCESSES_SHOWN, _TITLE_LENGTH = 20, 72
+
+
+class StoppedProcess(msgspec.Struct, frozen=True, kw_only=True):
+    """A process, by its id on the real machine, and the commands that look into it."""
+
+    pid: int
+    title: str
+    """Its command line."""
+    threads: int
+    gdb: str
+    py_spy: str
+    """``""`` unless it runs Python."""
+
+
+def stopped_processes(pids: Sequence[int]) -> list[StoppedProcess]:
+    """Describe these processes in their order, but shells last: those only start the program."""
+    return [_describe(pid) for pid in sorted(pids, key=_is_shell)]
+
+
+def debugger_lines(processes: Sequence[StoppedProcess]) -> list[str]:
+    """Return a title and the commands for each process."""
+    lines = []
+    for process in processes[:_PROCESSES_SHOWN]:
+        title = process.title
+        if len(title) > _TITLE_LENGTH:
+            title = f"{title[:_TITLE_LENGTH]}..."
+        threads = "1 thread" if process.threads == 1 else f"{process.threads} threads"
+        lines.append(f"  {title} ({threads})")
+        lines += [f"    {command}" for command in (process.py_spy, process.gdb) if command]
+    if len(processes) > _PROCESSES_SHOWN:
+        lines.append(f"  showing {_PROCESSES_SHOWN} of {len(processes)} processes; --json has all")
+    return lines
+
+
+def _is_shell(pid: int) -> bool:
+    return Path(f"/proc/{pid}/exe").readlink().name in _SHELLS
+
+
+def _describe(pid: int) -> StoppedProcess:
+    folder = Path(f"/proc/{pid}")
+    mapped = os.fsdecode((folder / "maps").read_bytes())
+    words = os.fsdecode((folder / "cmdline").read_bytes()).rstrip("\0 ").split("\0")
+    short = [word.rpartition("/")[2] if word.startswith("/") else word for word in words]
+    # By itself gdb reads files in the node's mount namespace, which only root may enter.
+    own_code = re.search(rf"^\S+ ..x. .* {re.escape(RUN)}/", mapped, re.MULTILINE)
+    root = f"{folder}/root" if own_code else "/"
+    return StoppedProcess(
+        pid=pid,
+        title=printable(" ".join(short)),
+        threads=len([*(folder / "task").iterdir()]),
+        gdb=f"gdb -p {pid} -iex 'set sysroot {root}'",
+        py_spy=f"{_py_spy()} dump --pid {pid}" if _PYTHON.search(mapped) else "",
+    )
+
+
+def _py_spy() -> str:
+    """Return how py-spy is called; the environment of a checkout has one that is not in PATH."""
+    beside = Path(sys.executable).with_name("py-spy")
+    return shlex.quote(str(beside)) if beside.exists() and not shutil.which("py-spy") else "py-spy"
