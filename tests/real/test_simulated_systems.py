@@ -130,6 +130,18 @@ def test_postgresql_starts_again_only_if_its_empty_lock_file_is_removed(
     assert code == expected
 
 
+def test_clients_have_the_home_of_the_user(reprise, tmp_path: Path, monkeypatch) -> None:
+    """Without root, that of root cannot be read, and the client of PostgreSQL looks there."""
+    monkeypatch.setenv("HOME", "/home/somebody")
+    said = "raise ValueError(os.path.expanduser('~'))"
+    text = UNMODELLED.replace("import sys", "import os, sys").replace("return [sys.", f"{said}  #")
+    (tmp_path / "home.py").write_text(text)
+
+    _, refused = reprise("run", "set", "--system", tmp_path / "home.py", *SMALL)
+
+    assert "ValueError: /home/somebody" in refused["error"]
+
+
 UNMODELLED = """
 import sys
 from reprise import System

@@ -82,7 +82,8 @@ def run_simulator(
         versions=versions,
         files=registered_files(),
         folder=str(Path.cwd()),
-        environment={name: os.environ[name] for name in PASSED_ON if name in os.environ},
+        # The clients run as root of a namespace: without HOME they would look into the real /root.
+        environment={name: os.environ[name] for name in (*PASSED_ON, "HOME") if name in os.environ},
     )
     named = [sys.executable, sys.base_prefix, __file__, dump_scenario(scenario), task.folder]
     named += [*task.environment.values(), *task.files[0], *task.files[1], *task.files[2].values()]
