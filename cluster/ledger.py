@@ -40,3 +40,16 @@ class LedgerPart(msgspec.Struct, frozen=True, array_like=True):
 
     records: list[LedgerRecord]
     image: dict[str, tuple[int, int]] | None = None
+
+
+def legible(name: str) -> str:
+    r"""Return a file name as one line of text: control characters and bytes that are not UTF-8
+    become ``\xe9``.
+    """
+    if name.isprintable():
+        return name
+    return "".join(one if one.isprintable() else _escaped(one) for one in name)
+
+
+def _escaped(character: str) -> str:
+    return "".join(f"\\x{byte:02x}" for byte in character.encode(errors="surrogateescape"))

@@ -18,6 +18,7 @@ from harness.checkers.checker import verdict_word
 from harness.checkers.invariant_names import named_cause
 from harness.history.journal import without_collector
 from harness.history.operation import Operation
+from harness.history.shown import printable
 from harness.run_result import CheckerResult, RunResult
 from harness.verdict import STIMULI
 from reports.clocks import clock_series
@@ -113,7 +114,8 @@ def render(data: ReportData) -> str:
 
 def render_template(template: str, /, **values: Any) -> str:
     """Return the page that a template in ``assets`` makes of `values`."""
-    return environment().get_template(template).render(values)
+    page = environment().get_template(template).render(values)
+    return printable(page.replace("\r\n", "\n"))
 
 
 @cache

@@ -92,7 +92,7 @@ class KeyValueClient:
             raise ConnectionResetError("the server closed the connection")
         kind, rest = line[:1], line[1:-2]
         if kind == b"+":
-            return rest.decode()
+            return rest.decode(errors="backslashreplace")
         if kind == b":":
             return int(rest)
         if kind == b"$":

@@ -13,6 +13,7 @@ from fnmatch import fnmatchcase
 from itertools import accumulate, pairwise
 from typing import Any, Protocol
 
+from cluster.ledger import legible
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import FileDamage
@@ -90,7 +91,7 @@ class Damager:
         flipped = [_locate(sizes, bit) for bit in sorted(chosen)]
         for path, offset, bit in flipped:
             self._tree.flip(path, offset, bit)
-        return {"bits": flipped}
+        return {"bits": [(legible(path), *place) for path, *place in flipped]}
 
     def _truncate(self, damage: FileDamage) -> dict[str, Any]:
         """Truncate the last matching file that is not empty."""
@@ -100,13 +101,13 @@ class Damager:
             raise DamageImpossible(f"{damage.path!r} is empty: nothing to truncate")
         size = max(0, sizes[path] - damage.count)
         self._tree.truncate(path, size)
-        return {"path": path, "before_bytes": sizes[path], "after_bytes": size}
+        return {"path": legible(path), "before_bytes": sizes[path], "after_bytes": size}
 
     def _keep(self, damage: FileDamage) -> dict[str, Any]:
         root, sizes = self._matching(damage.path)
         self._tree.keep(root)
         self._kept[damage.path] = root
-        return {"path": root, "files": len(sizes)}
+        return {"path": legible(root), "files": len(sizes)}
 
     def _stale(self, damage: FileDamage) -> dict[str, Any]:
         root = self._kept.get(damage.path)
@@ -114,12 +115,12 @@ class Damager:
             kept = ", ".join(map(repr, self._kept)) or "none"
             raise DamageImpossible(f"no copy of {damage.path!r} was kept; kept copies: {kept}")
         self._tree.restore(root)
-        return {"path": root}
+        return {"path": legible(root)}
 
     def _wipe(self, damage: FileDamage) -> dict[str, Any]:
         root, sizes = self._matching(damage.path)
         self._tree.remove(root)
-        return {"path": root, "files": len(sizes)}
+        return {"path": legible(root), "files": len(sizes)}
 
     def _matching(self, pattern: str) -> tuple[str, dict[str, int]]:
         """Return the file or directory that `pattern` matches, and its files (path -> size)."""
@@ -137,7 +138,7 @@ class Damager:
                     for path, size in sizes.items()
                     if path == root or path.startswith(below)
                 }
-        existing = ", ".join(list(sizes)[:10]) or "none"
+        existing = ", ".join(map(legible, list(sizes)[:10])) or "none"
         raise DamageImpossible(f"no file matches {pattern!r}; existing files: {existing}")
 
 

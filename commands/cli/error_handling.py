@@ -131,10 +131,24 @@ def _run_command(arguments: list[str], values: Callable[[], dict[str, Any]]) -> 
     except Exception as error:  # noqa: BLE001 - every other exception is a defect, of a user's file or of Reprise
         from harness.user_files import mistake_in_file
 
+        if word := _word_that_is_not_utf8(error):
+            line = f"{word} is not UTF-8, so results and scenarios cannot hold it; rename it"
+            return _fail(line, Exit.MISTAKE)
         if line := mistake_in_file(error):
             return _fail(f"{line} (traceback in {_keep_traceback(error)})", Exit.MISTAKE)
         return _fail(save_traceback(error), Exit.INTERNAL)
     return int(status or 0)
+
+
+def _word_that_is_not_utf8(error: Exception) -> str:
+    """Return the argument or the working directory whose bytes have caused `error`, or ``""``."""
+    from cluster.ledger import legible
+
+    if isinstance(error, UnicodeEncodeError) and error.encoding == "utf-8":
+        for word in (*sys.argv[1:], os.path.realpath(".")):
+            if error.object[error.start] in word:
+                return legible(word)
+    return ""
 
 
 def _fail(line: str, status: Exit) -> int:

@@ -237,7 +237,7 @@ def test_odd_names_and_kinds_of_files(disk):
     assert (mount / "p").is_fifo()
     found = (mount / "t").stat()
     assert (found.st_mode & 0o7777, found.st_atime_ns, found.st_mtime_ns) == (0o4751, 1, 2)
-    assert "\ufffd\ufffd" in {record.path for record in disk.ledger()}
+    assert r"\xff\xfe" in {record.path for record in disk.ledger()}
 
 
 def test_another_user_works_here(require, tmp_path):

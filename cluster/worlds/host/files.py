@@ -73,7 +73,7 @@ class DirectoryTree:
         _sync_below(self._root)
 
     def _copy_of(self, path: str) -> Path:
-        return self._copies / (quote(path, safe="") or "%")
+        return self._copies / (quote(os.fsencode(path), safe="") or "%")
 
 
 def swap_directories(first: Path, second: Path) -> None:

@@ -60,7 +60,7 @@ def start_ticks(pid: int) -> int:
     A zombie does not run.
     """
     try:
-        stat = Path(f"/proc/{pid}/stat").read_text()
+        stat = Path(f"/proc/{pid}/stat").read_text(errors="replace")  # it has the program's name
     except (FileNotFoundError, ProcessLookupError):
         return 0
     fields = stat.rpartition(")")[2].split()

@@ -13,6 +13,7 @@ from itertools import zip_longest
 from typing import TextIO
 from zlib import crc32
 
+from cluster.ledger import legible
 from cluster.worlds.lockstep.clocks import SECOND_NS, START_NS
 from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.guests import CALL, PAIR, Thread
@@ -99,9 +100,9 @@ def _argument(thread: Thread, kind: str, at: int, result: int) -> str:
     value = thread.arguments[at]
     if kind in "id":
         _, on_disk, name = thread.path(value, 0).partition(f"{RUN}/nodes/{thread.node.name}/data")
-        return f"{int32(value)}<.{name}>" if kind == "d" and on_disk else str(int32(value))
+        return f"{int32(value)}<.{legible(name)}>" if kind == "d" and on_disk else str(int32(value))
     if kind == "p":
-        return ascii(thread.text(value))
+        return f"'{legible(thread.text(value))}'"
     pieces = [(value, max(0, result))]
     if kind == "v":
         pieces = [*PAIR.iter_unpack(thread.peek(value, 16 * (thread.arguments[at + 1] & 0xFFF)))]

@@ -14,7 +14,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
-from cluster.ledger import LedgerRecord
+from cluster.ledger import LedgerRecord, legible
 from cluster.worlds.host.power_disk.backing import Backing
 from cluster.worlds.host.power_disk.crash_gate import CrashGate
 from cluster.worlds.host.power_disk.device import Device, DeviceFault
@@ -118,7 +118,7 @@ class Disk:
 
         def end() -> None:
             if crash is not None:
-                raise Crashed(crash, Strike(operation, paths[-1]))
+                raise Crashed(crash, Strike(operation, legible(paths[-1])))
 
         if crash is not None and not crash.after:
             end()

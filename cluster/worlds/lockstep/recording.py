@@ -11,8 +11,8 @@ from collections import deque
 from collections.abc import Iterable
 from pathlib import Path
 
+from cluster.ledger import legible
 from cluster.worlds.activity import ACTIVITY, DATA_BYTES, ActivityWriter, DiskCall, Message
-from cluster.worlds.host.power_disk.recorder import legible
 from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.links import CLIENTS, Link
 from cluster.worlds.lockstep.scheduler import NOW

@@ -162,7 +162,7 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
     folder.
     """
     ending = Ending()
-    with open(outside + (simulation.calls or os.devnull), "w") as calls:
+    with open(outside + (simulation.calls or os.devnull), "w", encoding="utf-8") as calls:
         supervisor = Supervisor(simulation, world, calls if simulation.calls else None)
         signal.signal(signal.SIGALRM, lambda *_: _check(supervisor))
         signal.setitimer(signal.ITIMER_REAL, _CHECK_S, _CHECK_S)

@@ -183,7 +183,7 @@ def _install(program: str, install: str, changes: ChangeLog) -> None:
             ["sh", "-c", script],
             stdin=subprocess.DEVNULL,
             capture_output=True,
-            text=True,
+            errors="backslashreplace",
             timeout=_INSTALL_TIMEOUT_S,
             env=environment,
             check=False,

@@ -132,7 +132,7 @@ def version_of(command: Sequence[str]) -> str:
         [program, *command[1:]],
         stdin=subprocess.DEVNULL,
         capture_output=True,
-        text=True,
+        errors="backslashreplace",
         timeout=30,
         check=False,
     )

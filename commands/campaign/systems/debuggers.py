@@ -12,8 +12,8 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.ledger import legible
 from cluster.worlds.lockstep.fixed_world import RUN
-from harness.history.shown import printable
 
 _PYTHON = re.compile(r"/(lib)?python\d[\d.]*[a-z]?(\.so[\d.]*)?$", re.MULTILINE)
 _SHELLS = ("sh", "ash", "bash", "dash", "zsh", "busybox")
@@ -66,7 +66,7 @@ def _describe(pid: int) -> StoppedProcess:
     root = f"{folder}/root" if own_code else "/"
     return StoppedProcess(
         pid=pid,
-        title=printable(" ".join(short)),
+        title=legible(" ".join(short)),
         threads=len([*(folder / "task").iterdir()]),
         gdb=f"gdb -p {pid} -iex 'set sysroot {root}'",
         py_spy=f"{_py_spy()} dump --pid {pid}" if _PYTHON.search(mapped) else "",

@@ -16,6 +16,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.ledger import legible
 from cluster.worlds.lockstep.call_log import first_different_call
 from cluster.worlds.lockstep.hosts import PASSED_ON
 from cluster.worlds.lockstep.server import Ending
@@ -193,7 +194,7 @@ def _environment(scenario: Scenario, ending: Ending) -> dict[str, str]:
     for path in sorted(map(Path, ending.executed)):
         with suppress(OSError, ValueError):
             if path.is_absolute() and path.is_file():
-                found[f"program {path.name}"] = _hash(path, path.stat().st_mtime_ns)
+                found[f"program {legible(path.name)}"] = _hash(path, path.stat().st_mtime_ns)
     if is_file(scenario.system):
         file = Path(scenario.system)
         found["the system's file"] = _hash(file, file.stat().st_mtime_ns)

@@ -11,6 +11,7 @@ import threading
 from collections.abc import Callable
 from fnmatch import fnmatchcase
 
+from cluster.ledger import legible
 from cluster.worlds.host.power_disk.messages import Strike
 from cluster.worlds.world import DiskCrash
 
@@ -40,7 +41,8 @@ class CrashGate:
         crash = self._crash
         if crash is None or operation != crash.operation:
             return None
-        if not any(fnmatchcase(path, crash.path) for path in paths):
+        # A pattern that was learned from the ledger has the name as the ledger shows it.
+        if not any(fnmatchcase(name, crash.path) for one in paths for name in (one, legible(one))):
             return None
         self._count += 1
         if self._count < crash.number:
@@ -50,6 +52,6 @@ class CrashGate:
 
     def hold(self, operation: str, path: str) -> None:
         """Report the operation, wait for `release`, and raise OSError (EIO)."""
-        self._report(Strike(operation, path))
+        self._report(Strike(operation, legible(path)))
         self._released.wait()
         raise OSError(errno.EIO, "the program was killed here", path)

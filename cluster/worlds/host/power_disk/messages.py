@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import msgspec
 
+from cluster.ledger import legible
 from cluster.worlds.host.power_disk.device import DeviceFault
-from cluster.worlds.host.power_disk.recorder import legible
 from cluster.worlds.world import DiskCrash
 
 

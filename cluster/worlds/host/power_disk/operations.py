@@ -28,11 +28,11 @@ from typing import Any, ParamSpec, TypeVar
 import mfusepy  # type: ignore[import-untyped]  # it has no types
 import msgspec
 
+from cluster.ledger import legible
 from cluster.mount_protocol import MARK, NO_DATA, POWER_OFF, UNSYNCED_FILE, UnsyncedWork
 from cluster.worlds.host.power_disk.caller import is_killed, span_to_sync
 from cluster.worlds.host.power_disk.crash_gate import CrashGate
 from cluster.worlds.host.power_disk.messages import Strike
-from cluster.worlds.host.power_disk.recorder import legible
 from cluster.worlds.host.power_disk.volume import Owner, Volume
 
 _HIDDEN = "/.fuse_hidden"

@@ -20,18 +20,11 @@ from __future__ import annotations
 
 from collections import deque
 
-from cluster.ledger import LedgerRecord
+from cluster.ledger import LedgerRecord, legible
 
 _RECORDS_MAX = 200_000
 _DATA_BYTES_MAX = 64 << 20
 """Limits of what is kept. Older records are dropped; the first `sequence` left shows how many."""
-
-
-def legible(name: str) -> str:
-    """Return `name` as JSON can encode it: bytes that are not UTF-8 become U+FFFD."""
-    if name.isascii():
-        return name
-    return name.encode(errors="surrogateescape").decode(errors="replace")
 
 
 class Recorder:
