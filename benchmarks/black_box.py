@@ -2,7 +2,8 @@
 
 Each bug is searched in `black_box_cluster.py` by ``reprise search --system`` and nothing else. The
 bugs are those that the catalogue expects a checker of clients to catch. A fixed seed splits them:
-twenty are for the score, and the search is tuned on the others only.
+twenty are for the score. The search is tuned on the others, but some of its schedules were shaped
+with the whole catalogue at hand.
 
     python benchmarks/black_box.py [--tuning | --only ID,ID] [--budget SECONDS] [--store DIR]
         [--reprise OTHER/reprise --workloads set,register] [-- OPTIONS]

@@ -54,6 +54,12 @@ def write(folder: Path, where: str, text: str) -> None:
     path.write_text(after)
 
 
+def is_printed(line: str, output: str) -> bool:
+    """Whether `output` has this whole line, in which ``...`` stands for any text."""
+    pattern = ".*".join(map(re.escape, line.split("...")))
+    return bool(re.search(f"^{pattern}$", output, re.MULTILINE))
+
+
 def carry_out(folder: Path, chapter: str, *, runs: bool) -> None:
     """Follow a chapter; without `runs`, only what later chapters need."""
     for kind, where, text in BLOCK.findall(chapter):
@@ -65,7 +71,7 @@ def carry_out(folder: Path, chapter: str, *, runs: bool) -> None:
             words = shlex.split(command)
             if runs or words[1] == "new":
                 output = run(folder, [*COMMAND, *words[1:]])
-                assert [line for line in expected if line not in output] == [], output
+                assert [line for line in expected if not is_printed(line, output)] == [], output
 
 
 @pytest.mark.parametrize(

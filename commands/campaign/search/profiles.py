@@ -1,8 +1,9 @@
 """Profiles: the kinds of run that a search of the reference cluster draws from, one for each seed.
 
 A profile says which faults strike and at what pace; most seeds have episodes. All other settings
-are drawn independently of it (`commands.campaign.search.settings`). Neither says anything about a
-particular bug, and the cluster must survive them all. What the user chose stays.
+are drawn independently of it (`commands.campaign.search.settings`). The profiles
+*restores* and *old copies* were each written for one seeded bug; the others aim at none. The
+cluster must survive them all. What the user chose stays.
 
 Most runs are short: trouble that is frequent shows soon, and two short runs draw twice.
 """
