@@ -2,7 +2,7 @@
 
 * Systems: `System`, `Node`, `Fail`.
 * Runs: `run`, `search`, `replay`, `shrink`, `Result`, `Answer`, `load`, `load_nights`, `check`,
-  `load_history`, `Operation`, `HarnessError`.
+  `load_history`, `Operation`, `HarnessError`, `find_project`.
 * Workloads: `Workload`, and the generators of operations `any_of`, `cycle`, `delay`, `each_thread`,
   `limit`, `mix`, `phases`, `repeat`, `stagger`, `time_limit`, `until_ok`.
 * Checkers: `Checker`, `Run`, `Verdict`, `finding`.
@@ -13,6 +13,7 @@ docs/python.md has examples.
 
 from cluster.systems.system import Fail, Node, System
 from cluster.worlds.world import World
+from commands.campaign.project.lookup import find_project
 from commands.cli.programs import Result, check, load, replay, run, search, shrink
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.evidence import finding
@@ -62,6 +63,7 @@ __all__ = [
     "cycle",
     "delay",
     "each_thread",
+    "find_project",
     "finding",
     "limit",
     "load",

@@ -9,6 +9,7 @@ import re
 import shlex
 import shutil
 import sys
+import sysconfig
 from pathlib import Path
 
 _SCRIPT = Path(__file__).parents[1] / "reprise"
@@ -17,9 +18,17 @@ REPRISE = "./reprise" if _SCRIPT.is_file() else "reprise"
 """The script in a checkout, or the installed program."""
 
 
+def _for_importers() -> str:
+    """Return the program that belongs to ``import reprise``, which PATH may lack."""
+    if _SCRIPT.is_file():
+        return REPRISE if os.path.realpath(REPRISE) == str(_SCRIPT.resolve()) else str(_SCRIPT)
+    installed = Path(sysconfig.get_path("scripts"), "reprise")
+    return str(installed) if installed.is_file() else REPRISE
+
+
 def _called() -> str:
     """Return the program as it was called. The script says so in the environment."""
-    installed = sys.argv[0] if Path(sys.argv[0]).name == "reprise" else REPRISE
+    installed = sys.argv[0] if Path(sys.argv[0]).name == "reprise" else _for_importers()
     typed = os.environ.get("REPRISE_CALLED_AS", installed)
     return "reprise" if typed == shutil.which("reprise") else shlex.quote(typed)
 

@@ -132,7 +132,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     a behaviour to imitate; both may be empty. `options` belong to the workload. `stimuli` are facts
     with their smallest value, in addition to those that the workload needs. `name` is the test name
     in the store; empty means the workload's name. `keep_disks` keeps the disks of real nodes also
-    if the run passes.
+    if the run passes. Without `keep_program` the run keeps no copies of the user's files.
     """
 
     workload: str
@@ -149,6 +149,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     bug: str = ""
     compat: str = ""
     keep_disks: bool = False
+    keep_program: bool = True
     options: dict[str, Any] = {}
     stimuli: dict[str, Count] = {}
     faults: list[FaultEntry] = []

@@ -6,19 +6,18 @@ The headline of a failed run is its first finding, in the words of the checker t
 import re
 import shlex
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any, Final
 
-from cluster.command_name import REPRISE
+from cluster.command_name import REPRISE, as_called
 from cluster.reference.bugs.catalogue import CATALOGUE
 from harness.run_result import RunResult
 from harness.verdict import OWN, Stimulus
 from reports.findings import Card
 from reports.wording import counted, fact_name
 
-_STORED_RUN: Final = re.compile(r"^/(?:.*/)?([^/]+/\d{8}T\d{6}[^/]*(?:/.*)?)$")
+_STORED_RUN: Final = re.compile(r"(/|/.*/)([^/]+/\d{8}T\d{6}[^/]*(?:/.*)?)")
 """The absolute path of a run, or of a file in it: its folder is named after the start time."""
-
-_REPLAY, _SHRINK = f"{REPRISE} replay ", f"{REPRISE} shrink "
 
 
 def stimuli(results: Mapping[str, Any]) -> list[Stimulus]:
@@ -65,14 +64,20 @@ def planted_bug(bug: str, compat: str) -> str:
 
 
 def portable_command(command: str) -> str:
-    """Return `command` with runs named relative to the store, as every machine with a copy of the
-    store can find them.
+    """Return a stored `command` as it works in the current folder.
+
+    Runs are named relative to the store, so that it also works beside a copy of the store.
     """
     try:
         words = shlex.split(command)
     except ValueError:
         return command
-    return shlex.join([_STORED_RUN.sub(r"\1", word) for word in words])
+    runs = [_STORED_RUN.fullmatch(word) for word in words]
+    words = [run[2] if run else word for word, run in zip(words, runs, strict=True)]
+    if store := next((Path(run[1]) for run in runs if run), None):
+        store = store.relative_to(Path.cwd()) if store.is_relative_to(Path.cwd()) else store
+        words += [] if store == Path("store") else ["--store", str(store)]
+    return as_called(shlex.join(words))
 
 
 def reproduce_command(results: Mapping[str, Any]) -> str:
@@ -96,14 +101,14 @@ def reproduce_command(results: Mapping[str, Any]) -> str:
     for option, value in options.items():
         if value not in (None, ""):
             words += (option, str(value))
-    return shlex.join(words)
+    return as_called(shlex.join(words))
 
 
 def shrink_command(results: RunResult) -> str:
     """Return the command that shrinks a failing run; an empty string if it passed or cannot be
     replayed.
     """
-    command = reproduce_command(results)
-    if results.valid is not False or not command.startswith(_REPLAY):
+    command, replay = reproduce_command(results), as_called(f"{REPRISE} replay ")
+    if results.valid is not False or not command.startswith(replay):
         return ""
-    return _SHRINK + command.removeprefix(_REPLAY)
+    return as_called(f"{REPRISE} shrink ") + command.removeprefix(replay)

@@ -21,8 +21,10 @@ from typing import Any
 
 import msgspec
 
+from commands.campaign.project.files import is_readable
 from harness.errors import UserMistake
 from harness.runner.test import Workload
+from harness.scenario import Scenario
 from harness.store import RunFolder
 from harness.user_files import load_module, missing_file
 from nemesis.catalogue import NEMESES
@@ -80,15 +82,22 @@ def register(workloads: Iterable[str], nemeses: Iterable[str], folder: Path | No
             NEMESES[name] = _module(name, "nemesis", folder).nemesis
 
 
-def register_stored(run: RunFolder) -> None:
-    """Add the workload and the nemeses that a stored run had from files. Its folder has copies;
-    runs without them need the files where they were. Raises UserMistake.
+def register_stored(
+    run: RunFolder,
+    files: Mapping[str, Path] = MappingProxyType({}),
+    moved: Callable[[str], str] = str,
+) -> None:
+    """Add the workload and the nemeses that a stored run had from files. Raises UserMistake.
+
+    Each is loaded from its place in `files`, else from its copy in the run's folder, else from
+    where it was. `moved` returns where a folder of the user's project is now.
     """
     if (run.path / _PROJECT_FILE).is_file():
-        add_project((run.path / _PROJECT_FILE).read_text(errors="replace").splitlines())
+        folders = (run.path / _PROJECT_FILE).read_text(errors="replace").splitlines()
+        add_project(map(moved, folders))
     for name in _files_of(run):
         copy = run.path / Path(name).name
-        found = next((one for one in (copy, Path(name)) if one.is_file()), None)
+        found = next(filter(is_readable, (files.get(name, copy), copy, Path(name))), None)
         if found is None:
             raise UserMistake(
                 f"{run.path}: its file {name} is gone, and there is no copy in the folder"
@@ -101,16 +110,26 @@ def register_stored(run: RunFolder) -> None:
             _add_workload(name, module)
 
 
-def keep_files(run: RunFolder) -> None:
-    """Copy the files that `register_stored` needs to the folder of a run whose scenario
-    is written.
+def keep_files(run: RunFolder, *, copies: bool = True) -> None:
+    """Write what `register_stored` needs to the folder of a run whose scenario is written: the
+    folders of the user's project, and `copies` of workloads and nemeses.
     """
     if _PROJECT:
         (run.path / _PROJECT_FILE).write_text("\n".join(_PROJECT), errors="replace")
-    for name in _files_of(run):
+    for name in _files_of(run) if copies else ():
         file, copy = _file(name), run.path / Path(name).name
         if file.is_file() and not (copy.exists() and copy.samefile(file)):
             shutil.copy(file, copy)
+
+
+def extension_files(scenario: Scenario) -> dict[str, Path]:
+    """Return the files of the workload and the nemeses of `scenario`, by their names in it."""
+    return {name: _file(name) for name in filter(is_file, [scenario.workload, *scenario.nemesis])}
+
+
+def project_folders() -> list[str]:
+    """Return what `add_project` was given, for the same call in another process."""
+    return [*_PROJECT]
 
 
 def files_in(scenario: Mapping[str, Any]) -> tuple[list[str], list[str]]:

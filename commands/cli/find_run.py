@@ -6,6 +6,7 @@ work on any machine that has a copy of it.
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import Any
 
@@ -13,10 +14,12 @@ import click
 
 
 def find_run_path(path: Path, store: Path = Path("store")) -> Path:
-    """Return the first that exists of `path`, the same in `store`, and in `store` as the folder of
-    a nightly run; else `path`.
+    """Return the first that exists of `path`, the same in `store`, in `store` as the folder of a
+    nightly run, and in the usual store, to which a run of another one may have been copied; else
+    `path`.
     """
-    return next((one for one in (path, store / path, store / "runs" / path) if one.exists()), path)
+    places = (path, store / path, store / "runs" / path, "store" / path)
+    return next(filter(os.path.exists, places), path)
 
 
 class StoredPath(click.Path):

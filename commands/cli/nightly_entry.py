@@ -20,6 +20,7 @@ import msgspec
 
 from commands.campaign.extensions import reload
 from commands.campaign.nightly.search_progress import search_progress
+from commands.campaign.project.copies import choose_copy
 from commands.campaign.run.jobs import prepare, run_seed, run_seeds
 from commands.campaign.run.places import ignore
 from commands.campaign.search.many_seeds import PLAIN, SearchMode, SearchState
@@ -83,9 +84,14 @@ def shrink_run(run: Path, budget_s: float, log: Path) -> None:
     """Shrink the failing run in the folder `run`, and write the page of the result."""
     _lead_session(log)
     folder = open_run(run)
+    copy = choose_copy(folder)
     # The entry has prepared the world.
     job = Job(
-        run=folder, known=known_in(folder), progress=partial(progress, quiet=True), prepare=ignore
+        run=folder,
+        copy=copy,
+        known=known_in(folder, copy),
+        progress=partial(progress, quiet=True),
+        prepare=ignore,
     )
     conclusion = subject_of_run(folder).shrink(job, budget_s, os.cpu_count() or 1)
     if conclusion.end == "interrupted":

@@ -24,6 +24,7 @@ from commands.cli.parameter_types import DURATION, KEY_VALUE, LIST, unknown_name
 from harness.errors import UserMistake
 
 if TYPE_CHECKING:
+    from commands.campaign.project.copies import ProgramCopy
     from commands.campaign.subjects.interface import Subject
     from harness.scenario import Known, Scenario
     from harness.store import RunFolder
@@ -101,13 +102,14 @@ def known() -> Known:
     )
 
 
-def known_in(run: RunFolder) -> Known:
-    """Return every name that the scenario of a stored run may contain, those of its
-    files included.
-    """
-    from commands.campaign.extensions import register_stored
+def known_in(run: RunFolder, copy: ProgramCopy | None = None) -> Known:
+    """Return every name that the scenario of a stored run may contain, those of its files included.
 
-    register_stored(run)
+    These are loaded from `copy`, by default the one that `choose_copy` returns.
+    """
+    from commands.campaign.project.copies import choose_copy
+
+    (copy or choose_copy(run)).register(run)
     return known()
 
 
@@ -199,6 +201,8 @@ def _changes(values: Mapping[str, Any], base: Scenario) -> dict[str, Any]:
     changes = {name: values[name] for name in plain if values.get(name) is not None}
     if values.get("keep_disks"):
         changes["keep_disks"] = True
+    if values.get("no_keep_program"):
+        changes["keep_program"] = False
     if values.get("system") is not None:
         from commands.campaign.systems.catalogue import full_name
 
@@ -276,6 +280,13 @@ system_option: Final = click.option(
     "(see docs/systems.md).",
 )
 
+copy_option: Final = click.option(
+    "--system",
+    metavar="FILE",
+    help="Run this copy of the system (default: the original if it can be read, else the copy "
+    "that the run has kept).",
+)
+
 bug_option: Final = click.option(
     "--bug", metavar="ID", help="Run the cluster with this seeded bug (see reprise bugs list)."
 )
@@ -343,17 +354,22 @@ _SCENARIO_OPTIONS: Final = (
     ),
     click.option(
         "--scenario",
-        type=click.Path(exists=True, dir_okay=False, path_type=Path),
+        type=StoredPath(exists=True, dir_okay=False, path_type=Path),
         help="Read the scenario from this TOML file; options override it.",
     ),
     store_option,
     click.option(
         "--keep-disks", is_flag=True, help="Keep the disks of real nodes also if the run passes."
     ),
+    click.option(
+        "--no-keep-program",
+        is_flag=True,
+        help="Do not copy the files of your project into a run that did not pass.",
+    ),
     key_value_option(help="Set an option of the workload or the cluster; repeatable."),
 )
 
-_FILE: Final = StoredPath(exists=True, dir_okay=False, path_type=Path)
+_FILE: Final = click.Path(exists=True, dir_okay=False, path_type=Path)
 
 _HOST_OPTIONS: Final = (
     click.option(

@@ -32,28 +32,35 @@ def run(
     system: str = "",
     scenario: str | Path | None = None,
     store: str | Path = "store",
+    folder: str | Path | None = None,
     **settings: Any,
 ) -> Result:
     """Run `workload`, or a `scenario`, write its report and return its result.
 
     `system` is a name or a file, as for ``--system``; without it the reference cluster runs in
-    simulation. `scenario` is the path of a scenario file, or its text. `settings` are those of a
-    scenario, and override it: `nodes`, `concurrency`, `rate`, `time_limit_s`, `seed`, `nemesis`,
-    `options`, `world` ... Raises a `HarnessError` for anything unknown, and if the system does not
-    start.
+    simulation. `scenario` is the path of a scenario file, or its text, whose paths are relative to
+    `folder`. `settings` are those of a scenario, and override it: `nodes`, `concurrency`, `rate`,
+    `time_limit_s`, `seed`, `nemesis`, `options`, `world` ... Raises a `HarnessError` for anything
+    unknown, and if the system does not start.
     """
     from commands.campaign.run.jobs import prepare, run_seed
     from commands.campaign.subjects.catalogue import subject_of
     from reports.loading import write_report
 
-    given = {"workload": workload, "system": system, "scenario": scenario, **settings}
+    given = {
+        "workload": workload,
+        "system": system,
+        "scenario": scenario,
+        "folder": folder,
+        **settings,
+    }
     checked = _checked_scenario(**given)
     if subject_of(checked.system).needs_namespaces(checked.world) and os.geteuid() != 0:
         return load(_in_child("run", store=store, **given).data["run"])  # in a user namespace
     prepare(checked)
-    folder = Path(run_seed(checked, Store(Path(store)), start_time_now()).run)
-    write_report(open_run(folder))
-    return load(folder)
+    stored = Path(run_seed(checked, Store(Path(store)), start_time_now()).run)
+    write_report(open_run(stored))
+    return load(stored)
 
 
 def search(workload: str = "", **given: Any) -> Result:
@@ -112,7 +119,11 @@ def command_values(command: str, request: Path) -> dict[str, Any]:
 
 
 def _checked_scenario(
-    workload: str = "", system: str = "", scenario: str | Path | None = None, **settings: Any
+    workload: str = "",
+    system: str = "",
+    scenario: str | Path | None = None,
+    folder: str | Path | None = None,
+    **settings: Any,
 ) -> Scenario:
     """Return the scenario that the arguments of `run` describe. Raises UserMistake."""
     from commands.campaign.extensions import register
@@ -124,7 +135,7 @@ def _checked_scenario(
     if bool(workload) == bool(scenario):
         raise UserMistake("give either a workload or a scenario, which names its workload")
     if scenario:
-        settings = _scenario_keys(scenario, settings)
+        settings = _scenario_keys(scenario, settings, Path(folder or ""))
         workload, named = settings.pop("workload"), settings.pop("system")
         system = system or named
     subject = subject_of(system or None)
@@ -157,11 +168,15 @@ def _check_types(**given: object) -> None:
             raise UserMistake(f"{name}: give {words}, not {type(value).__name__}")
 
 
-def _scenario_keys(scenario: str | Path, settings: Mapping[str, Any]) -> dict[str, Any]:
+def _scenario_keys(
+    scenario: str | Path, settings: Mapping[str, Any], folder: Path
+) -> dict[str, Any]:
     """Return the keys of a scenario file or text with `settings` over them, workload and system
-    among them. Files that it names are looked for beside it. Raises UserMistake.
+    among them. Files that it names are looked for beside it; those of a text in `folder`. Raises
+    UserMistake.
     """
     from commands.campaign.extensions import files_in, register
+    from commands.campaign.project.copies import stored_in_place
     from commands.campaign.systems.catalogue import absolute_paths
     from commands.campaign.systems.execution import found_system
     from harness.toml_reader import parse_toml, read_toml_text
@@ -169,12 +184,12 @@ def _scenario_keys(scenario: str | Path, settings: Mapping[str, Any]) -> dict[st
     if not isinstance(scenario, str | Path):
         raise UserMistake(f"scenario: give a path or TOML text, not {type(scenario).__name__}")
     if isinstance(scenario, str) and re.search(r"\n|^\s*workload\s*=", scenario):
-        text, folder = scenario.removeprefix("\ufeff"), Path()
+        text, file = scenario.removeprefix("\ufeff"), folder / "text"
     else:
-        text, folder = read_toml_text(Path(scenario)), Path(scenario).parent
-    keys = parse_toml(text)
+        text, file = read_toml_text(Path(scenario)), Path(scenario)
+    keys, folder = parse_toml(text), file.parent
     register(*files_in(keys), folder)
-    written = load_scenario(text, known())
+    written = stored_in_place(load_scenario(text, known()), file)
     options = {**absolute_paths(written.options, folder), **settings.get("options", {})}
     return {**keys, **settings, "options": options, "system": found_system(written.system, folder)}
 

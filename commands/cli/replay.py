@@ -9,9 +9,15 @@ from typing import Any
 
 import click
 
-from commands.cli.debugger_wait import wait_for_user
 from commands.cli.find_run import StoredPath
-from commands.cli.options import WORLDS, check_store, host_options, output_options, store_option
+from commands.cli.options import (
+    WORLDS,
+    check_store,
+    copy_option,
+    host_options,
+    output_options,
+    store_option,
+)
 from commands.cli.parameter_types import DURATION
 from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
@@ -32,7 +38,7 @@ from harness.errors import UserMistake
     metavar="N",
     help=(
         "How often to repeat the run of a system (default: 10, or 5 if all of them fail; "
-        "in simulation 1)."
+        "in simulation 1, or up to 30 in a minute if the program has changed)."
     ),
 )
 @click.option(
@@ -56,6 +62,7 @@ from harness.errors import UserMistake
     metavar="NODE",
     help="With --until: leave this node stopped for gdb or py-spy, until Enter or Ctrl-C.",
 )
+@copy_option
 @store_option
 @host_options
 @output_options
@@ -65,8 +72,9 @@ def command(
     """Repeat the run in the folder RUN. Exit with 0 if it is identical byte for byte, else with
     255.
 
-    If the code has changed since the run, compare only the verdicts: exit with 0 if they are equal,
-    else with 2.
+    If your program has changed since the run and the seed passes, try further seeds. Exit with 0 if
+    one fails in the same way, else with 2. After other changes, exit with 0 if the verdict is the
+    same.
 
     With --world, reproduce its failure in another world. Exit with 0 if it occurs there, else with
     2.
@@ -77,11 +85,12 @@ def command(
     from commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
     from commands.campaign.subjects.catalogue import subject_of_run
     from commands.campaign.subjects.interface import Look
-    from commands.cli.output import print_finding, print_notice
-    from commands.cli.stored_run import conclude, conclude_reproduction, job_for
+    from commands.cli.output import print_notice
+    from commands.cli.stored_run import carry_out, conclude_reproduction, job_for
     from harness.store import Store, open_run
 
     job = job_for(open_run(run), values, quiet=quiet)
+    subject = subject_of_run(job.run)
     look = Look(until_s=values["until_s"], calls_of=values["calls_of"], debugged=values["debugged"])
     if look != Look():
         if world is not None or times is not None:
@@ -89,25 +98,17 @@ def command(
                 "--until, --calls and --debug replay once in simulation: "
                 "give neither --world nor --times"
             )
-        found = subject_of_run(job.run).look_into(job, look)
-        code = conclude(found, json=json, quiet=quiet)
-        if found.release is not None:
-            wait_for_user()
-            found.release()
-        return code
+        return carry_out(job, lambda: subject.look_into(job, look), json=json, quiet=quiet)
     if world is None:
-        conclusion = subject_of_run(job.run).replay(job, times)
-        if conclusion.summary.get("identical") and not (json and quiet):
-            print_finding(job.run.read_results())
-        return conclude(conclusion, json=json, quiet=quiet)
+        return carry_out(job, lambda: subject.replay(job, times), json=json, quiet=quiet)
     if times is not None:
         raise UserMistake("give --times or --world, not both")
     check_store(values["store"])
-    failure = failure_for_world(job.run, job.known, world)
-    if subject_of_run(job.run).needs_namespaces(world):
+    failure = failure_for_world(job.run, job.known, world, job.copy)
+    if subject.needs_namespaces(world):
         job.prepare(failure.scenario)
     store = Store(values["store"])
     with progress(f"reproducing in {world}", 1, quiet=quiet) as bar:
         summary = reproduce_failure(failure, store, start_time_now(), print_notice, job.reach)
         bar.at(1, "checked")
-    return conclude_reproduction(summary, json=json, quiet=quiet)
+    return conclude_reproduction(summary, json=json, quiet=quiet, copy=job.copy)

@@ -10,7 +10,13 @@ from typing import Any
 import click
 
 from commands.cli.find_run import StoredPath
-from commands.cli.options import host_options, jobs_option, output_options, store_option
+from commands.cli.options import (
+    copy_option,
+    host_options,
+    jobs_option,
+    output_options,
+    store_option,
+)
 from commands.cli.parameter_types import DURATION
 
 
@@ -22,6 +28,7 @@ from commands.cli.parameter_types import DURATION
     type=DURATION,
     help="How long to try (default: 60s, or 5m for a system). Run the command again to continue.",
 )
+@copy_option
 @jobs_option
 @store_option
 @host_options
@@ -38,8 +45,9 @@ def command(
     2 if the result does not fail reliably.
     """
     from commands.campaign.subjects.catalogue import subject_of_run
-    from commands.cli.stored_run import conclude, job_for
+    from commands.cli.stored_run import carry_out, job_for
     from harness.store import open_run
 
     job = job_for(open_run(run), values, quiet=quiet)
-    return conclude(subject_of_run(job.run).shrink(job, budget_s, jobs), json=json, quiet=quiet)
+    subject = subject_of_run(job.run)
+    return carry_out(job, lambda: subject.shrink(job, budget_s, jobs), json=json, quiet=quiet)

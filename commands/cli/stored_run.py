@@ -4,20 +4,24 @@ conclusion is shown.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
+from pathlib import Path
 from typing import Any, Final
 
 import click
 
+from commands.campaign.project.copies import ProgramCopy, choose_copy
 from commands.campaign.subjects.interface import Conclusion, Job
+from commands.cli.debugger_wait import wait_for_user
 from commands.cli.exit_codes import Exit
 from commands.cli.isolation import prepare_worlds
 from commands.cli.options import known_in, reach_from
-from commands.cli.output import finish, print_json, print_reproduction
+from commands.cli.output import finish, print_finding, print_json, print_notice, print_reproduction
 from commands.cli.progress import progress
+from harness.errors import HarnessError
 from harness.run_result import Summary
-from harness.store import RunFolder
+from harness.store import RunFolder, open_run
 
 _EXITS: Final = {
     "confirmed": Exit.VALID,
@@ -28,34 +32,64 @@ _EXITS: Final = {
 
 
 def job_for(run: RunFolder, values: Mapping[str, Any], *, quiet: bool) -> Job:
-    """Return the job for `run`; `values` are the options for hosts."""
-    reach = reach_from(values)
+    """Return the job for `run`; `values` are the options for hosts, and ``--system``."""
+    reach, copy = reach_from(values), choose_copy(run, values.get("system"))
     return Job(
         run=run,
-        known=known_in(run),
+        known=known_in(run, copy),
+        copy=copy,
         progress=partial(progress, quiet=quiet),
         prepare=partial(prepare_worlds, reach=reach),
         reach=reach,
     )
 
 
-def conclude(conclusion: Conclusion, *, json: bool, quiet: bool) -> int:
+def carry_out(job: Job, work: Callable[[], Conclusion], *, json: bool, quiet: bool) -> int:
+    """Do the `work` of `job`, and `conclude` it with the copy of the program that has run."""
+    try:
+        conclusion = work()
+    except HarnessError:
+        for line in job.copy.describe():
+            print_notice(" ".join(line.split(maxsplit=1)))
+        raise
+    code = conclude(conclusion, json=json, quiet=quiet, copy=job.copy)
+    if conclusion.release is not None:
+        wait_for_user()
+        conclusion.release()
+    return code
+
+
+def conclude(
+    conclusion: Conclusion, *, json: bool, quiet: bool, copy: ProgramCopy | None = None
+) -> int:
     """Write the pages of `conclusion`, print it, and return the exit code."""
+    copy = copy or ProgramCopy()
     conclusion.write_pages()
-    if text := conclusion.quiet_text if json and quiet else conclusion.text:
-        click.echo(text)
+    if not (json and quiet):
+        if conclusion.results is not None:
+            print_finding(conclusion.results)
+        click.echo("\n".join([conclusion.text, *copy.describe(), *conclusion.places]))
+    elif conclusion.quiet_text:
+        click.echo(conclusion.quiet_text)
     if json:
-        print_json(conclusion.summary)
+        found = {"evidence": conclusion.results.evidence} if conclusion.results else {}
+        print_json({**conclusion.summary, **found, **copy.summary()})
     return _EXITS[conclusion.end]
 
 
-def conclude_reproduction(summary: Summary, *, json: bool, quiet: bool) -> int:
+def conclude_reproduction(
+    summary: Summary, *, json: bool, quiet: bool, copy: ProgramCopy | None = None
+) -> int:
     """Write the report of a run that should fail like another, print whether it did, and return the
     exit code.
     """
+    copy = copy or ProgramCopy()
     finish(summary, quiet=True)
     if not (json and quiet):
+        print_finding(open_run(Path(summary.run)).read_results())
         print_reproduction(summary)
+        for line in copy.describe():
+            click.echo(line)
     if json:
-        print_json(summary)
+        print_json({**summary, **copy.summary()})
     return Exit.VALID if summary["again"] else Exit.UNKNOWN

@@ -20,6 +20,7 @@ import re
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import takewhile
 from pathlib import Path
 from typing import BinaryIO
 
@@ -27,6 +28,7 @@ import msgspec
 
 from harness.errors import UserMistake
 from harness.records.night_progress import Began, Line, Progress, RunLine, fold
+from harness.records.project import COPIES
 from harness.store import write_atomically
 
 GOES_ON_FOR_S = 20 * 3600
@@ -76,7 +78,8 @@ class NightFolder:
         """
         for file in run.rglob("*"):
             name = file.relative_to(run)
-            if "nodes" in name.parts or file.is_symlink() or not file.is_file():
+            of_a_node = "nodes" in takewhile(lambda part: part != COPIES, name.parts)
+            if of_a_node or file.is_symlink() or not file.is_file():
                 continue
             copy = self.runs / run.parent.name / run.name / name
             if copy.exists() and copy.samefile(file):

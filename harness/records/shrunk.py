@@ -6,16 +6,39 @@ RUN/shrunk/
     test_shrunk.py                   a pytest file that fails until the failure is fixed
     shrink.json                      the original run and how it was shrunk; shrink.html is rendered
                                      from it
+    rate.json                        how often a system fails with other seeds
     answers.txt                      what was tried, so that an interrupted job can continue
 """
 
+from contextlib import suppress
 from typing import Any
 
 import msgspec
 
 from cluster.trace import Event
 from harness.records.failure_cause import Cause
-from harness.store import NotARunFolder, RunFolder
+from harness.store import NotARunFolder, RunFolder, write_atomically
+
+SHRUNK, TEST_FILE, _RATE_FILE = "shrunk", "test_shrunk.py", "rate.json"
+
+
+class FailureRate(msgspec.Struct, frozen=True):
+    """How many `runs` of a shrunk scenario `failed` alike, with the program as it was then."""
+
+    failed: int
+    runs: int
+
+    def write(self, shrunk: RunFolder) -> None:
+        """Store it with the shrunk run."""
+        write_atomically(shrunk.path / _RATE_FILE, msgspec.json.encode(self))
+
+
+def measured_rate(run: RunFolder) -> FailureRate | None:
+    """Return the rate that shrinking has measured for `run`, which may be the shrunk run itself."""
+    for folder in (run.path / SHRUNK, run.path):
+        with suppress(OSError, msgspec.MsgspecError):
+            return msgspec.json.decode((folder / _RATE_FILE).read_bytes(), type=FailureRate)
+    return None
 
 
 class ClosestPassingRun(msgspec.Struct, frozen=True, kw_only=True):
@@ -55,11 +78,11 @@ class ShrunkFiles:
     """The files of the shrunk version of `run`; the folder is created if necessary."""
 
     def __init__(self, run: RunFolder) -> None:
-        path = run.path / "shrunk"
+        path = run.path / SHRUNK
         path.mkdir(exist_ok=True)
         self.run = RunFolder(path)
         self.answers = path / "answers.txt"
-        self.test = path / "test_shrunk.py"
+        self.test = path / TEST_FILE
         self.about = path / "shrink.json"
         self.page = path / "shrink.html"
         self.passing = path / "passing"

@@ -13,7 +13,7 @@ from cluster.worlds.lockstep.clock_page import ClockPage
 from cluster.worlds.lockstep.clocks import EPOCH_NS, SECOND_NS, START_NS
 from cluster.worlds.lockstep.disk import Disk
 from cluster.worlds.lockstep.files import Files
-from cluster.worlds.lockstep.fixed_world import FixedWorld
+from cluster.worlds.lockstep.fixed_world import RUN, FixedWorld
 from cluster.worlds.lockstep.guests import PAIR, Thread
 from cluster.worlds.lockstep.linux import AT_CWD
 from cluster.worlds.lockstep.system_calls import NAMES, handles
@@ -22,6 +22,7 @@ _NO_REPLACE, _REMOVE_FOLDER, _FOLLOW, _EMPTY_PATH = 1, 0x200, 0x400, 0x1000
 _UTIME_NOW, _UTIME_OMIT = (1 << 30) - 1, (1 << 30) - 2
 _NAMELESS = os.O_TMPFILE & ~os.O_DIRECTORY
 _CREATING = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+_OPENED_MAX = 50_000
 
 Place = tuple[Disk, str]
 """A disk, and a path relative to its root."""
@@ -32,6 +33,8 @@ class Names:
 
     def __init__(self, files: Files, world: FixedWorld, page: ClockPage) -> None:
         self._files, self._world, self._page = files, world, page
+        self.opened: dict[str, None] = {}
+        """The paths outside the run's folder that guests have tried to open."""
 
     @handles("open", "openat", "creat", timed=False)
     def _open(self, thread: Thread, *_: int) -> None:
@@ -42,6 +45,8 @@ class Names:
             shown = self._page.show(f"{fixed}\0".encode())
             thread.rewrite({int(NAMES[thread.number] == "openat"): shown})
             return
+        if len(self.opened) < _OPENED_MAX and not path.startswith((RUN, "/proc/")):
+            self.opened[path] = None
         if not flags & (os.O_CREAT | os.O_TRUNC | _NAMELESS) or flags & os.O_PATH:
             return
         place = self._place(path, follow=not flags & (os.O_EXCL | os.O_NOFOLLOW))

@@ -56,6 +56,8 @@ class Ending(msgspec.Struct, kw_only=True):
     """A hash of the timed system calls and of the logs of the nodes."""
     executed: list[str] = []
     """The files that guests have executed, and the words of their commands."""
+    opened: list[str] = []
+    """The paths that they have tried to open, if the run's files are kept."""
     load_ns: int = 0
     """The time since the load began; 0: it has not."""
     simulated_ns: int = 0
@@ -185,7 +187,7 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
     tracer, now_ns = supervisor.tracer, supervisor.clock[NOW]
     digest = blake2b(str(supervisor.fingerprint or tracer.fingerprint).encode(), digest_size=16)
     for log in sorted(Path(RUN).glob("nodes/*/node.log")):
-        digest.update(log.read_bytes())
+        digest.update(log.read_bytes().replace(os.fsencode(simulation.project), b""))
     ending.fingerprint, ending.executed = digest.hexdigest(), [*tracer.executed]
     ending.load_ns = now_ns - supervisor.began_ns if supervisor.began_ns else 0
     ending.simulated_ns, ending.calls = now_ns - START_NS, tracer.calls
@@ -194,6 +196,7 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
     if supervisor.recording:
         supervisor.recording.store(Path(RUN), supervisor.began_ns)
     if simulation.folder:
+        ending.opened = [*supervisor.names.opened]
         _copy_files(os.open(outside + simulation.folder, os.O_PATH))
     return ending
 

@@ -64,6 +64,10 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     """Stop so long after the load has begun."""
     debugged: str = ""
     """The node that is left stopped at `until_ns`, until `Ending.release`."""
+    project: str = ""
+    """The folder of the user's files. Logs count for the fingerprint without its name, because a
+    copy of it in another place makes the same run.
+    """
     spin_s: float = 20.0
     """How much processor time guests may use while the simulated clock stands still."""
 
@@ -100,7 +104,8 @@ class Supervisor:
         sockets = Sockets(self.network, waits)
         self.recording = self._record() if simulation.folder else None
         streams = Streams(scheduler, sockets, files, self.recording)
-        parts = [streams, Names(files, world, page), Facts(page.clock)]
+        self.names = Names(files, world, page)
+        parts = [streams, self.names, Facts(page.clock)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
         self.moment = ArmedMoment(scheduler, self.network, self.links, self._nodes, self._report)
         self._deadline: list[Any] = []

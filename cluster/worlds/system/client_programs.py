@@ -34,6 +34,7 @@ from weakref import WeakKeyDictionary
 
 from cluster.systems.system import Fail, Node, System
 from cluster.worlds.system.calls import CallThread, call
+from cluster.worlds.system.programs import note_command
 
 _SHOWN_BYTES = 2000
 _SHOWN_LINES = 3
@@ -51,6 +52,7 @@ async def open_client(thread: CallThread, system: System, node: Node) -> Any:
     if not isinstance(client, (list, tuple)):
         return client
     command = tuple(map(str, client))
+    note_command(system, command)
     pool = _POOLS.setdefault(system, {}).setdefault(command, _Pool(_LOGS.get(system)))
     return await pool.take(command)
 

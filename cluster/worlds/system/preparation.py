@@ -10,6 +10,7 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.hosts import SystemHost, SystemHosts
 from cluster.worlds.system.node import NodeSlot
+from cluster.worlds.system.programs import note_command
 
 PREPARE_TIMEOUT_S = 120.0
 
@@ -37,6 +38,7 @@ def make_slots(system: System, names: Sequence[str], hosts: SystemHosts) -> dict
 
 
 def _run(system: System, hosts: SystemHosts, host: SystemHost, command: Sequence[str]) -> None:
+    note_command(system, command)
     host.run(hosts.command(command, system.install), user=system.user, timeout_s=PREPARE_TIMEOUT_S)
 
 

@@ -21,7 +21,7 @@ from cluster.worlds.system import readiness
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.node import NodeSlot, started
-from cluster.worlds.system.programs import command_of
+from cluster.worlds.system.programs import command_of, note_command
 
 RESTART_DELAY_S = 0.5
 """How long a node that ended by itself stays down."""
@@ -122,6 +122,7 @@ class NodeProcesses(WallTimeline):
             command = command_of(self.system, slot.node)
             environment = dict(self.system.environment(slot.node))
             slot.keep_command(command, environment)
+            note_command(self.system, command, environment.values())
             incarnation = slot.begin()
             await slot.host.launch(
                 self._hosts.command(command, self.system.install),

@@ -10,6 +10,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
+from weakref import WeakKeyDictionary
 
 from cluster.systems.system import Node, System
 from cluster.worlds.errors import SystemMistake, WorldFailed, WorldMissing
@@ -19,6 +20,21 @@ _SHELLS = ("sh", "bash")
 """Programs that start the program of a system."""
 _OTHER_PROGRAMS = {"mysqld": "mariadbd"}
 """Name -> a program to which a link of this name may lead, and which is another system."""
+
+
+_STARTED: WeakKeyDictionary[System, dict[tuple[str, ...], None]] = WeakKeyDictionary()
+
+
+def note_command(
+    system: System, command: Sequence[object], variables: Iterable[object] = ()
+) -> None:
+    """Remember that `system` has started `command`: a run keeps the files that it names."""
+    _STARTED.setdefault(system, {})[tuple(map(str, [*command, *variables]))] = None
+
+
+def noted_commands(system: System) -> list[tuple[str, ...]]:
+    """Return the commands of `system`, each followed by the values of its variables."""
+    return [*_STARTED.get(system, ())]
 
 
 def search_path() -> str:

@@ -16,6 +16,7 @@ import msgspec
 from cluster.reference.old_fields import OldFields
 from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.cross_world.similarity import main_events, similarity_of
+from commands.campaign.project.copies import ProgramCopy, choose_copy
 from commands.campaign.run.jobs import prepare, run_seed
 from commands.campaign.run.places import Say
 from commands.campaign.search.attempt import Attempt, finish
@@ -43,7 +44,9 @@ class FailureToReproduce(msgspec.Struct, metaclass=OldFields, frozen=True, kw_on
     story = property(lambda self: self.events)  # its old name
 
 
-def failure_for_world(folder: RunFolder, known: Known, world: str) -> FailureToReproduce:
+def failure_for_world(
+    folder: RunFolder, known: Known, world: str, copy: ProgramCopy | None = None
+) -> FailureToReproduce:
     """Return the failure in `folder` as a scenario for `world`, after checking that `world`
     supports it.
 
@@ -55,6 +58,7 @@ def failure_for_world(folder: RunFolder, known: Known, world: str) -> FailureToR
             f"{folder.path}: the run is not invalid; there is no failure to reproduce"
         )
     scenario = load_scenario(folder.read_scenario(), known)
+    scenario = (copy or choose_copy(folder)).in_place(scenario, folder)
     subject = subject_of(scenario.system)
     converted = subject.in_world(folder, scenario, world)
     subject.check(converted)

@@ -12,6 +12,7 @@ from cluster.ledger import LedgerPart
 from cluster.trace import Event
 from cluster.worlds.world import World
 from commands.campaign.extensions import keep_files
+from commands.campaign.project.keeping import Used, keep_project
 from commands.campaign.run.shared_plan import Planned
 from harness.checkers.checker import Checker, Run
 from harness.code_version import environment
@@ -40,6 +41,7 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True):
     """Whether ``reprise replay`` repeats it although it ran in real time."""
     cpu_s: float = 0.0
     """The processor time of the other processes of a simulation."""
+    used: Used = Used()
 
     def __post_init__(self) -> None:
         """Accept `results` as a plain dict too."""
@@ -119,7 +121,10 @@ def store_run(finished: Finished, folder: RunFolder) -> None:
     The disks of real nodes are removed if the run passed, unless its scenario keeps them.
     """
     folder.write_scenario(dump_scenario(finished.scenario))
-    keep_files(folder)
+    copies = finished.scenario.keep_program
+    keep_files(folder, copies=copies)
+    passed = finished.results.valid is True
+    keep_project(finished.scenario, finished.used, folder, copies=copies and not passed)
     if not folder.history.exists():
         with folder.open_history() as file:
             journal = Journal(file)
@@ -128,5 +133,5 @@ def store_run(finished: Finished, folder: RunFolder) -> None:
             journal.close()
     folder.write_trace(finished.trace)
     folder.write_tape(finished.draws)
-    folder.settle_disks(keep=finished.scenario.keep_disks or finished.results.valid is not True)
+    folder.settle_disks(keep=finished.scenario.keep_disks or not passed)
     folder.write_results(finished.results)

@@ -10,6 +10,8 @@ import msgspec
 
 from cluster.command_name import CALLED
 from cluster.worlds.tape import Tape
+from commands.campaign.project.copies import ProgramCopy, listed
+from commands.campaign.project.libraries import PROGRAM, SYSTEM_FILE
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.plan import Plan, make_plan
 from commands.campaign.run.simulation import simulate
@@ -41,12 +43,16 @@ def recorded_plan(run: RunFolder, scenario: Scenario) -> Plan:
 
 
 def replay(
-    folder: RunFolder, known: Known, simulate: Callable[..., Finished] = simulate
+    folder: RunFolder,
+    known: Known,
+    simulate: Callable[..., Finished] = simulate,
+    copy: ProgramCopy | None = None,
 ) -> dict[str, Any]:
     """Run the folder's scenario from its tape again and compare fingerprint, verdict, history and
     trace.
 
-    Other code may run differently; then only the verdicts are compared.
+    Other code may run differently, and so may another `copy` of the user's program; then only the
+    verdicts are compared.
 
     Returns ``identical``, both fingerprints, both verdicts, ``same_code``, ``differs`` (what is not
     the same) and ``words`` (a sentence). Raises CannotReplay, NotARunFolder, ScenarioError,
@@ -80,6 +86,7 @@ def replay(
         for name, version in old_versions.items()
         if now_versions.get(name, "gone") != version
     }
+    reasons = _reasons(other_versions, copy or ProgramCopy())
     return {
         "identical": not differs,
         "differs": differs,
@@ -87,9 +94,9 @@ def replay(
         "fingerprint_before": before.fingerprint,
         "valid": now.valid,
         "valid_before": before.valid,
-        "same_code": not other_versions,
+        "same_code": not reasons,
         "other_environment": other_versions,
-        "words": _words(differs, other_versions, now.fingerprint),
+        "words": _words(differs, reasons, now.fingerprint),
     }
 
 
@@ -102,14 +109,30 @@ def _bytes(path: Path) -> bytes:
         ) from None
 
 
-def _words(differs: list[str], other: dict[str, list[str]], fingerprint: str) -> str:
+def _reasons(versions: dict[str, list[str]], copy: ProgramCopy) -> list[str]:
+    """Return why a replay may differ from its run; `versions` are the old and the new ones."""
+    named = {PROGRAM + Path(name).name for name in copy.changed}
+    named |= {SYSTEM_FILE} if copy.changed else set()
+    others = [
+        f"{name} was {old}, is {new}" for name, (old, new) in versions.items() if name not in named
+    ]
+    reasons = [f"the program has changed ({listed(copy.changed)})"] if copy.changed else []
+    reasons += [f"the versions differ ({listed(others)})"] if others else []
+    return reasons or (["the program is in another folder"] if copy.is_moved else [])
+
+
+def _words(differs: list[str], reasons: list[str], fingerprint: str) -> str:
     if not differs:
         return f"identical: fingerprint {fingerprint}, history and trace byte for byte"
-    if not other:
+    if not reasons:
         return (
             f"not the same run: {', '.join(differs)} differ with equal code: "
             "it is not deterministic"
         )
-    versions = ", ".join(f"{name} was {old}, is {new}" for name, (old, new) in other.items())
+    if differs == ["fingerprint"]:
+        return (
+            "the same verdict, history and trace; logs or system calls differ, "
+            f"because {' and '.join(reasons)}"
+        )
     verdict = "another verdict" if "verdict" in differs else "the same verdict"
-    return f"{verdict}, but not the same run, because the versions differ ({versions})"
+    return f"{verdict}, but not the same run, because {' and '.join(reasons)}"

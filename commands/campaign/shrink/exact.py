@@ -175,6 +175,11 @@ def describe_shrunk(summary: Mapping[str, Any]) -> str:
         Cause(**summary["cause"]).words,
         f"  {sizes}; {end}",
         f"  {summary['identical']} of {summary['replays']} replays identical byte for byte",
+        *(
+            [f"  {summary['failed']} of {summary['runs']} further seeds failed too"]
+            if summary.get("runs")
+            else []
+        ),
         f"  scenario: {summary['scenario']}",
         f"  test:     {summary['test']}",
         f"  page:     {summary['page']}",

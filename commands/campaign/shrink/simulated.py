@@ -22,12 +22,13 @@ from commands.campaign.shrink.exact import CannotShrink
 from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios, tighter_scenarios
 from commands.campaign.shrink.trials import OutOfTime
+from commands.campaign.systems.further_seeds import further_seeds
 from commands.campaign.systems.repeats import Failure
 from commands.campaign.systems.simulation import simulate_system
 from harness.errors import RunFailed, RunStuck, UserMistake
 from harness.history.operation import NEMESIS
 from harness.records.failure_cause import fails_for
-from harness.records.shrunk import Shrunk
+from harness.records.shrunk import FailureRate, Shrunk
 from harness.scenario import Scenario, dump_scenario
 
 FIRST_SEEDS = 8
@@ -37,6 +38,10 @@ random faults.
 SEEDS = (1, 3)
 """Seeds for each candidate, round by round."""
 REPLAYS = 2
+RATE_SEEDS = 10
+"""Further seeds with which the result is run, to measure how often it fails."""
+RATE_SHARE = 0.15
+"""Fraction of the budget that is kept for them."""
 LOAD_MIN_S = 0.5
 SIDE_BY_SIDE_S = 2.0
 """Runs that take longer are made several at a time."""
@@ -106,7 +111,7 @@ def shrink_simulated(
         size = _size(best[-1].scenario, best[-1].history) if best else before
         progress(len(trials.known), "{1} operations, {0} faults".format(*size))
 
-    trials = _Trials(failure, jobs, began_s + budget_s, tried)
+    trials = _Trials(failure, jobs, began_s + (1 - RATE_SHARE) * budget_s, tried)
     try:
         written = _with_seeds([failure.scenario], FIRST_SEEDS)
         if (first := trials.first([*starts[1:], *written, starts[0]])) is None:
@@ -131,6 +136,12 @@ def shrink_simulated(
     shutil.rmtree(folder.run.path / "nodes", ignore_errors=True)
     runs = [simulate_system(best[-1].scenario, folder=folder.run)]
     runs += [simulate_system(best[-1].scenario) for _ in range(REPLAYS - 1) if ended == "complete"]
+    end_s = 0 if ended == "interrupted" else began_s + budget_s
+    further = further_seeds(
+        runs[0].scenario, failure.cause, count=RATE_SEEDS, jobs=jobs, end_s=end_s
+    )
+    alike = [outcome == "alike" for _, outcome in further]
+    rate = FailureRate(sum(alike), len(alike))
     shrunk = Shrunk(
         run=str(failure.run.path),
         cause=failure.cause,
@@ -143,8 +154,9 @@ def shrink_simulated(
         identical=sum(run.results.fingerprint == best[-1].results.fingerprint for run in runs),
         sibling=None,
     )
-    folder.write(runs[0], shrunk, None)
-    return {**summary_of(shrunk, folder), "interrupted": ended == "interrupted"}
+    folder.write(runs[0], shrunk, None, rate)
+    measured = msgspec.structs.asdict(rate)
+    return {**summary_of(shrunk, folder), **measured, "interrupted": ended == "interrupted"}
 
 
 def _smaller(scenario: Scenario) -> Iterator[Scenario]:

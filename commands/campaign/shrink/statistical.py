@@ -19,9 +19,11 @@ from typing import Any
 import msgspec
 
 from cluster.command_name import CALLED
+from commands.campaign.shrink.regression_test import write_test
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from commands.campaign.systems.repeats import Failure, Repeater, Trial
 from harness.errors import UserMistake
+from harness.records.shrunk import SHRUNK, FailureRate
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
 
@@ -204,10 +206,10 @@ def shrink_system(
     An earlier result is shrunk further. `progress(tried, words)` is called after every run. Raises
     UserMistake if nothing smaller was found.
     """
-    folder = RunFolder(failure.run.path / "shrunk")
+    folder = RunFolder(failure.run.path / SHRUNK)
     found = [failure.scenario]
     if folder.results.exists():
-        found.append(load_scenario(folder.read_scenario(), known))
+        found.append(failure.copy.in_place(load_scenario(folder.read_scenario(), known), folder))
     with closing(Repeater(failure)) as repeats:
         shrinking = _Shrinking(repeats.run, found, budget_s, progress, clock)
         result = shrinking.shrink(folder)
@@ -217,6 +219,8 @@ def shrink_system(
         )
     scenario, failed, runs = result
     proved = is_proved(failed, runs)
+    (rate := FailureRate(failed, runs)).write(folder)
+    test = write_test(folder, scenario, failure.cause, rate)
     return {
         "run": str(failure.run.path),
         "cause": msgspec.to_builtins(failure.cause),
@@ -231,6 +235,7 @@ def shrink_system(
         "runs": runs,
         "proved": proved,
         "scenario": str(folder.scenario),
+        "test": str(test),
         "report": str(folder.report),
     }
 
@@ -286,6 +291,7 @@ def describe_shrunk(summary: Mapping[str, Any]) -> str:
             f"  {sizes}; {end}",
             f"  {summary['failed']} of {summary['runs']} runs failed",
             f"  scenario:  {summary['scenario']}",
+            f"  test:      {summary['test']}",
             f"  report:    {summary['report']}",
             f"  run once:  {CALLED} run --scenario {shlex.quote(summary['scenario'])}",
         ]

@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from commands.campaign.project.copies import stored_in_place
 from commands.campaign.subjects.interface import Subject
 from commands.campaign.subjects.reference import USUAL, ReferenceCluster
 from commands.campaign.subjects.system import SystemUnderTest
@@ -46,6 +47,7 @@ def scenario_from_file(scenario: Scenario, path: Path) -> Scenario:
     A system's file is found beside the scenario, and paths in its options are relative to it.
     Raises UserMistake.
     """
+    scenario = stored_in_place(scenario, path)
     system = found_system(scenario.system, path.parent)
     subject = subject_of(system)
     defaults = subject.file_defaults()

@@ -17,9 +17,11 @@ import msgspec
 
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.tape import Tape
+from commands.campaign.project.copies import ProgramCopy
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import Needs, Say
 from harness.errors import UserMistake
+from harness.run_result import RunResult
 from harness.scenario import Known, Scenario
 from harness.store import RunFolder
 
@@ -38,6 +40,8 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     prepare: Callable[[Scenario], None]
     """Makes the world of a scenario ready."""
     reach: SshAccess | None = None
+    copy: ProgramCopy = ProgramCopy()
+    """The copy of the user's program that runs."""
 
 
 class Look(msgspec.Struct, frozen=True, kw_only=True):
@@ -63,15 +67,20 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
     write_pages: Callable[[], object] = lambda: None
     release: Callable[[], None] | None = None
     """Ends the processes that were left stopped for a debugger."""
+    results: RunResult | None = None
+    """Those of the new run, whose verdict and findings are printed before `text`."""
+    places: Sequence[str] = ()
+    """The last lines, which say where files are."""
 
     @classmethod
-    def of_replay(cls, again: dict[str, Any]) -> Conclusion:
+    def of_replay(cls, again: dict[str, Any], results: RunResult | None = None) -> Conclusion:
         """Return the conclusion of `commands.campaign.run.replay.replay`."""
         same_verdict = again["valid"] == again["valid_before"]
         return cls(
             summary=again,
             text=again["words"],
             quiet_text=again["words"],
+            results=results,
             end="not deterministic"
             if again["same_code"] and not again["identical"]
             else ("confirmed" if same_verdict else "unconfirmed"),

@@ -123,7 +123,14 @@ class ReferenceCluster(Subject):
             raise UserMistake(
                 "--times is for runs of systems: the reference cluster repeats exactly"
             )
-        return Conclusion.of_replay(replay(job.run, job.known))
+        runs: list[Finished] = []
+
+        def simulate_and_keep(scenario: Scenario, **more: Any) -> Finished:
+            runs.append(simulate(scenario, **more))
+            return runs[-1]
+
+        again = replay(job.run, job.known, simulate_and_keep, job.copy)
+        return Conclusion.of_replay(again, runs[-1].results)
 
     def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
         plan = recorded_plan(run, scenario)

@@ -26,7 +26,6 @@ from commands.campaign.systems.catalogue import absolute_paths, load_system
 from commands.campaign.systems.execution import (
     check_system,
     execute_system,
-    found_system,
     unknown_placeholders,
 )
 from commands.campaign.systems.faults import system_faults
@@ -166,7 +165,7 @@ class SystemUnderTest(Subject):
         if _is_simulated(job):
             from commands.campaign.systems.exact_repeats import replay_exactly
 
-            return replay_exactly(job, times or 1)
+            return replay_exactly(job, times)
         failure = _prepared_failure(job)
         with job.progress("repeating the run", times or TIMES) as bar:
             summary = repeat_failure(
@@ -174,13 +173,14 @@ class SystemUnderTest(Subject):
                 times=times,
                 progress=lambda runs, failed: bar.at(runs, f"{failed} failed again"),
             )
-        return _concluded(summary, describe_repeats(summary), confirmed=summary["again"])
+        conclusion = _concluded(summary, describe_repeats(summary), confirmed=summary["again"])
+        kept = open_run(Path(summary["run"]))
+        return msgspec.structs.replace(conclusion, results=kept.read_results())
 
     def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
         history, trace = run.read_history().operations, run.read_trace()
         written = written_down(scenario, run.read_results().plan, history, trace)
-        system = found_system(scenario.system, run.path)
-        return msgspec.structs.replace(written, system=system, world=world)
+        return msgspec.structs.replace(written, world=world)
 
     def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:
         if _is_simulated(job):
@@ -204,7 +204,7 @@ def _is_simulated(job: Job) -> bool:
 
 
 def _prepared_failure(job: Job) -> Failure:
-    failure = recorded_failure(job.run, job.known, job.reach)
+    failure = recorded_failure(job.run, job.known, job.reach, job.copy)
     job.prepare(failure.scenario)
     return failure
 

@@ -2,44 +2,170 @@
 
 from __future__ import annotations
 
-from typing import Any
+import math
+import os
+import shutil
+import time
+from contextlib import closing
+from typing import Any, Final
 
 import msgspec
 
+from commands.campaign.project.libraries import LIBRARY, PROGRAM, SYSTEM_FILE
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.replay import replay
+from commands.campaign.run.storing import store_finished
 from commands.campaign.shrink.exact import describe_shrunk
 from commands.campaign.shrink.result_folder import ShrunkFolder
 from commands.campaign.shrink.simulated import shrink_simulated
 from commands.campaign.subjects.interface import Conclusion, Job
-from commands.campaign.systems.execution import found_system
-from commands.campaign.systems.repeats import recorded_failure
+from commands.campaign.systems.further_seeds import Outcomes, further_seeds, outcome_of
+from commands.campaign.systems.repeats import (
+    CHANGED_BUDGET_S,
+    PASSED,
+    REPLAYED,
+    folder_for_repeats,
+    place_lines,
+    rate_summary,
+    rate_words,
+    recorded_failure,
+)
 from commands.campaign.systems.simulation import first_difference, simulate_system
+from harness.errors import UserMistake
+from harness.records.failure_cause import Cause, main_cause
+from harness.records.shrunk import SHRUNK
 from harness.scenario import Scenario, load_scenario
 from harness.store import RunFolder
 
+RUNS_AFTER_A_CHANGE: Final = 30
+"""A bug that shows in one run of seven passes so many once in a hundred times."""
+_NOT_TAKING_PART: Final = ("apsw", "sqlite")
+"""Versions that results name, but which only the reference cluster depends on."""
 
-def replay_exactly(job: Job, times: int) -> Conclusion:
-    """Replay the run up to so many `times`, until it differs."""
-    scenario, before = stored_scenario(job, job.run), job.run.read_results().environment
 
-    def simulate(_stored: Scenario, **more: Any) -> Finished:
-        finished = simulate_system(scenario, **more)
+class _Replay:
+    """Simulates a stored run again, into a folder."""
+
+    def __init__(self, job: Job) -> None:
+        self.job = job
+        self.scenario = stored_scenario(job, job.run)
+        self.before = job.run.read_results()
+        self.base = folder_for_repeats(job.run, job.copy)
+        self.folder = RunFolder(self.base / REPLAYED)
+        self.last: Finished
+        """The run that is stored in `folder`."""
+
+    def compared(self) -> dict[str, Any]:
+        """Replay the run, and return how it compares; see `replay`."""
+        return replay(self.job.run, self.job.known, self._simulate, self.job.copy)
+
+    def store(self, scenario: Scenario, **more: Any) -> Finished:
+        """Simulate `scenario` into `folder`, in place of what is there."""
+        shutil.rmtree(self.folder.path, ignore_errors=True)
+        self.folder.path.mkdir()
+        self.last = simulate_system(scenario, folder=self.folder, **more)
+        store_finished(self.last, self.folder)
+        return self.last
+
+    def _simulate(self, _stored: Scenario, **more: Any) -> Finished:
+        finished = self.store(self.scenario, **more)
+        old, new = self.before.environment, finished.results.environment
         # A program that is not executed this time is a consequence of a difference, not its reason.
-        results = finished.results.replace(environment=before | finished.results.environment)
+        environment = old | {name: new[name] for name in new if name not in _NOT_TAKING_PART}
+        results = finished.results.replace(environment=environment)
         return msgspec.structs.replace(finished, results=results)
 
-    with job.progress("replaying", times) as bar:
-        for done in range(1, times + 1):
-            again = replay(job.run, job.known, simulate) | {"runs": done}
+
+def replay_exactly(job: Job, times: int | None) -> Conclusion:
+    """Replay the run up to so many `times`, until it differs.
+
+    If that has a reason, such as an edit of the program, further seeds show whether its failure is
+    gone; then `times` is the number of all runs.
+    """
+    from reports.loading import write_report  # noqa: PLC0415 - workers need no pages
+
+    end_s = math.inf if times else time.monotonic() + CHANGED_BUDGET_S
+    replaying = _Replay(job)
+    shutil.rmtree(replaying.base / PASSED, ignore_errors=True)
+    with job.progress("replaying", times or 1) as bar:
+        for done in range(1, (times or 1) + 1):
+            again = replaying.compared() | {"runs": done}
             bar.at(done)
             if not again["identical"]:
                 break
+    cause, outcomes = main_cause(replaying.before), None
     if again["identical"]:
-        again["words"] += ", and the logs of the nodes" + (f"; {times} times" if times > 1 else "")
+        again["words"] += ", and the logs of the nodes" + (f"; {done} times" if done > 1 else "")
     elif again["same_code"]:
-        again["words"] += f"; {first_difference(scenario)}"
-    return Conclusion.of_replay(again)
+        again["words"] += f"; {first_difference(replaying.scenario)}"
+    elif cause and (_program_has_changed(job, again) or "verdict" in again["differs"]):
+        outcomes = _try_further_seeds(replaying, cause, times, end_s)
+        again |= rate_summary(job.run, outcomes["alike"], outcomes.total())
+        again["words"] += f"\n{rate_words(again)}{_other_outcomes(outcomes)}"
+    folder = replaying.folder
+    again |= {"run": str(folder.path), "report": str(folder.report)}
+    conclusion = Conclusion.of_replay(again, replaying.last.results)
+    if outcomes is not None:
+        end = "confirmed" if outcomes["alike"] else "unconfirmed"
+        conclusion = msgspec.structs.replace(conclusion, end=end)
+    return msgspec.structs.replace(
+        conclusion, places=place_lines(folder), write_pages=lambda: write_report(folder)
+    )
+
+
+def _program_has_changed(job: Job, again: dict[str, Any]) -> bool:
+    parts = (PROGRAM, LIBRARY, SYSTEM_FILE)
+    return bool(job.copy.changed) or any(
+        one.startswith(parts) for one in again["other_environment"]
+    )
+
+
+def _try_further_seeds(
+    replaying: _Replay, cause: Cause, times: int | None, end_s: float
+) -> Outcomes:
+    """Return the outcomes of the replay and of further seeds. Without `times` the first that fails
+    alike ends them; it is stored in place of a replay that did not.
+    """
+    outcomes = Outcomes([outcome_of(replaying.last, cause)])
+    if outcomes["alike"] and times is None:
+        return outcomes
+    runs, failing = times or RUNS_AFTER_A_CHANGE, None
+    scenario, jobs = _likeliest_to_fail(replaying), os.cpu_count() or 1
+    seeds = further_seeds(scenario, cause, count=runs - 1, jobs=jobs, end_s=end_s)
+    with replaying.job.progress("trying further seeds", runs) as bar, closing(seeds):
+        for seeded, outcome in seeds:
+            if outcome == "alike" and not outcomes["alike"]:
+                failing = seeded
+            outcomes[outcome] += 1
+            bar.at(outcomes.total(), f"{outcomes['alike']} failed")
+            if failing is not None and times is None:
+                break
+    if failing is not None:
+        replaying.folder.path.rename(replaying.base / PASSED)
+        replaying.store(failing)
+    return outcomes
+
+
+def _likeliest_to_fail(replaying: _Replay) -> Scenario:
+    """Return the shrunk scenario, whose rate is known; else the run with its faults
+    written down.
+    """
+    job = replaying.job
+    shrunk = RunFolder(job.run.path / SHRUNK)
+    if shrunk.results.exists():
+        return stored_scenario(job, shrunk)
+    try:
+        return recorded_failure(job.run, job.known, copy=job.copy).scenario
+    except UserMistake:  # the faults of a user's own nemesis cannot be written down
+        return replaying.scenario
+
+
+def _other_outcomes(outcomes: Outcomes) -> str:
+    words = [
+        *([f"{outcomes['otherwise']} failed in another way"] if outcomes["otherwise"] else []),
+        *([f"{outcomes['unknown']} proved nothing"] if outcomes["unknown"] else []),
+    ]
+    return f"\n  of these runs, {' and '.join(words)}" if words else ""
 
 
 def shrink_exactly(job: Job, budget_s: float, jobs: int) -> Conclusion:
@@ -47,7 +173,7 @@ def shrink_exactly(job: Job, budget_s: float, jobs: int) -> Conclusion:
     from reports.loading import write_report  # noqa: PLC0415 - workers need no pages
     from reports.shrink_page import write_shrink_page  # noqa: PLC0415 - workers need no pages
 
-    failure, shrunk = recorded_failure(job.run, job.known), ShrunkFolder(job.run)
+    failure, shrunk = recorded_failure(job.run, job.known, copy=job.copy), ShrunkFolder(job.run)
     starts = [stored_scenario(job, run) for run in (job.run, shrunk.run) if run.results.exists()]
     with job.progress("shrinking", 0) as bar:
         summary = shrink_simulated(failure, starts, budget_s=budget_s, jobs=jobs, progress=bar.at)
@@ -60,6 +186,5 @@ def shrink_exactly(job: Job, budget_s: float, jobs: int) -> Conclusion:
 
 
 def stored_scenario(job: Job, run: RunFolder) -> Scenario:
-    """Return the scenario of `run`, with its system where it is found now."""
-    scenario = load_scenario(run.read_scenario(), job.known)
-    return msgspec.structs.replace(scenario, system=found_system(scenario.system, run.path))
+    """Return the scenario of `run`, with the copy of the program that the job runs."""
+    return job.copy.in_place(load_scenario(run.read_scenario(), job.known), run)

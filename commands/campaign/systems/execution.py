@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import os
 import re
 import shutil
 import typing
@@ -20,6 +21,8 @@ from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.extensions import keep_files
+from commands.campaign.project.copies import name_of_copy
+from commands.campaign.project.keeping import Used
 from commands.campaign.run.outcome import Finished, judge_run
 from commands.campaign.run.places import make_hosts
 from commands.campaign.run.shared_plan import node_names
@@ -38,8 +41,6 @@ from harness.user_files import missing_file
 from workloads.catalogue import WORKLOADS
 from workloads.on_systems import ON_SYSTEMS, variant_for
 
-_FILES_OF_A_RUN = ("scenario.toml", "results.json", "nodes", "hosts")
-
 
 def found_system(system: str, folder: Path) -> str:
     """Return the name of a system. A file is looked for in `folder`, which may hold the copy that a
@@ -47,16 +48,10 @@ def found_system(system: str, folder: Path) -> str:
     """
     if not is_file(system, folder) and not is_file(system):
         return system
-    for place in (folder / system, folder / _name_of_copy(system), Path(system)):
-        if place.is_file():
+    for place in (folder / system, folder / name_of_copy(system), Path(system)):
+        if os.path.isfile(place):  # noqa: PTH113 - does not raise in another user's folder
             return str(place.absolute())
     raise missing_file(system, folder)
-
-
-def _name_of_copy(system: str) -> str:
-    """Return the name of a system's file in the folder of a run, which has files of its own."""
-    name = Path(system).name
-    return f"system-{name}" if name in _FILES_OF_A_RUN else name
 
 
 def check_system(scenario: Scenario) -> None:
@@ -179,7 +174,7 @@ def judge_system(
     checkers = finished.results["checkers"]
     if plan.scenario.workload == "counter" and "counter" in checkers:
         checkers["linearizable"] = {**checkers["counter"], "evidence": [], "same_as": "counter"}
-    return finished
+    return msgspec.structs.replace(finished, used=Used(commands=observed.commands))
 
 
 def store_scenario(scenario: Scenario, folder: RunFolder) -> Scenario:
@@ -188,9 +183,9 @@ def store_scenario(scenario: Scenario, folder: RunFolder) -> Scenario:
         options = {**scenario.options, "dockerfile": str(Path(dockerfile).absolute())}
         scenario = msgspec.structs.replace(scenario, options=options)
     folder.write_scenario(dump_scenario(scenario))
-    if is_file(scenario.system):
-        shutil.copy(scenario.system, folder.path / _name_of_copy(scenario.system))
-    keep_files(folder)
+    if is_file(scenario.system) and scenario.keep_program:
+        shutil.copyfile(scenario.system, folder.path / name_of_copy(scenario.system))
+    keep_files(folder, copies=scenario.keep_program)
     return scenario
 
 

@@ -12,6 +12,7 @@ import msgspec
 
 from cluster.trace import Event
 from cluster.worlds.errors import SystemMistake
+from cluster.worlds.system.programs import noted_commands
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.run.world_errors import world_errors
@@ -39,6 +40,8 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     """CLOCK_MONOTONIC at which the load began."""
     duration_ns: int = 0
     program: str = ""
+    commands: list[tuple[str, ...]] = []
+    """See `noted_commands`."""
 
 
 def observe(
@@ -98,6 +101,7 @@ def observe(
         began_ns=world.start_ns,
         duration_ns=world.now_ns(),
         program=world.program,
+        commands=noted_commands(world.system),
     )
 
 

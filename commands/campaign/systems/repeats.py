@@ -7,24 +7,30 @@ none failed, one is kept in ``passed``, and an earlier ``replayed`` stays.
 
 from __future__ import annotations
 
+import math
+import os
 import shlex
 import shutil
+import time
 from collections.abc import Callable, Mapping
 from contextlib import closing
 from pathlib import Path
+from tempfile import mkdtemp
 from typing import Any
 
 import msgspec
 
 from cluster.command_name import CALLED
 from cluster.worlds.ssh.addresses import SshAccess
+from commands.campaign.project.copies import ProgramCopy, choose_copy
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.replay import failure_of
 from commands.campaign.run.storing import store_finished
-from commands.campaign.systems.execution import execute_system, found_system
+from commands.campaign.systems.execution import execute_system
 from commands.campaign.systems.recorded_faults import written_down
 from harness.errors import RunFailed, UserMistake
 from harness.records.failure_cause import Cause, fails_for
+from harness.records.shrunk import measured_rate
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
 
@@ -35,6 +41,14 @@ ENOUGH = 5
 """So many failures without a miss are answer enough: at a rate below 1 in 2 they happen once
 in 32.
 """
+
+CHANGED_BUDGET_S = 60.0
+"""After a change of the program, further runs are made for so long unless the user says
+how many.
+"""
+
+REPLAYED, PASSED, _TRIAL = "replayed", "passed", "trial"
+"""The folders of repeats, in that of the run."""
 
 LOST_MAX = 3
 """So many runs of one job may end without a verdict, because the system did not start."""
@@ -52,6 +66,7 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True):
     program: str
     reach: SshAccess | None = None
     """How to reach the hosts of the world ssh."""
+    copy: ProgramCopy = ProgramCopy()
 
 
 class Trial(msgspec.Struct, frozen=True, kw_only=True):
@@ -75,10 +90,10 @@ class Trial(msgspec.Struct, frozen=True, kw_only=True):
 class Repeater:
     """Runs scenarios one after the other in a folder that the next run replaces."""
 
-    def __init__(self, failure: Failure) -> None:
+    def __init__(self, failure: Failure, base: Path | None = None) -> None:
         self._cause = failure.cause
         self._reach = failure.reach
-        self._folder = failure.run.path / "trial"
+        self._folder = (base or failure.run.path) / _TRIAL
         self.lost = 0
         """How many runs ended without a verdict."""
 
@@ -102,13 +117,16 @@ class Repeater:
         shutil.rmtree(self._folder, ignore_errors=True)
 
 
-def recorded_failure(run: RunFolder, known: Known, reach: SshAccess | None = None) -> Failure:
-    """Return the failure of `run`. Raises UserMistake if there is none."""
+def recorded_failure(
+    run: RunFolder, known: Known, reach: SshAccess | None = None, copy: ProgramCopy | None = None
+) -> Failure:
+    """Return the failure of `run`, for this `copy` of its program. Raises UserMistake if there is
+    none.
+    """
     results = run.read_results()
     cause = failure_of(run, "repeat", UserMistake)
-    scenario = load_scenario(run.read_scenario(), known)
-    system = found_system(scenario.system, run.path)
-    scenario = msgspec.structs.replace(scenario, system=system)
+    copy = copy or choose_copy(run)
+    scenario = copy.in_place(load_scenario(run.read_scenario(), known), run)
     words = next(found["what"] for found in results.evidence if found["checker"] == cause.checker)
     return Failure(
         run=run,
@@ -119,7 +137,17 @@ def recorded_failure(run: RunFolder, known: Known, reach: SshAccess | None = Non
         words=f"{cause.checker}: {words.splitlines()[0].rstrip(':')}",
         program=results.program,
         reach=reach,
+        copy=copy,
     )
+
+
+def folder_for_repeats(run: RunFolder, copy: ProgramCopy) -> Path:
+    """Return the folder that gets the repeats of `run`: its own, or a temporary one if it is
+    another user's. Raises UserMistake if a repeat would replace the program that it runs.
+    """
+    if any(Path(copy.file).is_relative_to(run.path / name) for name in (REPLAYED, PASSED)):
+        raise UserMistake(f"--system: this replay replaces {copy.file}; copy its folder elsewhere")
+    return run.path if os.access(run.path, os.W_OK) else Path(mkdtemp(prefix="reprise-replay-"))
 
 
 def repeat_failure(
@@ -128,12 +156,15 @@ def repeat_failure(
     """Repeat a failure `times` times and return the summary; `progress(runs, failed)` is called
     after each.
 
-    Without `times` it is `TIMES`, or `ENOUGH` if each of these fails.
+    Without `times` it is `TIMES`, or `ENOUGH` if each of these fails; after a change of the
+    program, only as many as fit into `CHANGED_BUDGET_S`.
     """
     runs = failed = 0
     kept: Trial | None = None
-    folder, passed = failure.run.path / "replayed", failure.run.path / "passed"
-    with closing(Repeater(failure)) as repeats:
+    base, began_s = folder_for_repeats(failure.run, failure.copy), time.monotonic()
+    folder, passed = base / REPLAYED, base / PASSED
+    budget_s = CHANGED_BUDGET_S if failure.copy.changed and times is None else math.inf
+    with closing(Repeater(failure, base)) as repeats:
         while runs < (times or TIMES) and not (times is None and failed == runs == ENOUGH):
             trial = repeats.run(failure.scenario)
             runs += 1
@@ -142,6 +173,8 @@ def repeat_failure(
                 trial.keep(folder if trial.alike else passed)
                 kept = trial
             progress(runs, failed)
+            if (time.monotonic() - began_s) / runs * (runs + 1) > budget_s:
+                break
     assert kept is not None, "there is at least one repeat"
     if kept.alike:
         shutil.rmtree(passed, ignore_errors=True)
@@ -149,9 +182,9 @@ def repeat_failure(
         folder = passed
     program = kept.finished.results.program
     return {
-        "again": failed > 0,
-        "runs": runs,
-        "failed": failed,
+        **rate_summary(failure.run, failed, runs),
+        "valid": kept.finished.results.valid,
+        "changed_files": [*failure.copy.changed],
         "did_not_start": repeats.lost,
         "cause": msgspec.to_builtins(failure.cause),
         "what": failure.words,
@@ -164,6 +197,34 @@ def repeat_failure(
     }
 
 
+def rate_summary(run: RunFolder, failed: int, runs: int) -> dict[str, Any]:
+    """Return how many repeats of `run` have failed, beside the rate that shrinking has measured."""
+    measured = measured_rate(run)
+    before = {"failed_before": measured.failed, "runs_before": measured.runs} if measured else {}
+    return {"again": failed > 0, "runs": runs, "failed": failed, **before}
+
+
+def rate_words(summary: Mapping[str, Any]) -> str:
+    """Return `rate_summary` as text."""
+    now = (
+        f"failed in {summary['failed']} of {summary['runs']} "
+        f"run{'s' if summary['runs'] > 1 else ''}"
+    )
+    if summary.get("runs_before"):
+        measured = f"{summary['failed_before']} of {summary['runs_before']}"
+        return f"{now}; the old program failed in {measured} when the run was shrunk"
+    return (
+        now
+        if summary["again"]
+        else f"{now}; the rate of the old program is unknown: the run was not shrunk"
+    )
+
+
+def place_lines(repeat: RunFolder) -> list[str]:
+    """Return the lines that say where the logs and the page of a repeat are."""
+    return [f"  logs:      {repeat.path / 'nodes'}", f"  report:    {repeat.report}"]
+
+
 def describe_repeats(summary: Mapping[str, Any]) -> str:
     """Return the summary of `repeat_failure` as text."""
     before, program = summary["program_before"], summary["program"]
@@ -173,7 +234,8 @@ def describe_repeats(summary: Mapping[str, Any]) -> str:
         f"{summary['failed']} of {summary['runs']} repeats failed again: {summary['what']}",
         *([f"  another version: it was {before}, and is {program}"] if before != program else []),
         *([f"  {lost} more did not start"] if lost else []),
-        f"  report:    {summary['report']}",
+        *([f"  {rate_words(summary)}"] if summary["changed_files"] else []),
+        *place_lines(RunFolder(Path(summary["run"]))),
         f"  run once:  {CALLED} run --scenario {scenario}",
         *([f"  shrink:    {CALLED} shrink {run}"] if summary["again"] else []),
     ]

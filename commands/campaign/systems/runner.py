@@ -23,7 +23,7 @@ from cluster.worlds.lockstep.hosts import SUPERVISOR, SimulatedHosts
 from cluster.worlds.lockstep.server import serve
 from cluster.worlds.lockstep.world import SimulatedWorld
 from cluster.worlds.tape import Tape
-from commands.campaign.extensions import reload
+from commands.campaign.extensions import add_project, reload
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.catalogue import load_system
@@ -48,6 +48,8 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
     """The output of version commands."""
     files: tuple[list[str], list[str], dict[str, str]]
     """See `commands.campaign.extensions.registered_files`."""
+    project: Sequence[str] = ()
+    """See `commands.campaign.extensions.add_project`."""
     folder: str
     environment: Mapping[str, str]
 
@@ -69,6 +71,7 @@ def _observe(task: Task) -> Observed:
     os.environ.update(task.environment)
     os.chdir(task.folder if Path(task.folder).is_dir() else "/")
     random.seed()  # the server has seeded it from the real machine
+    add_project(task.project)
     reload(*task.files)
     scenario = task.scenario
     system = system_with_options(load_system(scenario.system), scenario)

@@ -8,9 +8,8 @@ import platform
 import sys
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from functools import cache
-from hashlib import blake2b, file_digest
+from hashlib import blake2b
 from pathlib import Path
 from typing import Any
 
@@ -24,7 +23,9 @@ from cluster.worlds.lockstep.simulator import simulate
 from cluster.worlds.lockstep.supervisor import Simulation
 from cluster.worlds.system.programs import program_versions, version_of
 from cluster.worlds.tape import Tape
-from commands.campaign.extensions import registered_files
+from commands.campaign.extensions import project_folders, registered_files
+from commands.campaign.project.files import hash_of
+from commands.campaign.project.libraries import SYSTEM_FILE, library_hashes, program_hashes
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.world_errors import world_errors
@@ -82,12 +83,14 @@ def run_simulator(
         load=load,
         versions=versions,
         files=registered_files(),
+        project=project_folders(),
         folder=str(Path.cwd()),
         # The clients run as root of a namespace: without HOME they would look into the real /root.
         environment={name: os.environ[name] for name in (*PASSED_ON, "HOME") if name in os.environ},
     )
     named = [sys.executable, sys.base_prefix, __file__, dump_scenario(scenario), task.folder]
     named += [*task.environment.values(), *task.files[0], *task.files[1], *task.files[2].values()]
+    named += task.project
     files = [task.files[2].get(name, name) for name in (*task.files[0], *task.files[1])]
     if is_file(scenario.system):
         named.append(Path(scenario.system).read_text(errors="replace"))
@@ -99,6 +102,7 @@ def run_simulator(
         seed=scenario.seed,
         name_rule=name_rule(scenario),
         named=" ".join(named),
+        project=str(Path(scenario.system).parent) if is_file(scenario.system) else "",
         **wanted,
     )
     loaded = " reprise" if is_file(scenario.system) else ""  # or each run would import it
@@ -147,7 +151,9 @@ def simulate_system(
     if again.fingerprint != ending.fingerprint:
         what = f"a second run of this seed was not the same; {first_difference(scenario)}"
         results.evidence.append(finding(_Obstacle.name, "stimulus", what))
-    return msgspec.structs.replace(finished, results=results, cpu_s=ending.cpu_s)
+    opened = [path for path in (*ending.executed, *ending.opened) if path.startswith("/")]
+    used = msgspec.structs.replace(finished.used, opened=opened)
+    return msgspec.structs.replace(finished, results=results, cpu_s=ending.cpu_s, used=used)
 
 
 def client_methods(scenario: Scenario) -> frozenset[str]:
@@ -191,13 +197,9 @@ def _environment(scenario: Scenario, ending: Ending) -> dict[str, str]:
     programs.
     """
     found = {"kernel": platform.release(), "processor": _processor()}
-    for path in sorted(map(Path, ending.executed)):
-        with suppress(OSError, ValueError):
-            if path.is_absolute() and path.is_file():
-                found[f"program {legible(path.name)}"] = _hash(path, path.stat().st_mtime_ns)
+    found |= program_hashes(ending.executed) | library_hashes(ending.opened)
     if is_file(scenario.system):
-        file = Path(scenario.system)
-        found["the system's file"] = _hash(file, file.stat().st_mtime_ns)
+        found[SYSTEM_FILE] = hash_of(Path(scenario.system))
     return found
 
 
@@ -206,9 +208,3 @@ def _processor() -> str:
     about = Path("/proc/cpuinfo").read_text().partition("\n\n")[0].splitlines()
     flags = [line for line in about if line.startswith("flags")]
     return blake2b("".join(flags).encode(), digest_size=6).hexdigest()
-
-
-@cache
-def _hash(path: Path, _modified_ns: int) -> str:
-    with path.open("rb") as file:
-        return file_digest(file, "sha256").hexdigest()[:12]

@@ -1,0 +1,83 @@
+"""Questions about single files: whether one can be read, whether it is installed, and its hash."""
+
+from __future__ import annotations
+
+import os
+import sys
+from functools import cache
+from hashlib import file_digest
+from pathlib import Path
+from typing import Final
+
+_REPRISE: Final = Path(__file__).resolve().parents[3]
+_OUR_NAMES: Final = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
+_OUR_MODULES: Final = ("reprise", "reprise.py", "reprise_child.py", "reprise_pytest.py")
+_OF_THE_MACHINE: Final = (
+    *("/bin/", "/sbin/", "/lib/", "/lib32/", "/lib64/", "/usr/", "/etc/", "/var/lib/"),
+    *("/dev/", "/proc/", "/sys/", "/nix/", "/snap/"),
+)
+_SOURCES: Final = ("/usr/src/", "/usr/local/src/")
+"""Container images often have their project here."""
+PACKAGE_FOLDERS: Final = frozenset({"site-packages", "dist-packages"})
+
+
+def is_readable(path: Path) -> bool:
+    """Return whether `path` is a file that this user can read.
+
+    Unlike `Path.is_file` it does not raise in another user's folder, or for a name that is too
+    long.
+    """
+    return os.path.isfile(path) and os.access(path, os.R_OK)  # noqa: PTH113 - see above
+
+
+def is_ours(path: Path) -> bool:
+    """Return whether `path` is a part of Reprise. A user's project may lie in its checkout."""
+    return any(path.is_relative_to(_REPRISE / name) for name in (*_OUR_NAMES, *_OUR_MODULES))
+
+
+def is_installed(path: Path, project: Path) -> bool:
+    """Return whether `path` belongs to the machine, to an environment of Python or conda, or to
+    Reprise. `project` is a folder that is known to be the user's.
+    """
+    if is_ours(path) or not PACKAGE_FOLDERS.isdisjoint(path.parts):
+        return True
+    below_project = (folder for folder in path.parents if not project.is_relative_to(folder))
+    home = Path(os.path.expanduser("~"))  # noqa: PTH111 - does not raise for a user without a home
+    for folder in below_project:
+        if _is_environment(folder) or (folder.parent == home and folder.name.startswith(".")):
+            return True
+    of_the_machine = str(path).startswith(_OF_THE_MACHINE) and not str(path).startswith(_SOURCES)
+    return of_the_machine and (project == Path("/") or not path.is_relative_to(project))
+
+
+@cache
+def _is_environment(folder: Path) -> bool:
+    marks = (folder / "pyvenv.cfg", folder / "conda-meta")
+    return str(folder) == sys.base_prefix or any(map(os.path.exists, marks))
+
+
+def source_of(path: Path) -> Path:
+    """Return the source of a module that Python has compiled, and any other file as it is.
+
+    Python opens only one of the two, depending on whether it has imported the module before.
+    """
+    if path.parent.name == "__pycache__" and path.suffix == ".pyc":
+        return path.parent.with_name(path.name.partition(".")[0] + ".py")
+    return path
+
+
+def hash_of(path: Path) -> str:
+    """Return the beginning of the SHA-256 of a file; ``""`` if it cannot be read."""
+    try:
+        found = path.stat()
+        return _hash(path, (found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns))
+    except (OSError, ValueError):
+        return ""
+
+
+@cache
+def _hash(path: Path, _version: tuple[int, ...]) -> str:
+    if not path.is_file():
+        return ""
+    with path.open("rb") as file:
+        return file_digest(file, "sha256").hexdigest()[:12]

@@ -1,0 +1,151 @@
+"""Record which files of the user took part in a run, and copy them if it did not pass."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+import tempfile
+from collections.abc import Iterable, Sequence
+from fnmatch import fnmatch
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from commands.campaign.extensions import extension_files
+from commands.campaign.project.files import hash_of, is_readable
+from commands.campaign.project.references import References
+from commands.campaign.systems.catalogue import is_file
+from harness.records.project import COPIES, Project, has_project, read_project, write_project
+from harness.scenario import Scenario
+from harness.store import RunFolder
+
+BYTES_MAX: Final = 64_000_000
+"""A run keeps copies up to this size in all, the smallest files first."""
+
+_SECRETS: Final = (
+    ".env*",
+    "*.env",
+    ".netrc",
+    ".pgpass",
+    "*.key",
+    "*.pem",
+    "*.p12",
+    "*.jks",
+    "id_*sa",
+)
+"""Files of these names are never copied: stores get uploaded."""
+
+
+class Used(msgspec.Struct, frozen=True, kw_only=True):
+    """What a run is known to have used."""
+
+    commands: Sequence[Sequence[str]] = ()
+    """The commands of nodes and clients, each followed by the values of its variables."""
+    opened: Sequence[str] = ()
+    """The files that a simulation saw executed or opened."""
+
+
+def keep_project(scenario: Scenario, used: Used, run: RunFolder, *, copies: bool) -> None:
+    """Write the record of the files that a run of `scenario` has `used`, and `copies` of them."""
+    shutil.rmtree(run.path / COPIES, ignore_errors=True)
+    project = project_of(scenario, used, run.path)
+    if project is None:
+        return
+    write_project(run.path, project)
+    if copies:
+        root = Path(project.root)
+        for name in _to_copy(root, project.files):
+            (copy := run.path / COPIES / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(root / name, copy)
+            # Whoever can read the run can replay it, and its owner can edit the copy.
+            shutil.copymode(run.scenario, copy)
+            if os.access(root / name, os.X_OK):
+                copy.chmod(copy.stat().st_mode | 0o111)
+
+
+def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
+    """Return the project of a run in the folder `run`; None if it used no file of the user."""
+    extensions = {name: _resolved(file) for name, file in extension_files(scenario).items()}
+    own = [
+        *([_resolved(scenario.system)] if is_file(scenario.system) else []),
+        *extensions.values(),
+    ]
+    options = [word for value in scenario.options.values() for word in _words(value)]
+    main = next(filter(is_readable, own), None) or _first_named(options)
+    if main is None:
+        return None
+    found = References(main.parent, filter(None, sys.path))
+    for file in (*own, *map(Path, used.opened)):
+        found.add(file)
+    for command in (*used.commands, options):
+        found.add_command(command)
+    found.follow()
+    files = [one for one in found.files if _belongs(one, main) and not one.is_relative_to(run)]
+    root = Path(os.path.commonpath([file.parent for file in (main, *files)]))
+
+    def relative(path: Path) -> str:
+        return path.relative_to(root).as_posix()
+
+    return Project(
+        root=str(root),
+        place=_place(root),
+        main=relative(main),
+        files={relative(file): hash_of(file) for file in sorted({main, *files})},
+        extensions={name: relative(file) for name, file in extensions.items() if file in files},
+        python_path=[relative(one) for one in found.python_path_used if one.is_relative_to(root)],
+    )
+
+
+def _resolved(file: str | Path) -> Path:
+    return Path(file).absolute().parent.resolve() / Path(file).name
+
+
+def _words(value: object) -> list[str]:
+    """Return the strings in the value of an option."""
+    if isinstance(value, dict):
+        return _words([*value.values()])
+    if isinstance(value, list):
+        return [word for one in value for word in _words(one)]
+    return [value] if isinstance(value, str) else []
+
+
+def _first_named(words: Sequence[str]) -> Path | None:
+    """Return the first file of the user among `words`, such as the program of a Maelstrom node."""
+    found = References(Path.cwd(), ())
+    found.add_command(words)
+    return next(iter(found.files), None)
+
+
+def _belongs(file: Path, main: Path) -> bool:
+    """Return whether `file` is of the same project as `main`: they share more than a folder that
+    has all kinds of things, such as /tmp or the user's home.
+    """
+    shared = Path(os.path.commonpath([file, main]))
+    general = (os.path.expanduser("~"), tempfile.gettempdir(), "/var/tmp")  # noqa: PTH111, S108 - only names
+    is_name = str(file).isprintable()  # JSON cannot hold a name that is not UTF-8
+    in_project = len(shared.parts) > 2 and str(shared) not in general
+    return is_name and (in_project or file.is_relative_to(main.parent))
+
+
+def _place(root: Path) -> str:
+    """Return `Project.place`. A kept copy has that of its original."""
+    for folder in (root, *root.parents):
+        if folder.name == COPIES and has_project(folder.parent):
+            original = read_project(folder.parent)
+            return (Path(original.place if original else ".") / root.relative_to(folder)).as_posix()
+        if os.path.exists(folder / ".git"):  # noqa: PTH110 - never raises
+            return root.relative_to(folder).as_posix()
+    return root.relative_to(Path.cwd()).as_posix() if root.is_relative_to(Path.cwd()) else "."
+
+
+def _to_copy(root: Path, names: Iterable[str]) -> list[str]:
+    sizes = {name: (root / name).stat().st_size for name in names if is_readable(root / name)}
+    chosen, total = [], 0
+    for name in sorted(sizes, key=lambda name: sizes[name]):
+        if not any(fnmatch(Path(name).name, pattern) for pattern in _SECRETS):
+            total += sizes[name]
+            if total <= BYTES_MAX:
+                chosen.append(name)
+    return chosen

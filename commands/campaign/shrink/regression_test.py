@@ -1,0 +1,104 @@
+"""Write ``test_shrunk.py``: the shrunk scenario as a test that runs in any copy of the project."""
+
+from __future__ import annotations
+
+import math
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from commands.campaign.extensions import is_file as is_extension
+from commands.campaign.project.copies import relative_paths
+from commands.campaign.systems.catalogue import is_file
+from harness.records.failure_cause import Cause
+from harness.records.project import Project, read_project
+from harness.records.shrunk import TEST_FILE, FailureRate
+from harness.scenario import Scenario, dump_scenario
+from harness.store import RunFolder
+
+SEEDS_MIN, SEEDS_MAX = 5, 30
+MISSED_MAX: Final = 0.01
+"""The test has so many seeds that a program with the bug passes it at most this often."""
+
+_TEST: Final = '''"""The smallest run of a failure, written by ``reprise shrink``.
+
+It fails until the failure is fixed. Run it with pytest where Reprise is installed.
+"""
+
+import reprise
+
+FAILURE = {failure!r}
+{project}
+# The first seed has failed. An edit of the program can change what a seed does, so there are more.
+SEEDS = range({seed}, {seed} + {seeds})
+
+SCENARIO = {scenario}
+
+
+def test_the_failure_is_gone(tmp_path):
+    """No seed is invalid, and not all are unknown."""
+    passed = 0
+    for seed in SEEDS:
+        result = reprise.run(scenario=SCENARIO, {folder}seed=seed, store=tmp_path)
+        findings = [f"{{one['checker']}}: {{one['what']}}" for one in result.findings]
+        about = "\\n".join([*findings, f"seed {{seed}}{of}", f"run: {{result.folder}}"])
+
+        assert result.valid is not False, about
+        passed += result.valid is True
+
+    assert passed, f"no seed has proved anything\\n{{about}}"
+'''
+
+_PROJECT: Final = """
+# The paths in the scenario are relative to this folder.
+PROJECT = reprise.find_project(__file__, {arguments})
+"""
+
+
+def write_test(run: RunFolder, scenario: Scenario, cause: Cause, rate: FailureRate | None) -> Path:
+    """Write the test for the stored shrunk `run`, which had `scenario`, and return its file."""
+    project = read_project(run.path)
+    arguments = [] if project is None else [project.main, project.place]
+    given = ", ".join(repr(one) for one in arguments if one != ".")
+    text = _TEST.format(
+        failure=cause.words,
+        project=_PROJECT.format(arguments=given) if project else "",
+        folder="folder=PROJECT, " if project else "",
+        of=", program in {PROJECT}" if project else "",
+        seed=scenario.seed,
+        seeds=seeds_needed(rate),
+        scenario=_literal(dump_scenario(_portable(scenario, project, run))),
+    )
+    (file := run.path / TEST_FILE).write_text(text, encoding="utf-8")
+    return file
+
+
+def seeds_needed(rate: FailureRate | None) -> int:
+    """Return how many seeds a test needs whose scenario fails at `rate`."""
+    if rate is None:
+        return SEEDS_MIN
+    share = (rate.failed + 1) / (rate.runs + 2)  # Laplace's rule: never 0 or 1 from a few runs
+    return min(max(math.ceil(math.log(MISSED_MAX, 1 - share)), SEEDS_MIN), SEEDS_MAX)
+
+
+def _portable(scenario: Scenario, project: Project | None, run: RunFolder) -> Scenario:
+    """Return `scenario` with the paths of the project relative to its root."""
+    workload = scenario.workload
+    if project is not None and workload in project.extensions:
+        workload = f"./{project.extensions[workload]}"
+    elif is_extension(workload):  # it lies apart from the system
+        workload = str(run.path.absolute() / Path(workload).name)
+    if project is None:
+        return msgspec.structs.replace(scenario, workload=workload)
+    return msgspec.structs.replace(
+        scenario,
+        workload=workload,
+        system=f"./{project.main}" if is_file(scenario.system) else scenario.system,
+        options=relative_paths(scenario.options, project.root),
+    )
+
+
+def _literal(text: str) -> str:
+    """Return `text` as a Python literal, over several lines if possible."""
+    return repr(text) if "'''" in text or text.endswith("'") else f"r'''\n{text}'''"

@@ -1,0 +1,66 @@
+"""Simulate one scenario of a system with further seeds, and count how often it fails alike.
+
+An edit of the program changes what a seed does. One seed that passes then proves little, so
+`shrink` measures the rate of the old program, and `replay` that of the new one.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from collections.abc import Callable, Generator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Literal
+
+import msgspec
+
+from commands.campaign.run.outcome import Finished
+from commands.campaign.shrink.trials import OutOfTime
+from commands.campaign.systems.simulation import simulate_system
+from harness.errors import RunFailed, RunStuck
+from harness.records.failure_cause import Cause, fails_for
+from harness.scenario import Scenario
+
+Outcome = Literal["alike", "otherwise", "unknown", "valid"]
+Outcomes = Counter[Outcome]
+
+
+def outcome_of(finished: Finished, cause: Cause) -> Outcome:
+    """Return how a run compares with a failure that had `cause`."""
+    if fails_for(cause, finished.results, finished.history):
+        return "alike"
+    if finished.results.valid == "unknown":
+        return "unknown"
+    return "valid" if finished.results.valid else "otherwise"
+
+
+def further_seeds(
+    scenario: Scenario, cause: Cause, *, count: int, jobs: int, end_s: float
+) -> Generator[tuple[Scenario, Outcome]]:
+    """Yield the outcomes of the `count` seeds after that of `scenario`, in their order.
+
+    No run goes on after `end_s` of the monotonic clock, or after the iterator is closed.
+    """
+
+    def interrupt() -> None:
+        if time.monotonic() >= end_s:
+            raise OutOfTime
+
+    seeded = [msgspec.structs.replace(scenario, seed=scenario.seed + 1 + n) for n in range(count)]
+    pool = ThreadPoolExecutor(jobs)
+    try:
+        outcomes = pool.map(lambda one: _outcome(one, cause, interrupt), seeded)
+        yield from zip(seeded, outcomes, strict=True)
+    except OutOfTime:
+        return
+    finally:
+        end_s = 0
+        pool.shutdown(cancel_futures=True)
+
+
+def _outcome(scenario: Scenario, cause: Cause, interrupt: Callable[[], None]) -> Outcome:
+    interrupt()
+    try:
+        return outcome_of(simulate_system(scenario, interrupt=interrupt), cause)
+    except (RunFailed, RunStuck):
+        return "unknown"

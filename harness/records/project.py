@@ -1,0 +1,62 @@
+"""The files of the user's project that took part in a run.
+
+RUN/
+    project.json    where they were, and their hashes
+    project/        copies of them, if the run did not pass
+"""
+
+from __future__ import annotations
+
+from pathlib import Path, PurePosixPath
+from typing import Final
+
+import msgspec
+
+from harness.store import NotARunFolder, write_atomically
+
+COPIES: Final = "project"
+_RECORD: Final = "project.json"
+
+
+class Project(msgspec.Struct, frozen=True, kw_only=True):
+    """The content of ``project.json``. All paths but the first two are relative to `root`."""
+
+    root: str
+    """The innermost folder that had all the files."""
+    place: str = "."
+    """The way to `root` from the top of its repository, or from the folder of the command."""
+    main: str
+    """The file by which another copy is recognised: that of the system, if it has one."""
+    files: dict[str, str]
+    """File -> its hash."""
+    extensions: dict[str, str] = {}
+    """The name of a workload or nemesis in the scenario -> its file."""
+    python_path: list[str] = []
+    """The folders from which modules were imported only because they were on Python's path."""
+
+
+def read_project(run: Path) -> Project | None:
+    """Return the project of the run in this folder; None if it has none, or was stored by a release
+    that kept none. Raises NotARunFolder if the record is damaged.
+    """
+    file = run / _RECORD
+    try:
+        project = msgspec.json.decode(file.read_bytes(), type=Project)
+    except (FileNotFoundError, NotADirectoryError):
+        return None
+    except (OSError, msgspec.MsgspecError) as error:
+        raise NotARunFolder(f"{file} cannot be read: {error}") from None
+    for name in (project.main, *project.files, *project.extensions.values(), *project.python_path):
+        if name.startswith("/") or ".." in PurePosixPath(name).parts:
+            raise NotARunFolder(f"{file} is damaged: {name} is outside the project")
+    return project
+
+
+def write_project(run: Path, project: Project) -> None:
+    """Write the record of `project` to the folder of a run."""
+    write_atomically(run / _RECORD, msgspec.json.format(msgspec.json.encode(project)) + b"\n")
+
+
+def has_project(run: Path) -> bool:
+    """Return whether `run` is the folder of a run with such a record."""
+    return (run / _RECORD).exists() and (run / "scenario.toml").exists()
