@@ -21,7 +21,7 @@ from commands.campaign.project.files import hash_of, is_readable
 from commands.campaign.systems.catalogue import absolute_paths, is_file, load_system
 from harness.errors import UserMistake
 from harness.records.project import COPIES, Project, has_project, read_project
-from harness.scenario import REFERENCE, Scenario
+from harness.scenario import Scenario
 from harness.store import RunFolder
 
 _FILES_OF_A_RUN: Final = ("scenario.toml", "results.json", "nodes", "hosts", "project.json", COPIES)
@@ -121,10 +121,12 @@ def choose_copy(run: RunFolder, given: str | None = None) -> ProgramCopy:
     """
     system, project = _system_of(run), read_project(run.path)
     if given is not None:
-        if REFERENCE in (system, given):
-            raise UserMistake(
-                "--system: the reference cluster and a system cannot repeat each other's runs"
-            )
+        for name in (system, given):
+            if not is_file(name):
+                load_system(
+                    name,
+                    "--system: the reference cluster and a system cannot repeat each other's runs",
+                )
         return _given(run, given, system, project)
     if project is None:
         return _without_record(run, system)
@@ -187,10 +189,11 @@ def relative_paths(options: Any, root: str) -> Any:
 
 
 def _system_of(run: RunFolder) -> str:
+    usual = Scenario(workload="").system
     try:
-        return str(tomllib.loads(run.read_scenario()).get("system", REFERENCE))
+        return str(tomllib.loads(run.read_scenario()).get("system", usual))
     except tomllib.TOMLDecodeError:
-        return REFERENCE  # `load_scenario` reports the mistake
+        return usual  # `load_scenario` reports the mistake
 
 
 def _copy(source: Any, root: Path, system: str, project: Project) -> ProgramCopy:

@@ -74,7 +74,7 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
     ]
     options = [word for value in scenario.options.values() for word in _words(value)]
     main = next(filter(is_readable, own), None) or _first_named(options)
-    if main is None:
+    if main is None or not _has_plain_name(main):
         return None
     found = References(main.parent, filter(None, sys.path))
     for file in (*own, *map(Path, used.opened)):
@@ -124,9 +124,13 @@ def _belongs(file: Path, main: Path) -> bool:
     """
     shared = Path(os.path.commonpath([file, main]))
     general = (os.path.expanduser("~"), tempfile.gettempdir(), "/var/tmp")  # noqa: PTH111, S108 - only names
-    is_name = str(file).isprintable()  # JSON cannot hold a name that is not UTF-8
     in_project = len(shared.parts) > 2 and str(shared) not in general
-    return is_name and (in_project or file.is_relative_to(main.parent))
+    return _has_plain_name(file) and (in_project or file.is_relative_to(main.parent))
+
+
+def _has_plain_name(file: Path) -> bool:
+    """Return whether the name is text: JSON cannot hold one that is not UTF-8."""
+    return str(file).isprintable()
 
 
 def _place(root: Path) -> str:

@@ -12,6 +12,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
+from cluster.ledger import legible
 from commands.campaign.project.files import PACKAGE_FOLDERS, hash_of, is_ours, source_of
 
 PROGRAM, LIBRARY, SYSTEM_FILE = "program ", "library ", "the system's file"
@@ -22,7 +23,7 @@ _CODE: Final = re.compile(r"\.(py|jar|so(\.\d+)*)$")
 def program_hashes(executed: Iterable[str]) -> dict[str, str]:
     """Return the hashes of the files among `executed`."""
     hashes = {path: hash_of(path) for path in sorted(map(Path, executed)) if path.is_absolute()}
-    return {PROGRAM + path.name: found for path, found in hashes.items() if found}
+    return {PROGRAM + legible(path.name): found for path, found in hashes.items() if found}
 
 
 def library_hashes(opened: Iterable[str]) -> dict[str, str]:
@@ -33,7 +34,7 @@ def library_hashes(opened: Iterable[str]) -> dict[str, str]:
             parts[_library_of(path)].add(found)
     parts.pop("", None)
     return {
-        LIBRARY + name: sha256("".join(sorted(hashes)).encode()).hexdigest()[:12]
+        LIBRARY + legible(name): sha256("".join(sorted(hashes)).encode()).hexdigest()[:12]
         for name, hashes in sorted(parts.items())
     }
 

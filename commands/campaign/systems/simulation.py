@@ -15,7 +15,6 @@ from typing import Any
 
 import msgspec
 
-from cluster.ledger import legible
 from cluster.worlds.lockstep.call_log import first_different_call
 from cluster.worlds.lockstep.hosts import PASSED_ON
 from cluster.worlds.lockstep.server import Ending
