@@ -89,6 +89,16 @@ def test_a_new_system_runs_from_any_folder(
     assert "VALID  register on mydb" in run(*command, folder=tmp_path)
 
 
+def test_the_package_replays_the_run_of_a_checkout(installation: Path, tmp_path: Path) -> None:
+    """Both have other packages installed, and the node runs on the Python of each."""
+    program = installation / "venv" / "bin" / "reprise"
+    run(program, "new", "system", "mydb", folder=tmp_path)
+    words = ["register", "--system", "./mydb.py", "--world", "sim", "--time-limit", "1"]
+    run(ROOT / "reprise", "run", *words, "--nemesis", "none", "--seed", 1, folder=tmp_path)
+
+    assert "\nidentical: " in run(program, "replay", "store/latest", folder=tmp_path)
+
+
 def test_an_ordinary_user_finds_lost_writes_outside_a_checkout(
     installation: Path, tmp_path: Path, require: Callable[[str, str], str]
 ) -> None:

@@ -57,6 +57,7 @@ def test_an_edited_module_is_named_and_further_seeds_are_tried(reprise, project)
     code, text, data = reprise("replay", run)
 
     assert (code, data["failed"], data["runs"]) == (0, 1, 1)
+    assert data["differs"] == ["fingerprint"]  # of the logs
     assert text.startswith("INVALID  set on lossy, seed 1\n  ! set: ")
     assert "the program has changed (src/storage/log.py)" in text
     assert "adding 0" in Path(data["run"], "nodes/n1/node.log").read_text()

@@ -29,9 +29,9 @@ _RAX, _RBX, _RCX, _RDX = RESULT, 5, 11, 12
 _AT_RANDOM, _AT_VDSO, _TRAPPED, _FIXED, _SET_CPUID = 25, 33, 0x57F, 0x10, 0x1012
 
 _READ = (
-    "48ff042508100070"  # count the reading
-    "48f7042508100070ff030000 7507 b818000000 0f05"  # at every 1024th, call sched_yield
-    "488304250010007032"  # add 50 ns to NOW
+    "48ff0c2508100070 7f13"  # count down READINGS_LEFT; when none is left:
+    "488104250010007080bb0000 b818000000 0f05"  # add 48 µs to NOW, and call sched_yield
+    "488304250010007001"  # add 1 ns to NOW
     "488b042500100070 4a0304c510100070"  # rax = NOW + MONOTONIC, or with r8 = 1 NOW + WALL
     "31d2 b900ca9a3b 48f7f1"  # rax = seconds, rdx = nanoseconds
 )

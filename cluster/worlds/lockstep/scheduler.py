@@ -9,12 +9,25 @@ from typing import Any
 from cluster.worlds.lockstep.clocks import EPOCH_NS, MILLISECOND_NS
 from cluster.worlds.lockstep.guests import Node, Thread
 
-NOW, MONOTONIC, WALL = 0, 2, 3
-"""Places in the clock: the time of the world, and what the clocks of the running node add to it."""
+NOW, READINGS_LEFT, MONOTONIC, WALL = 0, 1, 2, 3
+"""Places in the clock: the time of the world, how often a thread may still read it before it must
+yield, and what the clocks of the running node add to it.
+"""
 NEVER = 1 << 63
 
 _CALL_NS = 2000
-"""How long a system call takes."""
+"""How long a system call takes, with the readings of the clock before it.
+
+Each reading adds a nanosecond, so that no two are equal, but the next call swallows these. Python
+reads the clock whenever it takes a lock, also to import a module or to print. If that took time, a
+replay would differ after an added print, and with other packages installed.
+"""
+_MANY_READINGS_NS = 10_000
+"""More readings than fit into a call take a multiple of this."""
+_READINGS_MAX, _READINGS_IN_A_LOOP = 8192, 1024
+"""A thread that reads the clock so often without a call waits for it in a loop, and yields; from
+then on sooner.
+"""
 _PREEMPTION = 1 / 64
 """The chance that others run before a call."""
 _LAG_CHANCE, _LAG_MAX_NS = 1 / 8, 30 * MILLISECOND_NS
@@ -49,6 +62,9 @@ class Scheduler:
         self._timers_max = _CANCELLED_MAX
         self._skewed: Node | None = None
         self._stop_ns, self._stop = NEVER, Exception()
+        self._unread_ns = clock[NOW]
+        """The time before the running thread's readings of the clock since its last call."""
+        clock[READINGS_LEFT] = _READINGS_MAX
 
     def at(self, when_ns: int, action: Callable[[Any], object], argument: object) -> list[Any]:
         """Call `action` with `argument` at this time of the world; return the timer."""
@@ -75,8 +91,12 @@ class Scheduler:
         """Let the call of `thread` take its time, once. Return False if others run before it."""
         if thread.began_ns:
             return True
-        percent = thread.node.cpu_percent
-        self.clock[NOW] = thread.began_ns = self.clock[NOW] + _CALL_NS
+        clock, percent = self.clock, thread.node.cpu_percent
+        read_ns, took_ns = clock[NOW] - self._unread_ns, _CALL_NS
+        if read_ns >= _CALL_NS:
+            took_ns = (read_ns // _MANY_READINGS_NS + 1) * _MANY_READINGS_NS
+        clock[NOW] = thread.began_ns = self._unread_ns = self._unread_ns + took_ns
+        clock[READINGS_LEFT] = _READINGS_MAX if clock[READINGS_LEFT] > 0 else _READINGS_IN_A_LOOP
         if thread.began_ns >= self._stop_ns:
             raise self._stop
         thread.streak += 1
@@ -157,7 +177,7 @@ class Scheduler:
                 if not node.clock.right:
                     self._skewed = node
                     clock[MONOTONIC], clock[WALL] = node.clock.offsets(clock[NOW])
-                changed[node] = None
+                changed[node], self._unread_ns = None, clock[NOW]
                 return thread
             clock[NOW] = timers[0][0]
 
