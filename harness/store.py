@@ -2,7 +2,8 @@
 
     STORE/<test name>/<start time>/
         scenario.toml  history.jsonl  trace.jsonl  tape.msgpack  results.json  report.html
-        nodes/<node>/    its log; its disk in data/, unless the run passed
+        activity.msgpack messages and disk calls of a simulated system, unless the run passed
+        nodes/<node>/    its log and node.times; its disk in data/, unless the run passed
     STORE/latest -> <test name>/<start time>
 
 Paths inside the store are built here only. Files and links appear complete or not at all (write,

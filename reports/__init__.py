@@ -6,7 +6,10 @@ runs.
   `coverage_page`: what a search reached. `shrink_page`: a shrunk run. `night_page`: a nightly run,
   with its data from `night_summary`.
 * `findings`: evidence of the checkers. `story`: the events that explain it. `operation_context`:
-  what nodes did for an operation. `expected_halts`: halts that a run planted.
+  what nodes did for an operation. `finding_operations`, `finding_faults`: the other lines of a
+  finding. `expected_halts`: halts that a run planted.
+* `merged_logs`: the logs beside the charts, read by `node_log`. `sequence_diagram`: messages and
+  disk calls of a simulated system, chosen by `sequence_records`. `byte_text`: their bytes as text.
 * `verdicts`: the headline of a report. `guarantees`: what a pass proved. `facts`: facts as values
   and tables. `totals`: the most important ones. `wording`: events, values and times as text.
 * `columns`, `rates`, `fault_spans`, `replica_lanes`, `clocks`: the data of the charts. `svg`:

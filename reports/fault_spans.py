@@ -13,10 +13,20 @@ from typing import Final
 import msgspec
 
 from cluster.trace import Event, Fault, HitPoint, Started, Stopped
+from harness.checkers.raft.replica_state import is_file_damage
 from harness.history.operation import NEMESIS, Operation
 from reports.wording import LINKS_MAX, compact, links_phrase
 
-__all__ = ["KINDS", "LINKS_MAX", "FaultSpan", "collect_fault_spans", "faults_in_force", "is_fault"]
+__all__ = [
+    "KINDS",
+    "LINKS_MAX",
+    "FaultSpan",
+    "PairedFault",
+    "collect_fault_spans",
+    "faults_in_force",
+    "is_fault",
+    "paired_faults",
+]
 
 KINDS: Final = ("crash points", "processes", "network", "disk", "clock", "membership", "other")
 """The rows of the chart, in order. Rows without a fault are left out."""
@@ -58,7 +68,10 @@ _ENDING: Final = {
 }
 """Action that ends spans -> their kind. Those in `_OF_TARGET` end only spans of their target."""
 
-_OF_TARGET: Final = frozenset({"resume", "start", "clock-right"})
+_OF_TARGET: Final = frozenset({"resume", "start", "clock-right", "disk-heal"})
+_LASTING: Final = frozenset({"processes", "network", "disk", "clock"})
+_CUTS: Final = frozenset({"cut", "cut-clients"})
+"""Actions that replace the earlier one of their name."""
 _IGNORED: Final = frozenset({"dropped"})
 """Counts of a fault's effects; the fault itself has a span."""
 
@@ -100,22 +113,70 @@ def is_fault(action: str) -> bool:
     return name not in {*_ENDING, *_IGNORED, "catch-up", "disarm"} and not name.startswith("stop-")
 
 
-def faults_in_force(events: Iterable[Event]) -> list[Fault]:
-    """Return the faults that no later event undid. A fault without an opposite is a moment."""
-    active: dict[tuple[str, str, str], Fault] = {}
+class PairedFault(msgspec.Struct, eq=False):
+    """The event with which a fault began, and that with which it ended. One that nothing can undo,
+    such as a stalled thread, does not last.
+    """
+
+    begin: Event
+    lasts: bool = True
+    end: Event | None = None
+
+    def touches(self, since_ns: int, until_ns: int) -> bool:
+        """Return whether it was in force at some moment of this time."""
+        last = self.end if self.lasts else self.begin
+        return self.begin.at_ns <= until_ns and (last is None or since_ns <= last.at_ns)
+
+
+def paired_faults(events: Iterable[Event]) -> list[PairedFault]:
+    """Return all faults in the order of their beginnings. A kill lasts until the next start."""
+    faults: list[PairedFault] = []
+    active: list[PairedFault] = []
     for event in events:
-        if type(event) is not Fault or event.action in _IGNORED:
+        if not isinstance(event, (Fault, Started, Stopped)):
             continue
-        name = event.action.replace("_", "-")
-        if name in _ENDING or name.startswith("stop-"):
-            kind = _ENDING.get(name) or _kind(name.removeprefix("stop-"))
-            target = event.target if name in _OF_TARGET else ""
-            ended = [key for key in active if key[0] == kind and target in ("", key[2])]
-            for key in ended:
-                del active[key]
-        elif (kind := _kind(name)) in {"processes", "network", "disk", "clock"}:
-            active[kind, name, event.target] = event
-    return list(active.values())
+        for fault in active:
+            if _ends(event, fault.begin):
+                fault.end = event
+        active = [fault for fault in active if fault.end is None]
+        if isinstance(event, Stopped) and event.cause in {"kill", "power"}:
+            lasts = True
+        elif isinstance(event, Fault) and is_fault(event.action) and not _is_empty_cut(event):
+            lasts = _kind(_name(event)) in _LASTING
+        else:
+            continue
+        faults.append(PairedFault(event, lasts))
+        active += faults[-1:] if lasts else []
+    return faults
+
+
+def faults_in_force(events: Iterable[Event]) -> list[Fault]:
+    """Return the faults that no later event undid, other than kills and power losses."""
+    active = [one.begin for one in paired_faults(events) if one.lasts and one.end is None]
+    return [begin for begin in active if isinstance(begin, Fault)]
+
+
+def _ends(event: Event, begin: Event) -> bool:
+    """Return whether `event` undoes the fault that has begun with `begin`, or replaces it."""
+    if not isinstance(begin, Fault):
+        return isinstance(event, Started) and event.node == begin.node
+    if not isinstance(event, Fault):
+        return isinstance(event, Stopped) and (begin.action, begin.target) == ("pause", event.node)
+    name = _name(event)
+    if name in _ENDING or name.startswith("stop-"):
+        kind = _ENDING.get(name) or _kind(name.removeprefix("stop-"))
+        target = event.target if name in _OF_TARGET else ""
+        hit = kind == _kind(_name(begin)) and target in ("", begin.target)
+        return hit and not is_file_damage(begin)
+    return name == _name(begin) and (name in _CUTS or event.target == begin.target)
+
+
+def _name(fault: Fault) -> str:
+    return fault.action.replace("_", "-")
+
+
+def _is_empty_cut(fault: Fault) -> bool:
+    return _name(fault) in _CUTS and not fault.target
 
 
 class _OpenSpans:
@@ -135,7 +196,7 @@ class _OpenSpans:
             self.close(at_ns, kind, target if name in _OF_TARGET else "")
             return
         kind = _kind(name)
-        if kind in {"processes", "network", "disk", "clock"}:
+        if kind in _LASTING:
             words = links_phrase(target) if kind == "network" else target
             self.open(at_ns, kind, name.removeprefix("start-"), words)
         else:

@@ -1,7 +1,7 @@
 """Turn the findings of the checkers into cards: what is wrong, where, and what led to it.
 
-Only ``what`` is required in a finding. A card lists the events that explain it (`reports.story`)
-and the operations that the finding names.
+Only ``what`` is required in a finding. A card lists the events that explain it (`reports.story`),
+its faults (`reports.finding_faults`) and its operations (`reports.finding_operations`).
 """
 
 from collections.abc import Mapping, Sequence
@@ -9,20 +9,31 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.reference.machine.kv_requests import KvRequest
-from cluster.trace import Applied, Event, ReadAnswered
+from cluster.trace import Applied, Event, Fault, Started, Stopped, WorkLost
 from harness.checkers.finding_order import FindingKind, alike, summary
 from harness.checkers.invariant_names import name_of, named_finding
-from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED
+from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, steps_of_loss
 from harness.history.operation import NEMESIS, Operation
+from reports.finding_faults import (
+    FAULTS_MAX,
+    faults_in_time,
+    known_since_ns,
+    leaders_between,
+    lost_work,
+    with_both_ends,
+)
+from reports.finding_operations import (
+    Named,
+    completion_phrase,
+    invocation_phrase,
+    named_operations,
+    shown_operations,
+)
 from reports.operation_context import (
     answer_to,
     applied_together,
     crash_sentence,
     crashes_between,
-    entries_of,
-    first_read_without,
-    overlapping,
     unsynced_sentence,
 )
 from reports.story import story
@@ -31,7 +42,6 @@ from reports.wording import (
     ROLES,
     compact,
     counted,
-    duration_phrase,
     event_phrase,
     offset_phrase,
     time_phrase,
@@ -40,7 +50,6 @@ from reports.wording import (
 FINDINGS_MAX: Final = 25
 """Maximum number of cards on a page; results.json has all findings."""
 
-_OPERATIONS: Final = 12
 _CYCLES: Final = 3
 
 _SHOWN_FIELDS: Final = frozenset(
@@ -71,6 +80,7 @@ _SHOWN_FIELDS: Final = frozenset(
         "svg",
         "durable_id",
         CIRCUMSTANCES,
+        UNSYNCED,
     }
 )
 
@@ -131,6 +141,10 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     more: list[tuple[str, str]]
     others: list[Occurrence]
     lines: list[Line]
+    left_out: str = ""
+    """What `lines` have no room for."""
+    spans_us: list[tuple[int, int]] = []
+    """From invocation to completion, for each operation in `lines`."""
     sentences: list[str] = []
     crashes: str = ""
     rows: list[DifferingRow] = []
@@ -139,10 +153,12 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Context(msgspec.Struct, frozen=True, kw_only=True):
-    """The history and trace of the run."""
+    """The history and trace of the run, and whether it tested a `system`."""
 
     history: Sequence[Operation]
     trace: Sequence[Event]
+    system: bool = False
+    simulated: bool = False
 
 
 def cards(evidence: Sequence[Mapping[str, Any]], context: Context) -> list[Card]:
@@ -155,33 +171,27 @@ def cards(evidence: Sequence[Mapping[str, Any]], context: Context) -> list[Card]
 
 def _card(number: int, kind: FindingKind, context: Context) -> Card:
     found = kind.first
-    named = _operations(found.get("operations") or [], context.history)
-    meanwhile = _meanwhile(found, named, context)
+    named = named_operations(found, context.history)
     at_ns = _time(found, named)
     crashes: Sequence[Event] = ()
-    if "element" in found and len(named) > 1:
-        # The crash that took the element lies before the first read without it.
-        known_ns = max(operation.time_ns for operation, _ in named[:-1])
-        read, _ = named[-1]
-        named[-1] = first_read_without(found["element"], read, known_ns, context.history)
-        at_ns = named[-1][0].time_ns
-        crashes = crashes_between(known_ns, at_ns, context.trace)
+    if steps_of_loss(found, context.history):
+        at_ns = named[-1].ended.time_ns
+        crashes = crashes_between(named[-2].ended.time_ns, at_ns, context.trace)
     elif "element" in found and found.get("invariant") == "lost":
         crashes = crashes_between(at_ns, context.history[-1].time_ns, context.trace)
-    lines, answers = [], []
-    for operation, invoked_ns in (*named, *meanwhile):
-        answer = answer_to(operation, invoked_ns, context.trace)
-        answers.append(answer)
-        entries = entries_of(operation, invoked_ns, context.trace)
-        lines.append(_operation_line(_about(found, operation), invoked_ns, at_ns, answer, entries))
-    lines += [
-        _event_line(event, found, at_ns, context.trace)
-        for event in _story(found, named, at_ns, crashes, context)
+    lines, faults_left_out = _story(found, named, at_ns, crashes, context)
+    shown = shown_operations(named)
+    of_clients = [
+        line for one in shown for line in _operation_lines(found, one, at_ns, context.trace)
     ]
+    left_out = ((len(named) - len(shown), "more operation"), (faults_left_out, "more fault"))
     what, *sentences = named_finding(str(found.get("what", "no description"))).split("\n")
     if found.get("summary"):
         what, sentences = summary(found), [what.split(";", 1)[0].rstrip(":")]
-    unsynced = unsynced_sentence(crashes) if found.get(UNSYNCED, True) else ""
+    # The findings of earlier releases do not say which files can explain them.
+    lost = [path for one in crashes if isinstance(one, WorkLost) for path, _, _ in one.files]
+    files = found.get(UNSYNCED, [*dict.fromkeys(lost)])
+    unsynced = unsynced_sentence(files, mounted=not context.simulated)
     rows = [_differing(row) for row in found.get("rows", ())]
     return Card(
         number=number,
@@ -199,9 +209,11 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         at_us=at_ns // 1000 if at_ns >= 0 else -1,
         at=time_phrase(at_ns),
         times=int(found.get("times") or 1),
-        more=[*_answered(found, answers[: len(named)]), *_further(found)],
+        more=[*_answered(found, named, context.trace), *_further(found)],
         others=[_other(one) for one in kind.others],
-        lines=sorted(lines, key=lambda line: line.at_us),
+        lines=sorted([*of_clients, *lines], key=lambda line: line.at_us),
+        left_out=" and ".join(counted(count, what) for count, what in left_out if count),
+        spans_us=[(one.invoked.time_ns // 1000, one.ended.time_ns // 1000) for one in shown],
         rows=rows,
         rows_differing=int(found.get("rows_differing") or len(rows)),
         pictures=_pictures(found),
@@ -214,15 +226,6 @@ def _crash_point(found: Mapping[str, Any]) -> str:
     return point if "." in point and point in str(found.get("what")) else ""
 
 
-def _meanwhile(
-    found: Mapping[str, Any], named: Sequence[tuple[Operation, int]], context: Context
-) -> list[tuple[Operation, int]]:
-    """Return the operations that ran beside the one whose effect was lost."""
-    if "element" not in found or not named:
-        return []
-    return overlapping(*named[0], context.history)
-
-
 def _further(found: Mapping[str, Any]) -> list[tuple[str, str]]:
     """Return the fields of a finding that have no place of their own on a card."""
     return [
@@ -233,11 +236,13 @@ def _further(found: Mapping[str, Any]) -> list[tuple[str, str]]:
 
 
 def _answered(
-    found: Mapping[str, Any], answers: Sequence[ReadAnswered | None]
+    found: Mapping[str, Any], named: Sequence[Named], trace: Sequence[Event]
 ) -> list[tuple[str, str]]:
     """Return how the node stood when it answered the read that contradicts the other operations."""
-    place = found.get("contradicts", len(answers) - 1)
-    answer = answers[place] if 0 <= place < len(answers) else None
+    place = found.get("contradicts", len(named) - 1)
+    if not 0 <= place < len(named):
+        return []
+    answer = answer_to(named[place].ended, named[place].invoked.time_ns, trace)
     if answer is None:
         return []
     role = ROLES.get(answer.role, answer.role)
@@ -276,119 +281,78 @@ def _other(found: Mapping[str, Any]) -> Occurrence:
     )
 
 
-def _operations(named: Sequence[Any], history: Sequence[Operation]) -> list[tuple[Operation, int]]:
-    """Return the operations that a finding names, with the times of their invocations.
-
-    They are named by an index, a dict from results.json, or a transaction with indexes.
-    """
-    found: list[tuple[Operation, int]] = []
-    for name in named[:_OPERATIONS]:
-        if isinstance(name, Operation):
-            found.append((name, name.time_ns))
-        elif isinstance(name, Mapping) and "f" in name:
-            times = (name.get("completed_ns"), name.get("time_ns"), name.get("invoked_ns"), 0)
-            time_ns = next(one for one in times if one is not None and one >= 0)
-            invoked_ns = int(name.get("invoked_ns") or time_ns)
-            found.append((msgspec.convert({**name, "time_ns": time_ns}, Operation), invoked_ns))
-        else:
-            places = (
-                (name.get("completed_index"), name.get("invoked_index"))
-                if isinstance(name, Mapping)
-                else (name,)
-            )
-            place = next((one for one in places if isinstance(one, int) and one >= 0), -1)
-            if 0 <= place < len(history):
-                found.append((history[place], _invoked(place, history)))
-    return found
-
-
-def _invoked(place: int, history: Sequence[Operation]) -> int:
-    """Return when the operation that ends at `place` was invoked."""
-    operation = history[place]
-    if operation.type != "invoke":
-        for earlier in reversed(history[:place]):
-            if earlier.process == operation.process and earlier.type == "invoke":
-                return earlier.time_ns
-    return operation.time_ns
-
-
-def _time(found: Mapping[str, Any], operations: Sequence[tuple[Operation, int]]) -> int:
+def _time(found: Mapping[str, Any], operations: Sequence[Named]) -> int:
     at_ns = found.get("time_ns")
     if isinstance(at_ns, int):
         return at_ns
-    return max((operation.time_ns for operation, _ in operations), default=-1)
+    return max((one.ended.time_ns for one in operations), default=-1)
 
 
-def _about(found: Mapping[str, Any], operation: Operation) -> Operation:
-    """Return an operation as a card shows it: of a set that was read, whether it had
-    the element.
-    """
-    if "element" not in found or not isinstance(operation.value, list):
-        return operation
-    had = "with" if found["element"] in operation.value else "without"
-    f = f"{operation.f} of {counted(len(operation.value), 'element')}, {had}"
-    return msgspec.structs.replace(operation, f=f, value=found["element"])
-
-
-def _operation_line(
-    operation: Operation,
-    invoked_ns: int,
-    at_ns: int,
-    answer: ReadAnswered | None,
-    entries: Sequence[tuple[int, KvRequest]],
-) -> Line:
-    text = f"{operation.type} {operation.f} {compact(operation.value)}".rstrip()
-    if operation.error:
-        text += f" ({operation.error})"
-    if operation.node:
-        text += f" at {operation.node}"
-    if operation.time_ns > invoked_ns:
-        text += f", after {duration_phrase(operation.time_ns - invoked_ns)}"
-    if answer is not None:
-        role = ROLES.get(answer.role, answer.role)
-        text += f"; answered as {role} of term {answer.term:,} at applied index {answer.applied:,}"
-    elif entries:
-        numbers = " and ".join(f"{index:,}" for index, _ in entries)
-        request = entries[0][1]
-        value = [request.expected, request.value] if request.op == "cas" else request.value
-        what = request.op if request.op == "txn" else f"{request.op} {compact(value)}"
-        text += f"; {'entry' if len(entries) == 1 else 'entries'} {numbers}: {what}"
-    who = "nemesis" if operation.process == NEMESIS else f"client {operation.process}"
-    return Line(
-        at_us=operation.time_ns // 1000,
-        offset=offset_phrase(operation.time_ns - at_ns),
-        who=who,
-        sign=operation.type,
-        text=text,
-        here=False,
-    )
+def _operation_lines(
+    found: Mapping[str, Any], one: Named, at_ns: int, trace: Sequence[Event]
+) -> list[Line]:
+    """Return the lines of an invocation and its completion."""
+    ends = [(one.invoked, invocation_phrase(one))] if one.invoked is not one.ended else []
+    ends.append((one.ended, completion_phrase(found, one, trace)))
+    return [
+        Line(
+            at_us=end.time_ns // 1000,
+            offset=offset_phrase(end.time_ns - at_ns),
+            who="nemesis" if end.process == NEMESIS else f"client {end.process}",
+            sign=end.type,
+            text=text,
+            here=end is one.ended and end.time_ns == at_ns,
+        )
+        for end, text in ends
+    ]
 
 
 def _story(
     found: Mapping[str, Any],
-    named: Sequence[tuple[Operation, int]],
+    named: Sequence[Named],
     at_ns: int,
     crashes: Sequence[Event],
     context: Context,
-) -> list[Event]:
-    """Return the events that explain a finding, `crashes` among them. One without a node is about
-    the node that answered its last operation.
+) -> tuple[list[Line], int]:
+    """Return the lines of the events that explain a finding, `crashes` among them, and how many
+    faults are left out. A finding without a node is about the one that answered its last operation.
     """
     if at_ns < 0:
-        return []
-    if not found.get("node") and named:
-        last = max((operation for operation, _ in named), key=lambda operation: operation.time_ns)
-        found = {**found, "node": last.node}
-    events = story(found, at_ns, context.trace)
-    if crashes:  # What came later did not take the element.
+        return [], 0
+    trace, faults = context.trace, []
+    last = max((one.ended for one in named), key=lambda one: one.time_ns, default=None)
+    node = str(found.get("node") or (last.node if last else ""))
+    events = story({**found, "node": node}, at_ns, trace)
+    if crashes or context.system:  # What came later did not lead to it.
         events = [event for event in events if event.at_ns <= at_ns]
-    explaining = {id(event) for event in (*events, *crashes)}
-    return [event for event in context.trace if id(event) in explaining]
+    if context.system:
+        faults = faults_in_time(named, node, at_ns, trace)
+        events = [event for event in events if not _is_routine(event)]
+        events += [fault.begin for fault in faults[:FAULTS_MAX]]
+        since_ns = min((one.invoked.time_ns for one in named), default=at_ns)
+        events += leaders_between(since_ns, at_ns, trace)
+        events += lost_work(events, known_since_ns(named) if named else 0, trace)
+    words = with_both_ends([*events, *crashes], trace)
+    shown = {id(event) for event in (*events, *crashes)}
+    lines = [
+        _event_line(event, words.get(id(event)) or event_phrase(event), found, at_ns, trace)
+        for event in trace
+        if id(event) in shown or id(event) in words
+    ]
+    return lines, sum(id(fault.begin) not in words for fault in faults)
 
 
-def _event_line(event: Event, found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]) -> Line:
+def _is_routine(event: Event) -> bool:
+    """Return whether every run of a system has this event, or `faults_in_time` decides on it."""
+    if isinstance(event, Started):
+        return event.incarnation == 1
+    return isinstance(event, Fault) or (isinstance(event, Stopped) and event.cause == "stop")
+
+
+def _event_line(
+    event: Event, text: str, found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]
+) -> Line:
     index = found.get("index")
-    text = event_phrase(event)
     if found.get("checker") == "agreement" and isinstance(event, Applied):
         others = applied_together(event, trace) - 1
         text += f", in one batch with {counted(others, 'other')}" if others > 0 else ""

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
-from reports.findings import Card, Context, Line, cards
+from reports.findings import Card, Line, cards
 from reports.page import ReportData
 from reports.replica_lanes import Lane, lanes
 
@@ -31,15 +31,15 @@ class KeySteps(msgspec.Struct, frozen=True):
 
 def key_steps(found: Mapping[str, Any], data: ReportData) -> KeySteps:
     """Return the timeline of a finding. One without a time is about the end of the run."""
-    context = Context(history=data.history, trace=data.trace)
+    context = data.context
     [card] = cards([found], context)
     if card.at_us < 0 and data.history:
         [card] = cards([{**found, "time_ns": data.history[-1].time_ns}], context)
-    lines = [line for line in card.lines if line.at_us <= card.at_us]
+    lines = [line for line in card.lines if line.at_us <= card.at_us and line.sign != "invoke"]
     lines = [line for line in lines if line.here or line.text != "started (start 1)"]
     shown = [at for at, line in enumerate(lines) if line.here and line.sign not in _ROUTINE]
     lines = lines[: shown[-1] + 1] if shown else lines  # routine may follow in the same instant
-    if not any(line.here or line.text.startswith("ok read") for line in lines[-1:]):
+    if not any(line.here and (line.sign != "ok" or _is_read(line)) for line in lines[-1:]):
         at_us, who = max(card.at_us, 0), card.node or "checker"
         lines.append(Line(at_us=at_us, offset="", who=who, sign="", text=card.what, here=True))
     while len(lines) > STEPS_MAX:
@@ -52,6 +52,10 @@ def key_steps(found: Mapping[str, Any], data: ReportData) -> KeySteps:
     }
     others = {line.who: [""] * len(lines) for line in lines if line.who not in states}
     return KeySteps(card, lines, states | others)
+
+
+def _is_read(line: Line) -> bool:
+    return line.text.startswith("ok read") or " returned " in line.text
 
 
 def _routine(line: Line) -> int:

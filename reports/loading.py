@@ -4,9 +4,13 @@ A run that was killed may have a history and no trace; the report shows what exi
 results.json and damaged files raise `harness.store.NotARunFolder`.
 """
 
+import msgspec
+
+from cluster.worlds.activity import ACTIVITY, Activity
 from harness.records.coverage_files import coverage_file
 from harness.run_result import RunResult
 from harness.store import RunFolder
+from reports.node_log import NodeLog
 from reports.page import ReportData
 
 
@@ -18,7 +22,22 @@ def read_run(folder: RunFolder) -> ReportData:
         trace=folder.read_trace() if folder.trace.exists() else (),
         scenario=folder.read_scenario(),
         coverage=coverage_file(folder).exists(),
+        logs=_logs(folder),
+        activity=_activity(folder),
     )
+
+
+def _logs(folder: RunFolder) -> list[NodeLog]:
+    nodes = sorted(folder.path.glob("nodes/*"), key=lambda node: (len(node.name), node.name))
+    return [log for node in nodes if (log := NodeLog.read(node))]
+
+
+def _activity(folder: RunFolder) -> Activity | None:
+    """Return None if the run has none, or a damaged one: the rest of the page does not need it."""
+    try:
+        return msgspec.msgpack.decode((folder.path / ACTIVITY).read_bytes(), type=Activity)
+    except (OSError, msgspec.DecodeError):
+        return None
 
 
 def write_report(folder: RunFolder) -> None:

@@ -1,10 +1,10 @@
 """What history and trace know of a client's operation: how a node answered it, which log entries
-hold its request, what ran beside it, and which crashes can have undone it.
+hold its request, and which crashes can have undone it.
 """
 
 from collections import Counter
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from cluster.reference.machine.kv_requests import KvRequest
 from cluster.trace import Applied, Event, ReadAnswered, Stopped, WorkLost
@@ -15,7 +15,6 @@ from harness.history.operation import Operation
 from reports.wording import LOST_MAX
 
 _READS: Final = ("read", "txn")
-_OVERLAPPING_MAX: Final = 3
 _CRASHES_MAX: Final = 8
 
 
@@ -46,55 +45,6 @@ def entries_of(
     return [(index, request) for _, index, request in requests if request.sequence in numbers[:1]]
 
 
-def overlapping(
-    operation: Operation, invoked_ns: int, history: Sequence[Operation]
-) -> list[tuple[Operation, int]]:
-    """Return successful operations of the same kind that other clients had open at the same time,
-    with the times of their invocations.
-    """
-    invoked: dict[int, int] = {}
-    found: list[tuple[Operation, int]] = []
-    for other in history:
-        if other.f != operation.f or other.process == operation.process:
-            continue
-        if other.type == "invoke":
-            invoked[other.process] = other.time_ns
-        elif other.type == "ok" and other.time_ns > invoked_ns:
-            begun_ns = invoked.get(other.process, other.time_ns)
-            if begun_ns < operation.time_ns:
-                found.append((other, begun_ns))
-    found.sort(key=lambda pair: abs(pair[0].time_ns - operation.time_ns))
-    return found[:_OVERLAPPING_MAX]
-
-
-def first_read_without(
-    element: Any, read: Operation, since_ns: int, history: Sequence[Operation]
-) -> tuple[Operation, int]:
-    """Return the first read like `read` that was invoked after `since_ns` and lacks `element`, with
-    the time of its invocation; `read` itself if there is no earlier one.
-    """
-    key, _ = _items(read)
-    invoked: dict[int, int] = {}
-    for one in history:
-        if one.type == "invoke":
-            invoked[one.process] = one.time_ns
-        elif one.type == "ok" and one.f == read.f and invoked.get(one.process, -1) > since_ns:
-            other_key, items = _items(one)
-            if other_key == key and element not in items:
-                return one, invoked[one.process]
-    return read, read.time_ns
-
-
-def _items(read: Operation) -> tuple[str | None, Sequence[Any]]:
-    """Return the key and the elements of a read; the key is None if there is only one set."""
-    match read.value:
-        case [str(key), [*items]]:
-            return key, items
-        case [*items]:
-            return None, items
-    return None, ()
-
-
 def crashes_between(since_ns: int, until_ns: int, trace: Sequence[Event]) -> Sequence[Event]:
     """Return the first kills and power losses of this time, with what was lost."""
     return [
@@ -122,13 +72,15 @@ def crash_sentence(crashes: Sequence[Event]) -> str:
     return ""
 
 
-def unsynced_sentence(crashes: Sequence[Event]) -> str:
-    """Return which files lost something with the power; ``""`` if none did."""
-    lost = [event for event in crashes if isinstance(event, WorkLost)]
-    files = [*dict.fromkeys(path for event in lost for path, _, _ in event.files)]
+def unsynced_sentence(files: Sequence[str], *, mounted: bool) -> str:
+    """Return which files lost something with the power; ``""`` if none did. Only a `mounted` disk
+    misses syncfs.
+    """
+    if not files:
+        return ""
     more = f" and {len(files) - LOST_MAX} more" if len(files) > LOST_MAX else ""
-    shown = ", ".join(files[:LOST_MAX]) + more
-    return f"At the power loss, changes of {shown} were not fsynced ({SYNCFS})." if files else ""
+    shown, limit = ", ".join(files[:LOST_MAX]) + more, f" ({SYNCFS})" if mounted else ""
+    return f"At the power loss, changes of {shown} were not fsynced{limit}."
 
 
 def applied_together(event: Applied, trace: Sequence[Event]) -> int:

@@ -1,8 +1,8 @@
 """Render a run as one self-contained HTML page.
 
 The page contains the charts' data as one JSON object, which the scripts in `reports/assets` draw.
-Verdict, findings, facts and checkers are plain HTML, so that they can be read and searched without
-a script.
+Verdict, findings, logs, diagrams and facts are plain HTML, so that they can be read and
+searched without a script.
 """
 
 from collections.abc import Mapping, Sequence
@@ -14,6 +14,7 @@ import msgspec
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from cluster.trace import Event
+from cluster.worlds.activity import Activity
 from harness.checkers.checker import verdict_word
 from harness.checkers.invariant_names import named_cause
 from harness.history.journal import without_collector
@@ -28,8 +29,11 @@ from reports.facts import single_facts, tables
 from reports.fault_spans import KINDS, collect_fault_spans
 from reports.findings import Card, Context, cards
 from reports.guarantees import faults_phrase, guarantees, of_all_seeds
+from reports.merged_logs import logged_lines, merged_logs, with_time_of_line
+from reports.node_log import NodeLog
 from reports.rates import rate_series
 from reports.replica_lanes import lanes
+from reports.sequence_diagram import DIAGRAMS_MAX, Diagram, diagram
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
 from reports.verdicts import headline, planted_bug, reproduce_command, shrink_command, stimuli
 from reports.wording import (
@@ -44,7 +48,7 @@ from reports.wording import (
 ASSETS: Final = Path(__file__).parent / "assets"
 SEEDS_MAX: Final = 40
 """Maximum seeds that were not valid, listed on the page of one of them."""
-SCRIPTS: Final = ("data.js", "view.js", "panels.js", "clocks.js", "rates.js", "page.js")
+SCRIPTS: Final = ("data.js", "view.js", "panels.js", "clocks.js", "rates.js", "logs.js", "page.js")
 
 
 class ReportData(msgspec.Struct, frozen=True, kw_only=True):
@@ -52,7 +56,8 @@ class ReportData(msgspec.Struct, frozen=True, kw_only=True):
 
     `results` is the content of results.json. `history` is in index order, `trace` in time order;
     both may be empty. `scenario` is the text of scenario.toml. `coverage` says whether the page
-    coverage.html is beside this one.
+    coverage.html is beside this one. `logs` are read while the page is made. Only a simulated
+    system has an `activity`.
     """
 
     results: RunResult
@@ -60,10 +65,22 @@ class ReportData(msgspec.Struct, frozen=True, kw_only=True):
     trace: Sequence[Event] = ()
     scenario: str = ""
     coverage: bool = False
+    logs: Sequence[NodeLog] = ()
+    activity: Activity | None = None
 
     def __post_init__(self) -> None:
         """Accept `results` as a plain dict too."""
         msgspec.structs.force_setattr(self, "results", RunResult.of(self.results))
+
+    @property
+    def context(self) -> Context:
+        """What the cards of findings need."""
+        return Context(
+            history=self.history,
+            trace=self.trace,
+            system=bool(self.results.system),
+            simulated=self.results.world == "sim",
+        )
 
 
 def render(data: ReportData) -> str:
@@ -77,7 +94,8 @@ def render(data: ReportData) -> str:
     checkers = {name: one for name, one in results.checkers.items() if name != STIMULI}
     kinds = shown_kinds(results)
     evidence = [found for kind in kinds for found in (kind.first, *kind.others)]
-    found = cards(evidence, Context(history=data.history, trace=data.trace))
+    places = logged_lines(evidence, data.logs)
+    found = cards([with_time_of_line(one, places) for one in evidence], data.context)
     planned = planned_halts(results, data.trace)
     needed = stimuli(results)
     return render_template(
@@ -100,6 +118,9 @@ def render(data: ReportData) -> str:
         shrink_command=shrink_command(results),
         scenario=data.scenario.strip(),
         cards=found,
+        logs=merged_logs(data.logs, found, data.trace, places),
+        diagrams=_diagrams(found, data.activity, nodes),
+        clients_may_move=bool(results.system) and len(nodes) > 1,
         cards_total=len(evidence),
         kinds_total=len(kinds),
         stimuli=needed,
@@ -160,6 +181,15 @@ def _charts(
             if at_us >= 0
         ],
     }
+
+
+def _diagrams(
+    found: Sequence[Card], activity: Activity | None, nodes: Sequence[str]
+) -> list[Diagram]:
+    if activity is None:
+        return []
+    timed = [card for card in found if card.at_us >= 0]
+    return [diagram(card, activity, nodes) for card in timed[:DIAGRAMS_MAX]]
 
 
 def _embedded(charts: Mapping[str, Any]) -> str:

@@ -60,6 +60,17 @@ ROLES: Final = {"pre_candidate": "pre-candidate"}
 
 _WRITER: Final = re.compile(r"(?:\bnode |(?<=belongs to ))([0-9a-f]{16})\b")
 
+_FAULTS: Final = {
+    "cut": "the partition",
+    "cut-clients": "the partition between the clients and",
+    "degrade": "the fault of the links",
+    "pause": "the pause of",
+    "clock-set": "the wrong wall clock of",
+    "clock-rate": "the drift of the clock of",
+    "hold": "a held message of",
+    "stall": "a stalled thread of",
+}
+
 _DECISIONS: Final = {
     "noop_entry": "empty entry",
     "configuration": "change of membership",
@@ -334,6 +345,12 @@ def _work_lost(event: WorkLost) -> str:
     lost += [f"the change of the name {path}" for path in event.names if path not in files]
     more = f" and {len(lost) - LOST_MAX} more" if len(lost) > LOST_MAX else ""
     return f"lost all or part of what it had not fsynced: {', '.join(lost[:LOST_MAX])}{more}"
+
+
+def fault_phrase(fault: Fault) -> str:
+    """Return a fault as a noun: ``the partition n1 | n2 n3``."""
+    name = _FAULTS.get(fault.action, f"the fault {fault.action} of")
+    return f"{name} {links_phrase(fault.target)}" if fault.target else f"the fault {fault.action}"
 
 
 def _fault(event: Fault) -> str:

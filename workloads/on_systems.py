@@ -348,12 +348,12 @@ def on_system(
             stimuli = {"operations_judged": 1}
     kept |= {
         "crashes": CrashFacts(),
-        "errors": UnexpectedExits(),
+        "errors": WithCircumstances(UnexpectedExits()),
         "stats": Stats((*variant.may_fail, SPARE_WRITE, SPARE_DELETE, REVISION, COMPARE)),
-        "log": LoggedErrors(),
+        "log": WithCircumstances(LoggedErrors()),
     }
     kept["availability"] = Recovery(limits.serve_ns)
-    kept["rejoin"] = Rejoin(limits.rejoin_ns)
+    kept["rejoin"] = WithCircumstances(Rejoin(limits.rejoin_ns))
     if may_exit:
         kept.pop("errors", None)
     adapted = msgspec.structs.replace(

@@ -21,8 +21,8 @@ _BLOCK_RECORDS = 2000
 
 
 class Message(msgspec.Struct, array_like=True, tag="m", gc=False):
-    """Bytes that `node` has sent to `port` of `receiver`; `delay_ns` is -1 if they never
-    arrived.
+    """Bytes that `node` has sent to `port` of `receiver`; either may be ``clients``. `delay_ns` is
+    -1 if they never arrived.
     """
 
     at_ns: int
@@ -58,6 +58,13 @@ class _Block(msgspec.Struct, array_like=True):
     last_ns: int
     packed: bytes
 
+    def records(self) -> list[Record]:
+        """Return its records; none if it is damaged, which must not cost the run its page."""
+        try:
+            return _records.decode(zlib.decompress(self.packed))
+        except (zlib.error, msgspec.DecodeError):
+            return []
+
 
 class Activity(msgspec.Struct):
     """The content of the file. The load began at `began_ns`; records up to `dropped_ns` may be
@@ -69,14 +76,11 @@ class Activity(msgspec.Struct):
     blocks: list[_Block]
 
     def between(self, since_ns: int, until_ns: int) -> Iterator[Record]:
-        """Yield the records of this time, in no order. All times count from `began_ns`.
-
-        Raises zlib.error and msgspec.DecodeError.
-        """
+        """Yield the records of this time, in no order. All times count from `began_ns`."""
         since_ns, until_ns = since_ns + self.began_ns, until_ns + self.began_ns
         for block in self.blocks:
             if block.first_ns <= until_ns and since_ns <= block.last_ns:
-                for record in _records.decode(zlib.decompress(block.packed)):
+                for record in block.records():
                     if since_ns <= record.at_ns <= until_ns:
                         record.at_ns -= self.began_ns
                         yield record

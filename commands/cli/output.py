@@ -75,7 +75,7 @@ def print_summary(summary: Mapping[str, Any], *, verbose: bool = False) -> None:
     summary = Summary.of(summary)
     print_finding(summary)
     lines = []
-    if files := [path for found in summary.evidence for path in found.get(UNSYNCED, ())]:
+    if files := _unsynced_files(summary):
         lines += _not_fsynced(
             {path: summary.facts.get(NOT_FSYNCED, {}).get(path, 1) for path in files}
         )
@@ -170,6 +170,12 @@ def _counters(summary: Summary) -> list[str]:
     return lines
 
 
+def _unsynced_files(summary: Summary) -> list[str]:
+    """Return the files whose lost changes can explain a finding that is printed."""
+    firsts = [kind.first for kind in alike(summary.evidence)[:FINDINGS_SHOWN]]
+    return [path for found in firsts for path in found.get(UNSYNCED, ())]
+
+
 def _not_fsynced(files: Mapping[str, int]) -> list[str]:
     """Return which files lost something with the power, the most frequent first."""
     often = sorted(files.items(), key=lambda pair: -pair[1])
@@ -187,7 +193,6 @@ def _promise(summary: Summary, *, verbose: bool) -> list[str]:
     source = f", {summary.promise_source}" if summary.promise_source else ""
     program = f"; {version_phrase(summary.program)}" if summary.program else ""
     aside = ", ".join(summary.stepped_aside) if verbose else ""
-    lost_power = summary.facts.get("power_losses") or summary.facts.get(NOT_FSYNCED)
     return [
         *([f"  options:   {options}"] if options else []),
         *([f"  promise:   {summary.promise}{source}{program}"] if summary.promise else []),
@@ -198,7 +203,7 @@ def _promise(summary: Summary, *, verbose: bool) -> list[str]:
         ),
         *(
             [f"  limit:     {SYNCFS}"]
-            if summary.valid is False and lost_power and summary.world != "sim"
+            if _unsynced_files(summary) and summary.world != "sim"
             else []
         ),
         *(

@@ -99,6 +99,7 @@ async function main() {
   const hair = addOverlay(stage, "hair");
   const range = addOverlay(stage, "range");
   listen(stage, view, panels, document.getElementById("tip"), hair, range);
+  connectLogs(stage, panels[0], hair);
 
   const words = document.getElementById("window");
   view.followers.push(() => { words.textContent = `${seconds(view.left, view.span / 1000)} to ${seconds(view.right, view.span / 1000)}`; });

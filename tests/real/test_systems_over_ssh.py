@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import Any
 
@@ -65,6 +66,8 @@ def test_a_system_loses_its_power_on_another_host(tmp_path: Path, monkeypatch: A
     assert result.data["facts"]["elements_lost"] > 0
     node = result.folder / "nodes" / "n1"
     assert (node / "node.log").read_text() == "listening\nn1 is ready\nlistening\n"
+    times = json.loads((node / "node.times").read_text())
+    assert (times["offsets"][-1], times["times_ns"][-1] > 1.5e9) == (22, True)
     assert [path.name for path in (node / "data").iterdir()] == ["log"]
     assert lab.run(0, "ls", f"/home/{ssh_lab.TRUSTED}/.reprise/runs") == ""
     assert "store.py" not in lab.run(0, "ps", "ax")

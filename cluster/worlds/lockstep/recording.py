@@ -14,7 +14,7 @@ from pathlib import Path
 from cluster.ledger import legible
 from cluster.worlds.activity import ACTIVITY, DATA_BYTES, ActivityWriter, DiskCall, Message
 from cluster.worlds.lockstep.fixed_world import RUN
-from cluster.worlds.lockstep.links import CLIENTS, Link
+from cluster.worlds.lockstep.links import Link
 from cluster.worlds.lockstep.scheduler import NOW
 from cluster.worlds.log_times import LOG, TIMES, LogMarks
 
@@ -30,8 +30,8 @@ class Recording:
         """The number of a connection's sending end -> its messages that have not arrived."""
 
     def sent(self, end: int, link: Link, port: int, data: bytes) -> None:
-        """Note a packet of TCP. The history has the traffic of clients."""
-        if _joins_nodes(link):
+        """Note a packet of TCP."""
+        if link[0] != link[1]:
             message = Message(self._clock[NOW], *link, port, len(data), data[:DATA_BYTES])
             self._under_way.setdefault(end, deque()).append(message)
 
@@ -49,7 +49,7 @@ class Recording:
 
     def datagram(self, sent_ns: int, link: Link, port: int, data: bytes, *, lost: bool) -> None:
         """Note a datagram that is due now."""
-        if _joins_nodes(link):
+        if link[0] != link[1]:
             delay_ns = -1 if lost else self._clock[NOW] - sent_ns
             self._activity.add(
                 Message(sent_ns, *link, port, len(data), data[:DATA_BYTES], delay_ns)
@@ -85,10 +85,6 @@ class Recording:
         for node, marks in self._marks.items():
             if log := _log_of(node):
                 (folder / "nodes" / node / TIMES).write_bytes(marks.encoded(log.st_size, began_ns))
-
-
-def _joins_nodes(link: Link) -> bool:
-    return link[0] != link[1] and CLIENTS not in link
 
 
 def _log_of(node: str) -> os.stat_result | None:

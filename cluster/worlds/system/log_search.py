@@ -38,7 +38,7 @@ def matching_lines(log: BinaryIO, end: int, patterns: Sequence[str]) -> Iterator
     searches = [(re.compile(one), LOG_ERRORS.get(one, "").encode()) for one in patterns]
     words = {word for _, word in searches}
     for block in _blocks(log, end):
-        plain = _undecorated(block)
+        plain = undecorated(block)
         lower = plain.lower()
         present = {word for word in words if word in lower}
         found: dict[int, str] = {}
@@ -61,7 +61,7 @@ def _blocks(log: BinaryIO, end: int) -> Iterator[bytes]:
     yield rest
 
 
-def _undecorated(block: bytes) -> bytes:
+def undecorated(block: bytes) -> bytes:
     """Return `block` without colours, and with spaces for control characters."""
     if b"\x1b" in block:
         block = _COLOUR.sub(b"", block)

@@ -10,6 +10,7 @@ from itertools import islice
 
 import msgspec
 
+from cluster.ledger import legible
 from cluster.systems.system import Node
 from cluster.trace import Logged, RoleChanged, Started
 from cluster.worlds.system.hosts import SystemHost
@@ -82,6 +83,15 @@ class NodeSlot:
             return True
         fails = self.failed_starts >= FAILED_STARTS_MAX and not self.served
         return self.came_late or (fails and (self.damaged or not may_exit))
+
+    def crash_point(self) -> str:
+        """Return where an armed crash has ended the last process; ``""`` if none has."""
+        killed_by = self.host.killed_by
+        if killed_by is None:
+            return ""
+        met = getattr(killed_by, "strike", killed_by.crash)  # other hosts do not tell the file
+        when = "just after" if killed_by.crash.after else "just before"
+        return f"{when} the {met.operation} of {legible(met.path)}"
 
     def log_end(self) -> int:
         """Return the size of the log."""

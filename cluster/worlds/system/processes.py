@@ -157,7 +157,7 @@ class NodeProcesses(WallTimeline):
                 incarnation=incarnation.number,
                 cause=slot.intent or "error",
                 exit_code=exit_code,
-                message="" if slot.intent else tail.rpartition("\n")[2],
+                message=slot.crash_point() if slot.intent else tail.rpartition("\n")[2],
             )
         )
         if not slot.intent and self._is_up and not self._closing:

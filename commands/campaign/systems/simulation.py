@@ -15,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.worlds.activity import ACTIVITY
 from cluster.worlds.lockstep.call_log import first_different_call
 from cluster.worlds.lockstep.hosts import PASSED_ON
 from cluster.worlds.lockstep.server import Ending
@@ -146,6 +147,8 @@ def simulate_system(
     finished = judge_system(plan, system, observed, digest.hexdigest())
     environment = finished.results.environment | _environment(scenario, ending)
     results = finished.results.replace(environment=environment, events=ending.calls)
+    if folder is not None and results.valid is True:
+        (folder.path / ACTIVITY).unlink(missing_ok=True)  # only a finding has a diagram
     again = run_simulator(scenario) if twice and results.valid is False else ending
     if again.fingerprint != ending.fingerprint:
         what = f"a second run of this seed was not the same; {first_difference(scenario)}"

@@ -189,7 +189,7 @@ class SetFull:
         value = element.add.argument
         what = f"element {value!r} was added and then lost"
         if element.present is None:
-            what = f"element {value!r} was added, and no read ever contained it"
+            what = f"the add of element {value!r} was acknowledged, but no later read contains it"
         return self._finding(what, value, element.add, element.present, element.absent)
 
     def _unexpected(self, value: Any, read: Paired, element: _Element | None) -> dict[str, Any]:

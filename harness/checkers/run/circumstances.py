@@ -1,11 +1,13 @@
 """Adds to the findings about a system where their operations ran, and which faults lay between
 them.
 
-Files that were not fsynced are named only if they can explain a loss: a majority of the nodes lost
-changes with their power after the data was last seen and before it was missed.
+Files that were not fsynced are named only if they can explain the finding: a majority of the nodes
+lost changes with their power after the data was last seen and before it was missed, or a node fails
+after a power loss that took changes from it.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import islice
 from typing import Any
 
 import msgspec
@@ -13,7 +15,8 @@ import msgspec
 from cluster.trace import Event, Fault, Stopped, WorkLost
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.raft.replica_state import is_disk_fault, is_file_damage
-from harness.history.paired import Paired, paired
+from harness.history.operation import Operation
+from harness.history.paired import NEVER, Paired, paired
 
 CIRCUMSTANCES, UNSYNCED = "circumstances", "unsynced"
 """The fields that a finding gets: words, and a list of files."""
@@ -31,7 +34,7 @@ _LASTING = {
 
 
 class WithCircumstances:
-    """Judges like another checker, whose findings name operations."""
+    """Judges like another checker, whose findings name operations or a node."""
 
     def __init__(self, checker: Checker) -> None:
         self.name = checker.name
@@ -46,34 +49,103 @@ class WithCircumstances:
         return msgspec.structs.replace(verdict, evidence=evidence)
 
 
+def steps_of_loss(found: Mapping[str, Any], history: Sequence[Operation]) -> list[int]:
+    """Return the places of the operations of a finding that a read lacks an element; else none.
+
+    The last is the first read without the element since it was last known, because what took the
+    element lies before that one. Headline and page both ask here, so they name the same read.
+    """
+    if "element" not in found:
+        return []
+    named = [one for one in found.get("operations", ()) if one in range(len(history))]
+    reads = {at: read for at in named if (read := elements_of(history[at]))}
+    lacking = [at for at, (_, elements) in reads.items() if found["element"] not in elements]
+    known = sorted(at for at in named if at not in lacking)
+    if not lacking or not known:
+        return []
+    last, (key, _) = lacking[-1], reads[lacking[-1]]
+    for at in _completions(history, known[-1], history[last].f):
+        read = elements_of(history[at])
+        if read and read[0] == key and found["element"] not in read[1]:
+            return [*known, at]
+    return [*known, last]
+
+
+def elements_of(operation: Operation) -> tuple[str | None, list[Any]] | None:
+    """Return the key (None: there is one set) and the elements of a read of a set; else None."""
+    match operation.value if operation.type == "ok" and operation.f != "add" else None:
+        case [str(key), [*elements]]:
+            return key, elements
+        case [*elements]:
+            return None, elements
+    return None
+
+
+def _completions(history: Sequence[Operation], since: int, f: str) -> Iterator[int]:
+    """Yield where the operations `f` end that were invoked after `since`, by their invocations."""
+    for called in range(since + 1, len(history)):
+        if (history[called].type, history[called].f) == ("invoke", f):
+            later, process = range(called + 1, len(history)), history[called].process
+            yield from islice((at for at in later if history[at].process == process), 1)
+
+
 def _circumstances(
     found: Mapping[str, Any], operations: Mapping[int, Paired], run: Run
 ) -> dict[str, Any]:
-    shown = found.get("operations", ())
+    loss = steps_of_loss(found, run.history)
+    shown = loss or found.get("operations", ())
     ends = [one.get("called", -1) if isinstance(one, dict) else one for one in shown]
-    named = sorted(
-        (operations[end] for end in ends if end in operations), key=lambda one: one.index
-    )
-    if len(named) < 2:
-        return {}
-    first, last = named[-2:]
-    if "element" in found and last.f == "read" and found["element"] not in last.result:
-        reads = (one for one in operations.values() if one.f == "read" and one.ok)
-        later = (one for one in reads if one.called > first.returned)
-        last = next((one for one in later if found["element"] not in one.result), last)
+    named = [operations[end] for end in ends if end in operations]
+    if not named:
+        return {UNSYNCED: files} if (files := _lost_by_node(found, run.trace)) else {}
+    if len(named) == 1:  # of a queue, no operation shows the loss
+        lost = found.get("invariant") == "lost"
+        return {UNSYNCED: _lost_by_majority(named[0].called_ns, NEVER, run) if lost else []}
+    first, last = (named if loss else sorted(named, key=lambda one: one.index))[-2:]
     since_ns, until_ns = first.called_ns, max(last.called_ns, last.returned_ns)
     words = ", then ".join(f"{one.f} at {run.history[one.index].node}" for one in (first, last))
     faults = _faults(run.trace, since_ns, until_ns)
     if 0 < len(faults) <= _KINDS_MAX:
         words += f", with {' and '.join(faults)} in between"
+    # An element that comes back, or should not be there, was not taken by a power loss.
+    is_loss = "element" not in found or (loss and not _comes_back(found["element"], run))
+    files = _lost_by_majority(since_ns, until_ns, run) if is_loss else []
+    return {CIRCUMSTANCES: words, UNSYNCED: files}
+
+
+def _comes_back(element: Any, run: Run) -> bool:
+    """Return whether the last read has `element`."""
+    reads = (elements_of(one) for one in reversed(run.history) if one.f == "read")
+    return element in next(filter(None, reads), (None, ()))[1]
+
+
+def _lost_by_majority(since_ns: int, until_ns: int, run: Run) -> list[str]:
+    """Return the files that lost changes in this time, if a majority of the nodes had such."""
     lost = [
         one
         for one in run.trace
         if isinstance(one, WorkLost) and one.files and since_ns < one.at_ns <= until_ns
     ]
-    files = [*dict.fromkeys(path for one in lost for path, _, _ in one.files)]
-    explains = 2 * len({one.node for one in lost}) > len(run.nodes)
-    return {CIRCUMSTANCES: words, UNSYNCED: files if explains else []}
+    return _files(lost) if 2 * len({one.node for one in lost}) > len(run.nodes) else []
+
+
+def _lost_by_node(found: Mapping[str, Any], trace: Sequence[Event]) -> list[str]:
+    """Return the files that lost changes at the last crash of the node of a finding."""
+    own = [one for one in trace if one.node == found.get("node")]
+    crashes = [
+        one.incarnation
+        for one in own
+        if isinstance(one, Stopped)
+        and one.cause in _CRASHES
+        and one.at_ns < found.get("time_ns", NEVER)
+    ]
+    return _files(
+        [one for one in own if isinstance(one, WorkLost) and one.incarnation in crashes[-1:]]
+    )
+
+
+def _files(lost: Sequence[WorkLost]) -> list[str]:
+    return [*dict.fromkeys(path for one in lost for path, _, _ in one.files)]
 
 
 def _faults(trace: Sequence[Event], since_ns: int, until_ns: int) -> list[str]:

@@ -8,13 +8,14 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.trace import Event, Fault, Stopped, WorkLost
+from cluster.trace import Event, Fault, Logged, Stopped, WorkLost
 from harness.checkers.checker import Run
 from harness.checkers.objects.counter_bounds import CounterBounds
 from harness.checkers.objects.counter_sums import CounterSums
 from harness.checkers.objects.revisions import Revisions
 from harness.checkers.objects.set_full import SetFull
 from harness.checkers.run.circumstances import WithCircumstances
+from harness.checkers.run.logged_errors import LoggedErrors
 from harness.checkers.run.node_agreement import NodeAgreement, differences
 from harness.history.operation import Operation
 
@@ -196,3 +197,32 @@ def test_a_loss_names_only_what_can_explain_it(
         f"read at n2, then read at n3{faults}",
         unsynced,
     )
+
+
+@pytest.mark.parametrize(
+    "events",
+    [
+        [*done(0, "add", 7), *done(1, "read", []), *done(2, "read", [7])],
+        [
+            Operation(process=0, f="add", value=7),
+            Operation(process=0, type="fail", f="add", value=7, node="n1"),
+            *done(1, "read", [7]),
+        ],
+    ],
+    ids=["it comes back", "it should not be there"],
+)
+def test_unsynced_files_do_not_explain_an_element_that_is_there(events: list[Operation]) -> None:
+    """All nodes lost changes between the two operations."""
+    run = run_of(events, *power_loss(15, *NODES))
+    [found] = WithCircumstances(SetFull()).check(run).evidence
+    assert found["unsynced"] == []
+
+
+@pytest.mark.parametrize(("node", "unsynced"), [("n1", ["log"]), ("n2", None)])
+def test_unsynced_files_can_explain_the_failure_of_their_own_node(node: str, unsynced: Any) -> None:
+    """A node may not cope with what a power loss has left of its files."""
+    logged = Logged(at_ns=50, node=node, incarnation=2, line="panic: torn record")
+    [found] = (
+        WithCircumstances(LoggedErrors()).check(run_of([], *power_loss(15, "n1"), logged)).evidence
+    )
+    assert found.get("unsynced") == unsynced

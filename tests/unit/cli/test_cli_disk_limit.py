@@ -8,17 +8,31 @@ from commands.cli.output import print_summary
 
 
 @pytest.mark.parametrize(
-    ("valid", "losses", "named"), [(False, 1, True), (False, 0, False), (True, 1, False)]
+    ("valid", "world", "unsynced", "named"),
+    [
+        (False, "local", [["log"]], True),
+        (False, "sim", [["log"]], False),
+        (False, "local", [[]], False),
+        (False, "local", [[], ["log"]], False),
+        (True, "local", [], False),
+    ],
 )
-def test_a_failure_after_a_power_loss_points_to_the_limits_of_the_disk(
-    capsys: pytest.CaptureFixture[str], valid: bool, losses: int, named: bool
+def test_a_failure_that_unsynced_files_can_explain_points_to_the_limits_of_the_disk(
+    capsys: pytest.CaptureFixture[str],
+    valid: bool,
+    world: str,
+    unsynced: list[list[str]],
+    named: bool,
 ) -> None:
     """A correct program that relies on syncfs fails so; every verdict calls the disk a model."""
     of_system = {"promise": "", "promise_source": "", "program": "", "stepped_aside": []}
     about = {"workload": "set", "system": "mine", "seed": 0, "disk_rule": "ext4"}
-    rest = {"evidence": [], "report": "", "command": "./reprise"}
-    print_summary({"valid": valid, "facts": {"power_losses": losses}, **of_system, **about, **rest})
+    found = {"checker": "set", "invariant": "I22", "what": "lost"}
+    evidence = [{**found, "unsynced": files} for files in unsynced]
+    rest = {"evidence": evidence, "world": world, "report": "", "command": "./reprise"}
+    print_summary({"valid": valid, "facts": {"power_losses": 1}, **of_system, **about, **rest})
     printed = capsys.readouterr().out
 
     assert ("syncfs and sync store nothing on a mounted disk: see Limits in" in printed) is named
+    assert ("not fsynced at a power loss: log" in printed) is (unsynced == [["log"]])
     assert "file names by a model of ext4" in printed

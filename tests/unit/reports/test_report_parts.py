@@ -422,7 +422,7 @@ class TestCards:
 
         [card] = cards(evidence, Context(history=[], trace=[]))
 
-        assert [line.offset for line in card.lines] == ["+1 ms"]
+        assert [line.offset for line in card.lines] == ["−1 ms", "+1 ms"]
 
     def test_repeated_evidence_says_how_often(self) -> None:
         """A checker that folds equal findings into one says how many there were."""

@@ -167,7 +167,7 @@ def test_the_contradicting_read_says_how_the_node_stood():
         ("applied index", "47"),
         ("read index", "46"),
     ]
-    assert (card.what, card.lines[0].offset) == ("n2 answered with 1", "±0 ns")
+    assert (card.what, card.lines[-1].offset) == ("n2 answered with 1", "±0 ns")
 
 
 def test_a_cycle_of_transactions_is_drawn():
@@ -200,8 +200,8 @@ def test_a_halt_is_an_event_of_its_entry():
     assert reported({"node": "n1", "index": 4, "time_ns": 3 * MS}, [halt]) == [halt]
 
 
-def test_a_lost_element_is_shown_with_what_ran_beside_it():
-    """Two additions at the same time, of which one is lost, tell of a lost update."""
+def test_a_lost_element_is_shown_without_what_ran_beside_it():
+    """The add of another element at the same time is no operation of the finding."""
     history = [
         Operation(index=0, time_ns=1 * MS, process=1, f="add", value=1),
         Operation(index=1, time_ns=2 * MS, process=2, f="add", value=2),
@@ -212,7 +212,7 @@ def test_a_lost_element_is_shown_with_what_ran_beside_it():
     ]
     found = {"checker": "set", "what": "lost", "element": 1, "operations": [2], "time_ns": 9 * MS}
     [card] = cards([found], Context(history=history, trace=[]))
-    assert [line.text for line in card.lines] == ["ok add 1, after 2 ms", "ok add 2, after 2 ms"]
+    assert [line.text for line in card.lines] == ["invoke add 1", "ok add 1"]
 
 
 def test_replicas_that_differ_say_what_they_applied_together():
@@ -282,7 +282,7 @@ def test_the_power_loss_that_took_an_element_is_reported():
     assert card.sentences == [f"At the power loss, changes of log were not fsynced ({SYNCFS})."]
     assert card.crashes == "in between, n1 lost its power"
     assert (10, "process killed") in reported
-    assert max(reported) == (11, "started (start 4)")
+    assert max(reported) == (11, "started (start 4), after 1 ms down")
     assert (card.at_us, card.lines[-1].at_us) == (20_000, 20_000)
 
 
@@ -305,4 +305,7 @@ def test_crashes_after_an_item_was_enqueued_are_reported():
 
     (card,) = cards([found], Context(history=history, trace=trace))
 
-    assert [line.text for line in card.lines if line.who == "n1"] == ["power lost"]
+    assert [line.text for line in card.lines if line.who == "n1"] == [
+        "power lost",
+        "started (start 2), after 1 ms down",
+    ]

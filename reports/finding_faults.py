@@ -1,0 +1,113 @@
+"""The faults of a finding, each with its beginning and its end, and their words on a card.
+
+The trace of the reference cluster says which node did what, so `reports.story` chooses its faults.
+Any node of another program may have taken part in an operation, so there the time decides.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from cluster.trace import Event, Fault, RoleChanged, Stopped, WorkLost
+from harness.checkers.raft.trace_views import once_per_trace
+from reports.fault_spans import PairedFault, paired_faults
+from reports.finding_operations import Named
+from reports.wording import duration_phrase, event_phrase, fault_phrase
+
+FAULTS_MAX: Final = 12
+"""Maximum number of faults that are chosen by their time."""
+_EARLIER: Final = 2
+_LEADERS: Final = 4
+
+_faults = once_per_trace(paired_faults)
+
+
+def faults_in_time(
+    named: Sequence[Named], node: str, at_ns: int, trace: Sequence[Event]
+) -> list[PairedFault]:
+    """Return the faults from the first invocation to the finding, the most telling first.
+
+    Without operations these are the faults in force, and the last that hit `node`.
+    """
+    begun = [one for one in _faults(trace) if one.begin.at_ns <= at_ns]
+    if not named:
+        own = [one for one in begun if not node or one.begin.node in ("", node)][-_EARLIER:]
+        return [*own, *(one for one in begun if one.touches(at_ns, at_ns) and one not in own)]
+    first = min(named, key=lambda one: one.invoked.time_ns).invoked
+    known_ns = known_since_ns(named)
+
+    def remoteness(fault: PairedFault) -> tuple[bool, bool, int]:
+        during = any(fault.touches(one.invoked.time_ns, one.ended.time_ns) for one in named)
+        return not fault.touches(known_ns, at_ns), not during, abs(fault.begin.at_ns - known_ns)
+
+    chosen = sorted((one for one in begun if one.touches(first.time_ns, at_ns)), key=remoteness)
+    # The process that got the first operation began with the files that this crash had left.
+    crashes = [
+        one
+        for one in begun
+        if isinstance(one.begin, Stopped)
+        and one.begin.node == first.node
+        and one.begin.at_ns < first.time_ns
+    ]
+    return [*chosen, *(one for one in crashes[-1:] if one not in chosen)]
+
+
+def known_since_ns(named: Sequence[Named]) -> int:
+    """Return the invocation of the last operation but one: what the last one missed was there."""
+    by_end = sorted(named, key=lambda one: one.ended.time_ns)
+    return by_end[-2:][0].invoked.time_ns
+
+
+def leaders_between(since_ns: int, until_ns: int, trace: Sequence[Event]) -> list[Event]:
+    """Return who led at `since_ns`, and the last changes of the leader until `until_ns`."""
+    led = [one for one in trace if isinstance(one, RoleChanged) and one.role == "leader"]
+    before = [one for one in led if one.at_ns <= since_ns]
+    return [*before[-1:], *[one for one in led if since_ns < one.at_ns <= until_ns][-_LEADERS:]]
+
+
+def lost_work(events: Sequence[Event], since_ns: int, trace: Sequence[Event]) -> list[Event]:
+    """Return what the power losses among `events` took, from `since_ns` on."""
+    losses = {
+        (one.node, one.incarnation)
+        for one in events
+        if isinstance(one, Stopped) and one.at_ns >= since_ns
+    }
+    return [
+        one for one in trace if isinstance(one, WorkLost) and (one.node, one.incarnation) in losses
+    ]
+
+
+def with_both_ends(events: Sequence[Event], trace: Sequence[Event]) -> dict[int, str]:
+    """Return the words for both ends of each fault that begins or ends with one of `events`, by
+    the id of their events.
+    """
+    present = {id(event) for event in events}
+    words: dict[int, str] = {}
+    for fault in _faults(trace):
+        begin, end = fault.begin, fault.end
+        # One heal ends many faults, also those that have nothing to do with the finding.
+        if id(begin) not in present and (id(end) not in present or isinstance(end, Fault)):
+            continue
+        words[id(begin)] = _beginning(fault, words.get(id(begin), ""))
+        if end is not None:
+            words[id(end)] = _ending(fault, end, words.get(id(end), ""))
+    return words
+
+
+def _beginning(fault: PairedFault, earlier: str) -> str:
+    """Return the words for a beginning, which has `earlier` ones if it ends another fault."""
+    if not isinstance(fault.begin, Fault):
+        words = earlier or event_phrase(fault.begin)
+        return words + ("" if fault.end else "; it is not started again")
+    words = f"{earlier}{'; ' if earlier else ''}{fault_phrase(fault.begin)}"
+    if not fault.lasts:
+        return words
+    return f"{words} begins" + ("" if fault.end else ", and lasts to the end")
+
+
+def _ending(fault: PairedFault, end: Event, earlier: str) -> str:
+    """Return the words for an `end`, which may have `earlier` ones for another fault."""
+    duration = duration_phrase(end.at_ns - fault.begin.at_ns)
+    if not isinstance(fault.begin, Fault):
+        return f"{event_phrase(end)}, after {duration} down"
+    before = earlier or ("" if isinstance(end, Fault) else event_phrase(end))
+    return f"{before}{'; ' if before else ''}{fault_phrase(fault.begin)} ends, after {duration}"

@@ -1,0 +1,116 @@
+"""The operations that a finding names, each with its invocation, and their words on a card."""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from cluster.trace import Event
+from harness.checkers.run.circumstances import elements_of, steps_of_loss
+from harness.history.operation import Operation
+from reports.operation_context import answer_to, entries_of
+from reports.wording import ROLES, compact, counted
+
+OPERATIONS_MAX: Final = 12
+"""Maximum number of operations on a card."""
+
+
+class Named(NamedTuple):
+    """An operation; both ends are the same if only one is known."""
+
+    invoked: Operation
+    ended: Operation
+
+
+def named_operations(found: Mapping[str, Any], history: Sequence[Operation]) -> list[Named]:
+    """Return the operations of a finding, in its order.
+
+    It names them by an index, a dict from results.json, or a transaction with indexes.
+    """
+    names = steps_of_loss(found, history) or found.get("operations") or ()
+    return [one for name in names if (one := _named(name, history))]
+
+
+def shown_operations(named: Sequence[Named]) -> Sequence[Named]:
+    """Return those that a card has room for; the headline names the two that ended last."""
+    if len(named) <= OPERATIONS_MAX:
+        return named
+    by_end = sorted(named, key=lambda one: one.ended.time_ns)
+    return [*by_end[: OPERATIONS_MAX // 2], *by_end[-OPERATIONS_MAX // 2 :]]
+
+
+def _named(name: Any, history: Sequence[Operation]) -> Named | None:
+    if isinstance(name, Operation):
+        return Named(name, name)
+    if isinstance(name, Mapping) and "f" in name:
+        return _described(name, history)
+    places = (
+        (name.get("completed_index"), name.get("invoked_index"))
+        if isinstance(name, Mapping)
+        else (name,)
+    )
+    place = next((one for one in places if isinstance(one, int) and one >= 0), -1)
+    if not 0 <= place < len(history):
+        return None
+    ended = history[place]
+    earlier = (history[at] for at in range(place, -1, -1))
+    invocations = (one for one in earlier if (one.process, one.type) == (ended.process, "invoke"))
+    return Named(next(invocations, ended), ended)
+
+
+def _described(name: Mapping[str, Any], history: Sequence[Operation]) -> Named:
+    times = (name.get("completed_ns"), name.get("time_ns"), name.get("invoked_ns"), 0)
+    time_ns = next(one for one in times if one is not None and one >= 0)
+    ended = msgspec.convert({**name, "time_ns": time_ns}, Operation)
+    place = name.get("invoked_index")
+    if isinstance(place, int) and 0 <= place < len(history) and history[place].type == "invoke":
+        return Named(history[place], ended)
+    invoked_ns = int(name.get("invoked_ns") or time_ns)
+    if invoked_ns == time_ns:
+        return Named(ended, ended)
+    invoked = msgspec.structs.replace(
+        ended, type="invoke", time_ns=invoked_ns, value=None, error=""
+    )
+    return Named(invoked, ended)
+
+
+def invocation_phrase(one: Named) -> str:
+    """Return ``invoke write 5 at n1``; a history has the node only in the completion."""
+    return _operation_phrase(msgspec.structs.replace(one.invoked, node=one.ended.node))
+
+
+def _operation_phrase(operation: Operation) -> str:
+    """Return ``ok write 5 at n1``."""
+    text = f"{operation.type} {operation.f} {compact(operation.value)}".rstrip()
+    text += f" ({operation.error})" if operation.error else ""
+    return text + (f" at {operation.node}" if operation.node else "")
+
+
+def completion_phrase(found: Mapping[str, Any], one: Named, trace: Sequence[Event]) -> str:
+    """Return how an operation ended, with what the trace knows of it."""
+    ended, invoked_ns = one.ended, one.invoked.time_ns
+    text = _read_phrase(found, ended) or _operation_phrase(ended)
+    if answer := answer_to(ended, invoked_ns, trace):
+        role = ROLES.get(answer.role, answer.role)
+        text += f"; answered as {role} of term {answer.term:,} at applied index {answer.applied:,}"
+    elif entries := entries_of(ended, invoked_ns, trace):
+        numbers = " and ".join(f"{index:,}" for index, _ in entries)
+        request = entries[0][1]
+        value = [request.expected, request.value] if request.op == "cas" else request.value
+        what = request.op if request.op == "txn" else f"{request.op} {compact(value)}"
+        text += f"; {'entry' if len(entries) == 1 else 'entries'} {numbers}: {what}"
+    return text
+
+
+def _read_phrase(found: Mapping[str, Any], operation: Operation) -> str:
+    """Return whether a read of a set had the element of the finding; ``""`` for other
+    operations.
+    """
+    read = elements_of(operation) if "element" in found else None
+    if read is None:
+        return ""
+    element, (_, elements) = found["element"], read
+    times = elements.count(element)
+    there = {0: "is missing", 1: "is among them"}.get(times, f"is there {times} times")
+    who = operation.node or "the read"
+    return f"{who} returned {counted(len(elements), 'element')}; {compact(element)} {there}"
