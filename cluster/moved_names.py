@@ -381,6 +381,7 @@ NAMES: Final = {
     "harness.campaign.run.world_factory:prepare": "commands.campaign.run.jobs:prepare",
     "harness.campaign.runs:MANY_SEEDS": "commands.campaign.subjects.reference:MANY_SEEDS",
     "harness.campaign.runs:run_real": "run_seed",
+    "harness.campaign.shrink:Ended": "commands.campaign.shrink.descent:Ended",
     "harness.campaign.score:look_for": "search_bug",
     "harness.campaign.search.coverage_files:write_coverage": (
         "commands.campaign.run.jobs:write_coverage"

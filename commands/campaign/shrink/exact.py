@@ -10,20 +10,21 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
-from typing import Any, Literal
+from functools import partial
+from typing import Any
 
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.replay import failure_of, recorded_plan
 from commands.campaign.run.simulation import simulate
 from commands.campaign.shrink.closest_passing_run import find_closest_passing_run
 from commands.campaign.shrink.closing import closed
+from commands.campaign.shrink.descent import CannotShrink, how_it_ends
 from commands.campaign.shrink.known_answers import KnownResults, code_version
 from commands.campaign.shrink.minimiser import minimise
 from commands.campaign.shrink.passes import with_seeds
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of, schedule_of
 from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
-from commands.campaign.shrink.trials import OutOfTime, Trials, needs_bug
-from harness.errors import UserMistake
+from commands.campaign.shrink.trials import Trials, needs_bug
 from harness.records.failure_cause import Cause
 from harness.records.shrunk import Shrunk
 from harness.scenario import Known, load_scenario
@@ -39,16 +40,6 @@ of its own in simulation.
 
 PROOF_SHARE = 0.2
 """Fraction of the budget that is kept for replays and the closest passing run."""
-
-
-Ended = Literal["complete", "late", "interrupted"]
-"""How the reduction ended: nothing more can be left out, the budget is used up, or the user
-interrupted it.
-"""
-
-
-class CannotShrink(UserMistake):
-    """The run has no failure, or does not fail again when its schedule is written down exactly."""
 
 
 def shrink(
@@ -82,15 +73,15 @@ def shrink(
         jobs=jobs,
         bugs_own=seeded,
         over=lambda: over(1 - PROOF_SHARE),
-        progress=lambda tried: progress(tried, _words(best[-1].size)),
+        progress=lambda tried: progress(tried, _words(found[-1].size if found else size)),
     )
-    best = [schedule]
+    found: list[RecordedSchedule] = []
     try:
-        ended = _reduce(schedule, trials, best.append)
+        ended = how_it_ends(partial(_reduce, schedule, trials, found.append), found)
     finally:
         trials.close()
         answers.close()
-    schedule = closed(best, cause, seeded=seeded)
+    schedule = closed([schedule, *found], cause, seeded=seeded)
     finished = simulate(scenario_of(schedule))
     interrupted = ended == "interrupted"
     replays, identical = _replays(finished, lambda: interrupted or over(1.0))
@@ -113,33 +104,20 @@ def shrink(
 
 def _reduce(
     schedule: RecordedSchedule, trials: Trials, found: Callable[[RecordedSchedule], None]
-) -> Ended:
+) -> None:
     """Reduce `schedule`; call `found` with every schedule that fails alike. Raises CannotShrink if
     there is none.
     """
-    failing: RecordedSchedule | None = None
-    try:
-        failing = trials.first([schedule]) or trials.first(with_seeds(schedule, FIRST_SEEDS))
-        if failing is None:
-            raise CannotShrink(
-                "with its schedule written down, "
-                f"the run does not fail alike under any of {FIRST_SEEDS} seeds: "
-                "its failure depends on the timing of single messages; "
-                "reprise replay shows it again"
-            )
-        found(failing)
-        minimise(failing, trials.first, found)
-    except OutOfTime:
-        if failing is None:
-            raise CannotShrink(
-                "the budget ended before the run had failed once more; use a longer --budget"
-            ) from None
-        return "late"
-    except KeyboardInterrupt:
-        if failing is None:
-            raise
-        return "interrupted"
-    return "complete"
+    failing = trials.first([schedule]) or trials.first(with_seeds(schedule, FIRST_SEEDS))
+    if failing is None:
+        raise CannotShrink(
+            "with its schedule written down, "
+            f"the run does not fail alike under any of {FIRST_SEEDS} seeds: "
+            "its failure depends on the timing of single messages; "
+            "reprise replay shows it again"
+        )
+    found(failing)
+    minimise(failing, trials.first, found)
 
 
 def _replays(finished: Finished, over: Callable[[], bool]) -> tuple[int, int]:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Protocol
 
+from commands.campaign.shrink.descent import descend
 from commands.campaign.shrink.passes import LAST, PASSES, Pass, Sweep, with_seeds
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule
 
@@ -61,10 +62,10 @@ def _apply_pass(
     ask: TryCandidates,
     found: Callable[[RecordedSchedule], None],
 ) -> RecordedSchedule:
-    while (smaller := ask([new for new in reduction(schedule) if new != schedule])) is not None:
-        schedule = smaller
-        found(schedule)
-    return schedule
+    def smaller(old: RecordedSchedule) -> list[RecordedSchedule]:
+        return [new for new in reduction(old) if new != old]
+
+    return descend(schedule, smaller, ask, found)
 
 
 def _apply_sweep(

@@ -12,16 +12,16 @@ import shutil
 import time
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from itertools import islice
 from typing import Any
 
 import msgspec
 
 from commands.campaign.run.outcome import Finished
-from commands.campaign.shrink.exact import CannotShrink
+from commands.campaign.shrink.descent import CannotShrink, OutOfTime, descend, how_it_ends
 from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios, tighter_scenarios
-from commands.campaign.shrink.trials import OutOfTime
 from commands.campaign.systems.further_seeds import further_seeds
 from commands.campaign.systems.repeats import Failure
 from commands.campaign.systems.simulation import simulate_system
@@ -104,7 +104,7 @@ def shrink_simulated(
     `starts` are the scenario of the run, and that of an earlier result if there is one. Raises
     CannotShrink.
     """
-    began_s, best, ended = time.monotonic(), list[Finished](), "complete"
+    began_s, best = time.monotonic(), list[Finished]()
     before = _size(failure.scenario, failure.run.read_history().operations)
 
     def tried() -> None:
@@ -113,25 +113,10 @@ def shrink_simulated(
 
     trials = _Trials(failure, jobs, began_s + (1 - RATE_SHARE) * budget_s, tried)
     try:
-        written = _with_seeds([failure.scenario], FIRST_SEEDS)
-        if (first := trials.first([*starts[1:], *written, starts[0]])) is None:
-            raise CannotShrink(
-                "the run does not fail alike any more; reprise replay says what differs"
-            )
-        best.append(first)
-        for seeds in SEEDS:
-            while smaller := trials.first(_with_seeds(_smaller(best[-1].scenario), seeds)):
-                best.append(smaller)
-    except (OutOfTime, KeyboardInterrupt) as end:
-        if not best and isinstance(end, KeyboardInterrupt):
-            raise
-        ended = "late" if isinstance(end, OutOfTime) else "interrupted"
+        firsts = [*starts[1:], *_with_seeds([failure.scenario], FIRST_SEEDS), starts[0]]
+        ended = how_it_ends(partial(_reduce, firsts, trials, best.append), best)
     finally:
         trials.close()
-    if not best:
-        raise CannotShrink(
-            "the budget ended before the run had failed once more; use a longer --budget"
-        )
     folder = ShrunkFolder(failure.run)
     shutil.rmtree(folder.run.path / "nodes", ignore_errors=True)
     runs = [simulate_system(best[-1].scenario, folder=folder.run)]
@@ -157,6 +142,22 @@ def shrink_simulated(
     folder.write(runs[0], shrunk, None, rate)
     measured = msgspec.structs.asdict(rate)
     return {**summary_of(shrunk, folder), **measured, "interrupted": ended == "interrupted"}
+
+
+def _reduce(firsts: list[Scenario], trials: _Trials, found: Callable[[Finished], None]) -> None:
+    """Reduce the first of `firsts` that fails alike; `found` gets every run that does. Raises
+    CannotShrink if there is none.
+    """
+    failing = trials.first(firsts)
+    if failing is None:
+        raise CannotShrink("the run does not fail alike any more; reprise replay says what differs")
+    found(failing)
+    for seeds in SEEDS:
+        failing = descend(failing, partial(_candidates, seeds), trials.first, found)
+
+
+def _candidates(seeds: int, failing: Finished) -> Iterator[Scenario]:
+    return _with_seeds(_smaller(failing.scenario), seeds)
 
 
 def _smaller(scenario: Scenario) -> Iterator[Scenario]:

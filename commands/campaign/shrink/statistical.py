@@ -11,7 +11,7 @@ from __future__ import annotations
 import math
 import shlex
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import closing
 from functools import partial
 from typing import Any
@@ -19,6 +19,7 @@ from typing import Any
 import msgspec
 
 from cluster.command_name import CALLED
+from commands.campaign.shrink.descent import descend
 from commands.campaign.shrink.regression_test import write_test
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from commands.campaign.systems.repeats import Failure, Repeater, Trial
@@ -113,9 +114,7 @@ class _Shrinking:
         result = None
         runs_min = PROOF_MIN  # there is time for one proof
         while True:
-            while smaller := self._smaller():
-                self.found.append(smaller)
-            scenario = self.found[-1]
+            scenario = descend(self.found[-1], smaller_scenarios, self._first, self.found.append)
             runs = min(PROOF, int((self._budget_s - self.used_s) / self.run_s(scenario)))
             runs = max(runs, runs_min)
             if not self._is_result(scenario) or runs < PROOF_MIN:
@@ -129,12 +128,10 @@ class _Shrinking:
             self._refused.append(self.found.pop())
             runs_min = 0
 
-    def _smaller(self) -> Scenario | None:
-        """Return a smaller version of the newest scenario that fails reliably, if there is time to
-        find one.
-        """
+    def _first(self, candidates: Iterable[Scenario]) -> Scenario | None:
+        """Return the first candidate that fails reliably, of those for which there is time."""
         self.left_out = []
-        for candidate in smaller_scenarios(self.found[-1]):
+        for candidate in candidates:
             if candidate in self._refused:
                 continue
             try:

@@ -17,6 +17,7 @@ import msgspec
 
 from commands.campaign.run.simulation import simulate
 from commands.campaign.search.worker_process import worker_pool
+from commands.campaign.shrink.descent import OutOfTime
 from commands.campaign.shrink.known_answers import KnownResults
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
 from harness.checkers.checker import Valid
@@ -31,10 +32,6 @@ POOL_AFTER_S = 10.0
 """Seconds spent on runs before other processes are started: starting them takes seconds, and most
 jobs finish earlier.
 """
-
-
-class OutOfTime(Exception):
-    """The budget is used up; the best result so far counts."""
 
 
 def fails_alike(scenario: Scenario, cause: Cause) -> bool:

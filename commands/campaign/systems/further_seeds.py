@@ -15,7 +15,7 @@ from typing import Literal
 import msgspec
 
 from commands.campaign.run.outcome import Finished
-from commands.campaign.shrink.trials import OutOfTime
+from commands.campaign.shrink.descent import OutOfTime
 from commands.campaign.systems.simulation import simulate_system
 from harness.errors import RunFailed, RunStuck
 from harness.records.failure_cause import Cause, fails_for
