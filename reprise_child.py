@@ -7,12 +7,10 @@ ours.
 
 import json
 import os
-import signal
 import subprocess
 import sys
 import sysconfig
 import tempfile
-import threading
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -20,6 +18,7 @@ from typing import Any
 _HERE = Path(__file__).resolve().parent
 _IN_CHECKOUT = (_HERE / "reprise").is_file()
 PROGRAM = str((_HERE if _IN_CHECKOUT else Path(sysconfig.get_path("scripts"))) / "reprise")
+_CHILD = (_HERE if _IN_CHECKOUT else _HERE / "reprise" / "packages") / "commands/cli/child.py"
 
 
 @dataclass(frozen=True)
@@ -45,10 +44,16 @@ def call(command: str, given: dict[str, Any]) -> Answer:
     with tempfile.TemporaryDirectory(prefix="reprise-call-") as scratch:
         request, output, errors = (Path(scratch, name) for name in ("request", "out", "errors"))
         request.write_text(json.dumps([given, project], default=str))
-        words = [sys.executable, "-P", __file__, command, str(request)]
+        words = [sys.executable, "-P", str(_CHILD), command, str(request)]
+        called = PROGRAM if Path(PROGRAM).exists() else "reprise"
         with output.open("wb") as out, errors.open("wb") as err:
             child = subprocess.Popen(
-                words, stdin=subprocess.PIPE, stdout=out, stderr=err, start_new_session=True
+                words,
+                stdin=subprocess.PIPE,
+                stdout=out,
+                stderr=err,
+                start_new_session=True,
+                env={**os.environ, "REPRISE_CALLED_AS": called},
             )
         try:
             child.wait()
@@ -61,21 +66,3 @@ def call(command: str, given: dict[str, Any]) -> Answer:
         return Answer(child.returncode or 255, reason.strip(), {})
     sys.stderr.writelines(f"{line}\n" for line in said.splitlines() if line.startswith("reprise: "))
     return Answer(child.returncode, text.strip(), json.loads('{"' + data.partition("\n")[0]))
-
-
-def _interrupt_when_input_ends() -> None:
-    os.read(0, 1)
-    os.kill(os.getpid(), signal.SIGINT)
-
-
-if __name__ == "__main__":
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, signal.default_int_handler)
-    threading.Thread(target=_interrupt_when_input_ends, daemon=True).start()
-    os.environ["REPRISE_CALLED_AS"] = PROGRAM if Path(PROGRAM).exists() else "reprise"
-    sys.path.insert(0, str(_HERE if _IN_CHECKOUT else _HERE / "reprise" / "packages"))
-    from commands.cli.error_handling import run_command
-    from commands.cli.programs import command_values
-
-    name, request = sys.argv[1:]
-    sys.exit(run_command([name], lambda: {name: command_values(name, Path(request))}))

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import ast
+import sys
 import tomllib
 from graphlib import TopologicalSorter
 from pathlib import Path
@@ -21,3 +23,12 @@ def test_the_source_has_no_import_circle() -> None:
     order = list(TopologicalSorter(imports).static_order())  # its error names the circle
 
     assert order.index("harness.errors") < order.index("harness.store")
+
+
+def test_the_module_that_starts_the_child_imports_no_package() -> None:
+    """`commands` imports it, and so does pytest beside a user's packages of the same names."""
+    tree = ast.parse((Path(__file__).parents[1] / "reprise_child.py").read_text())
+    imports = [node for node in ast.walk(tree) if isinstance(node, ast.Import | ast.ImportFrom)]
+    modules = {getattr(node, "module", node.names[0].name).partition(".")[0] for node in imports}
+
+    assert modules <= sys.stdlib_module_names

@@ -2,28 +2,21 @@
 
 from __future__ import annotations
 
-import json
 import os
-import re
-from collections.abc import Mapping
-from importlib import import_module
 from pathlib import Path
 from typing import Any
 
 from commands.campaign.extras import fetch_compiler
+from commands.cli.call_arguments import checked_scenario
 from commands.cli.exit_codes import Exit
-from commands.cli.options import WORLDS, known
 from commands.cli.timestamps import start_time_now
 from harness.checkers.checker import Verdict
 from harness.errors import RunFailed, UserMistake, allowed_names
-from harness.scenario import Scenario, dump_scenario, load_scenario
 from harness.store import Store, open_run
 from reports.results.run_data import Result, load
 from reprise_child import Answer, call
 
-__all__ = ["Result", "check", "command_values", "load", "replay", "run", "search", "shrink"]
-
-_PARAMETERS = {"budget": "budget_s", "options": "option"}
+__all__ = ["Result", "check", "load", "replay", "run", "search", "shrink"]
 
 
 def run(
@@ -54,7 +47,7 @@ def run(
         "folder": folder,
         **settings,
     }
-    checked = _checked_scenario(**given)
+    checked = checked_scenario(**given)
     if subject_of(checked.system).needs_namespaces(checked.world) and os.geteuid() != 0:
         return load(_in_child("run", store=store, **given).data["run"])  # in a user namespace
     prepare(checked)
@@ -90,108 +83,6 @@ def _in_child(command: str, **given: Any) -> Answer:
     if not answer.data:
         raise (UserMistake if answer.exit_code == Exit.MISTAKE else RunFailed)(answer.text)
     return answer
-
-
-def command_values(command: str, request: Path) -> dict[str, Any]:
-    """Return the values of the parameters of `command` for the `request` of `reprise_child.call`.
-
-    What its options cannot say goes into a scenario file beside the request. Raises UserMistake.
-    """
-    from commands.campaign.extensions import add_project
-
-    given, folders = json.loads(request.read_text())
-    add_project(folders)
-    names = {one.name for one in import_module(f"commands.cli.{command}").command.params}
-    given = {name: value for name, value in given.items() if value not in (None, "")}
-    others = [name for name in given if _PARAMETERS.get(name, name) not in names]
-    if others and "scenario" not in names:
-        raise UserMistake(f"{command} has no argument {others[0]!r}")
-    if command == "run" or others or "scenario" in given:
-        keys = {*Scenario.__struct_encode_fields__, *others, "scenario"}
-        checked = _checked_scenario(**{name: given.pop(name) for name in keys & given.keys()})
-        given["scenario"] = request.with_name("scenario.toml")
-        given["scenario"].write_text(dump_scenario(checked), encoding="utf-8")
-    _check_types(options=given.setdefault("options", {}))
-    given["options"] = list(given["options"].items())
-    if isinstance(given.get("nemesis"), list):
-        given["nemesis"] = tuple(given["nemesis"])
-    return {**{_PARAMETERS.get(name, name): value for name, value in given.items()}, "json": True}
-
-
-def _checked_scenario(
-    workload: str = "",
-    system: str = "",
-    scenario: str | Path | None = None,
-    folder: str | Path | None = None,
-    **settings: Any,
-) -> Scenario:
-    """Return the scenario that the arguments of `run` describe. Raises UserMistake."""
-    from commands.campaign.extensions import register
-    from commands.campaign.subjects.catalogue import subject_of
-    from commands.campaign.systems.catalogue import full_name
-    from harness.toml_writer import dumps
-
-    _check_types(workload=workload, system=system, options=settings.get("options", {}))
-    if bool(workload) == bool(scenario):
-        raise UserMistake("give either a workload or a scenario, which names its workload")
-    if scenario:
-        settings = _scenario_keys(scenario, settings, Path(folder or ""))
-        workload, named = settings.pop("workload"), settings.pop("system")
-        system = system or named
-    subject = subject_of(system or None)
-    world = settings.get("world", subject.default_world)
-    if world not in WORLDS:
-        raise UserMistake(f"world: {world!r} is unknown; allowed: {', '.join(WORLDS)}")
-    register([workload], settings.get("nemesis", []))
-    size = subject.file_defaults() if scenario else subject.usual_size(world)
-    fields = {
-        **size,
-        **settings,
-        "world": world,
-        "options": subject.with_whole_paths(dict(settings.get("options", {})), Path.cwd()),
-        **({"system": full_name(system)} if system else {}),
-    }
-    try:
-        text = dumps({"workload": workload, **fields})
-    except TypeError as error:
-        raise UserMistake(f"a setting has a value that no scenario can have: {error}") from None
-    checked = load_scenario(text, known())
-    subject.check(checked)
-    return checked
-
-
-def _check_types(**given: object) -> None:
-    """Raise UserMistake for an argument of `run` that is used before the scenario is checked."""
-    for name, value in given.items():
-        kind, words = (Mapping, "a dict") if name == "options" else (str, "text")
-        if not isinstance(value, kind):
-            raise UserMistake(f"{name}: give {words}, not {type(value).__name__}")
-
-
-def _scenario_keys(
-    scenario: str | Path, settings: Mapping[str, Any], folder: Path
-) -> dict[str, Any]:
-    """Return the keys of a scenario file or text with `settings` over them, workload and system
-    among them. Files that it names are looked for beside it; those of a text in `folder`. Raises
-    UserMistake.
-    """
-    from commands.campaign.extensions import files_in, register
-    from commands.campaign.project.copies import stored_in_place
-    from commands.campaign.systems.catalogue import absolute_paths
-    from commands.campaign.systems.execution import found_system
-    from harness.toml_reader import parse_toml, read_toml_text
-
-    if not isinstance(scenario, str | Path):
-        raise UserMistake(f"scenario: give a path or TOML text, not {type(scenario).__name__}")
-    if isinstance(scenario, str) and re.search(r"\n|^\s*workload\s*=", scenario):
-        text, file = scenario.removeprefix("\ufeff"), folder / "text"
-    else:
-        text, file = read_toml_text(Path(scenario)), Path(scenario)
-    keys, folder = parse_toml(text), file.parent
-    register(*files_in(keys), folder)
-    written = stored_in_place(load_scenario(text, known()), file)
-    options = {**absolute_paths(written.options, folder), **settings.get("options", {})}
-    return {**keys, **settings, "options": options, "system": found_system(written.system, folder)}
 
 
 def check(history: str | Path, model: str, **options: Any) -> Verdict:

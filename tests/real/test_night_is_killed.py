@@ -115,7 +115,8 @@ def test_a_night_killed_twice_and_interrupted_once_goes_on_where_it_stopped(tmp_
     assert len(reports) == 4
     assert all(report.resolve().exists() for report in reports)
     failure = page.partition("<article")[2].partition("</article>")[0]
-    assert re.search(r"<code>./reprise replay \S+/shrunk</code>", failure)
+    program = re.escape(str(EXAMPLES.parent / "reprise"))  # the night's folder has no ./reprise
+    assert re.search(rf"<code>{program} replay \S+/shrunk</code>", failure)
     assert 'class="timeline"' in failure
     for name in ("shrunk/test_shrunk.py", "shrunk/shrink.html"):
         [link] = [link for link in links if link.endswith(name)]
