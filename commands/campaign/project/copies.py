@@ -97,7 +97,18 @@ class ProgramCopy(msgspec.Struct, frozen=True, kw_only=True):
         if self.missing:
             reason = "; too large or secret to be kept" if self.source == "kept" else ""
             lines.append(f"  missing:   {listed(self.missing)}{reason}")
+        if self.project is not None and self._names_original(self.project):
+            lines.append(
+                f"  warning:   it names files in {self.project.root}, which are not of this copy; "
+                "write {here} or Path(__file__).parent"
+            )
         return lines
+
+    def _names_original(self, project: Project) -> bool:
+        if not (self.is_moved and is_file(self.system) and is_readable(Path(self.system))):
+            return False
+        text = Path(self.system).read_text(errors="replace").replace(f"{self.root}/", "")
+        return any(f"{project.root}/{name}" in text for name in project.files)
 
     def summary(self) -> dict[str, Any]:
         """Return the same for ``--json``."""

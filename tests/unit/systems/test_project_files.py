@@ -252,3 +252,13 @@ def test_a_package_of_python_has_one_hash(tmp_path) -> None:
     assert library_hashes(opened) == before
     write(tmp_path, {"site-packages/raft/a.py": "edited"})
     assert library_hashes(opened)["library raft"] != before["library raft"]
+
+
+def test_an_absolute_path_to_the_original_is_pointed_out(root, tmp_path) -> None:
+    """Otherwise a user would edit a copy that never runs."""
+    write(root, {"db": "", "db.toml": f'command = ["{root}/db"]'})
+    run = stored(root, "{}/db")
+    shutil.copytree(root, tmp_path / "mine")
+
+    assert "warning" not in str(choose_copy(run).describe())
+    assert f"names files in {root}" in choose_copy(run, "mine/db.toml").describe()[-1]
