@@ -155,8 +155,15 @@ BUGS = (
 )
 
 
+def _shows(bug: Bug, run: RunFolder) -> bool:
+    """Return whether the truth fits the first finding; etcd's reads may be stale without a cut."""
+    nodes, since_ns, _ = bug.place(run)
+    found = run.read_results().evidence[0]
+    return found["time_ns"] >= since_ns and found.get("node", nodes[0]) in nodes
+
+
 def failing_run(bug: Bug, name: str, reprise: Path, folder: Path) -> RunFolder:
-    """Return the run of the first seed that is invalid."""
+    """Return the run of the first seed whose first finding comes from `bug`."""
     text = bug.scenario
     if "\n" not in text:
         text = (ROOT / "examples" / "systems" / f"{text}.toml").read_text()
@@ -165,8 +172,8 @@ def failing_run(bug: Bug, name: str, reprise: Path, folder: Path) -> RunFolder:
     for seed in SEEDS:
         words = [reprise, "run", "--scenario", scenario, "--world", bug.world, "--seed", seed]
         done = subprocess.run([*map(str, words)], cwd=folder, capture_output=True, check=False)
-        if done.returncode == 1:
-            return open_run(folder / "store" / "latest")
+        if done.returncode == 1 and _shows(bug, run := open_run(folder / "store" / "latest")):
+            return run
     sys.exit(
         f"{bug.program} failed with none of the seeds:\n{(done.stdout + done.stderr).decode()}"
     )
