@@ -22,9 +22,9 @@ _faults = once_per_trace(paired_faults)
 
 
 def faults_in_time(
-    named: Sequence[Named], node: str, at_ns: int, trace: Sequence[Event]
+    named: Sequence[Named], node: str, known_ns: int, at_ns: int, trace: Sequence[Event]
 ) -> list[PairedFault]:
-    """Return the faults from the first invocation to the finding, the most telling first.
+    """Return the faults from the first invocation to the finding, first those since `known_ns`.
 
     Without operations these are the faults in force, and the last that hit `node`.
     """
@@ -33,7 +33,6 @@ def faults_in_time(
         own = [one for one in begun if not node or one.begin.node in ("", node)][-_EARLIER:]
         return [*own, *(one for one in begun if one.touches(at_ns, at_ns) and one not in own)]
     first = min(named, key=lambda one: one.invoked.time_ns).invoked
-    known_ns = known_since_ns(named)
 
     def remoteness(fault: PairedFault) -> tuple[bool, bool, int]:
         during = any(fault.touches(one.invoked.time_ns, one.ended.time_ns) for one in named)
@@ -49,12 +48,6 @@ def faults_in_time(
         and one.begin.at_ns < first.time_ns
     ]
     return [*chosen, *(one for one in crashes[-1:] if one not in chosen)]
-
-
-def known_since_ns(named: Sequence[Named]) -> int:
-    """Return the invocation of the last operation but one: what the last one missed was there."""
-    by_end = sorted(named, key=lambda one: one.ended.time_ns)
-    return by_end[-2:][0].invoked.time_ns
 
 
 def leaders_between(since_ns: int, until_ns: int, trace: Sequence[Event]) -> list[Event]:

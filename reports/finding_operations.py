@@ -6,7 +6,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from cluster.trace import Event
-from harness.checkers.run.circumstances import elements_of, steps_of_loss
+from harness.checkers.run.circumstances import compared, elements_of, steps_of_loss
 from harness.history.operation import Operation
 from reports.operation_context import answer_to, entries_of
 from reports.wording import ROLES, compact, counted
@@ -31,12 +31,16 @@ def named_operations(found: Mapping[str, Any], history: Sequence[Operation]) -> 
     return [one for name in names if (one := _named(name, history))]
 
 
-def shown_operations(named: Sequence[Named]) -> Sequence[Named]:
-    """Return those that a card has room for; the headline names the two that ended last."""
-    if len(named) <= OPERATIONS_MAX:
-        return named
-    by_end = sorted(named, key=lambda one: one.ended.time_ns)
-    return [*by_end[: OPERATIONS_MAX // 2], *by_end[-OPERATIONS_MAX // 2 :]]
+def compared_operations(found: Mapping[str, Any], named: Sequence[Named]) -> list[Named]:
+    """Return the two operations that the headline names; none if the finding has none."""
+    spans_ns = [(one.invoked.time_ns, one.ended.time_ns) for one in named]
+    return [named[place] for place in compared(found, spans_ns)] if named else []
+
+
+def shown_operations(found: Mapping[str, Any], named: Sequence[Named]) -> list[Named]:
+    """Return those that a card has room for: the two of the headline, and the first others."""
+    kept = [*dict.fromkeys(map(id, (*compared_operations(found, named), *named)))][:OPERATIONS_MAX]
+    return [one for one in named if id(one) in kept]
 
 
 def _named(name: Any, history: Sequence[Operation]) -> Named | None:

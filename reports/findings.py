@@ -17,13 +17,13 @@ from harness.history.operation import NEMESIS, Operation
 from reports.finding_faults import (
     FAULTS_MAX,
     faults_in_time,
-    known_since_ns,
     leaders_between,
     lost_work,
     with_both_ends,
 )
 from reports.finding_operations import (
     Named,
+    compared_operations,
     completion_phrase,
     invocation_phrase,
     named_operations,
@@ -180,7 +180,7 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
     elif "element" in found and found.get("invariant") == "lost":
         crashes = crashes_between(at_ns, context.history[-1].time_ns, context.trace)
     lines, faults_left_out = _story(found, named, at_ns, crashes, context)
-    shown = shown_operations(named)
+    shown = shown_operations(found, named)
     of_clients = [
         line for one in shown for line in _operation_lines(found, one, at_ns, context.trace)
     ]
@@ -320,18 +320,19 @@ def _story(
     if at_ns < 0:
         return [], 0
     trace, faults = context.trace, []
-    last = max((one.ended for one in named), key=lambda one: one.time_ns, default=None)
-    node = str(found.get("node") or (last.node if last else ""))
+    pair = compared_operations(found, named)
+    node = str(found.get("node") or (pair[1].ended.node if pair else ""))
+    known_ns = pair[0].invoked.time_ns if pair else 0
     events = story({**found, "node": node}, at_ns, trace)
     if crashes or context.system:  # What came later did not lead to it.
         events = [event for event in events if event.at_ns <= at_ns]
     if context.system:
-        faults = faults_in_time(named, node, at_ns, trace)
+        faults = faults_in_time(named, node, known_ns, at_ns, trace)
         events = [event for event in events if not _is_routine(event)]
         events += [fault.begin for fault in faults[:FAULTS_MAX]]
         since_ns = min((one.invoked.time_ns for one in named), default=at_ns)
         events += leaders_between(since_ns, at_ns, trace)
-        events += lost_work(events, known_since_ns(named) if named else 0, trace)
+        events += lost_work(events, known_ns, trace)
     words = with_both_ends([*events, *crashes], trace)
     shown = {id(event) for event in (*events, *crashes)}
     lines = [

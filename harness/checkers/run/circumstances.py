@@ -71,6 +71,20 @@ def steps_of_loss(found: Mapping[str, Any], history: Sequence[Operation]) -> lis
     return [*known, last]
 
 
+def compared(found: Mapping[str, Any], spans_ns: Sequence[tuple[int, int]]) -> tuple[int, int]:
+    """Return the places of the two operations of a finding that its headline names, given the
+    invocation and the end of each: the last that was over when the wrong one began, and that one.
+
+    The wrong one need not be the last: a counterexample may go on after it.
+    """
+    by_end = sorted(range(len(spans_ns)), key=lambda place: spans_ns[place][1])
+    wrong = len(spans_ns) - 1 if "element" in found else found.get("contradicts")
+    wrong = wrong if wrong in by_end else by_end[-1]
+    others = [place for place in by_end if place != wrong]
+    earlier = [place for place in others if spans_ns[place][1] <= spans_ns[wrong][0]]
+    return (earlier or others or [wrong])[-1], wrong
+
+
 def elements_of(operation: Operation) -> tuple[str | None, list[Any]] | None:
     """Return the key (None: there is one set) and the elements of a read of a set; else None."""
     match operation.value if operation.type == "ok" and operation.f != "add" else None:
@@ -101,7 +115,8 @@ def _circumstances(
     if len(named) == 1:  # of a queue, no operation shows the loss
         lost = found.get("invariant") == "lost"
         return {UNSYNCED: _lost_by_majority(named[0].called_ns, NEVER, run) if lost else []}
-    first, last = (named if loss else sorted(named, key=lambda one: one.index))[-2:]
+    spans_ns = [(one.called_ns, max(one.called_ns, one.returned_ns)) for one in named]
+    first, last = (named[place] for place in compared(found, spans_ns))
     since_ns, until_ns = first.called_ns, max(last.called_ns, last.returned_ns)
     words = ", then ".join(f"{one.f} at {run.history[one.index].node}" for one in (first, last))
     faults = _faults(run.trace, since_ns, until_ns)

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from cluster.trace import Event, Fault, Logged, Stopped, WorkLost
-from harness.checkers.checker import Run
+from harness.checkers.checker import Run, Verdict
 from harness.checkers.objects.counter_bounds import CounterBounds
 from harness.checkers.objects.counter_sums import CounterSums
 from harness.checkers.objects.revisions import Revisions
@@ -226,3 +226,18 @@ def test_unsynced_files_can_explain_the_failure_of_their_own_node(node: str, uns
         WithCircumstances(LoggedErrors()).check(run_of([], *power_loss(15, "n1"), logged)).evidence
     )
     assert found.get("unsynced") == unsynced
+
+
+def test_the_circumstances_name_the_read_that_is_wrong() -> None:
+    """The counterexample goes on after it, with a read at n3 that is right."""
+
+    class Stale:
+        name = "linearizable"
+
+        def check(self, run: Run) -> Verdict:
+            found = {"what": "n1 answered with 5", "contradicts": 1, "operations": [1, 3, 5]}
+            return Verdict(valid=False, evidence=[found])
+
+    events = [*done(1, "write", 6), *done(0, "read", 5), *done(2, "read", 6)]
+    [found] = WithCircumstances(Stale()).check(run_of(events, *power_loss(35, *NODES))).evidence
+    assert (found["circumstances"], found["unsynced"]) == ("write at n2, then read at n1", [])

@@ -103,3 +103,14 @@ def test_hints_about_unsynced_files_are_given_where_they_can_explain(
     hints = " ".join([*card.sentences, *(value for _, value in card.more)])
     assert ("log" in hints, "syncfs" in hints) == (files, syncfs)
     assert any("not fsynced" in text for _, text in told(card)) is (ms == 300)
+
+
+def test_of_many_operations_the_list_keeps_those_of_the_headline(tmp_path: Path) -> None:
+    """It says how many it leaves out."""
+    calls = [(10 * n, 10 * n + 5, "n1", "add", n) for n in range(20)]
+    found = {"what": "wrong", "contradicts": 17, "operations": [*range(1, 40, 2)]}
+
+    [card] = cards([found], read_run(stored_run(tmp_path, calls)).context)
+
+    assert {(165, "ok add 16 at n1"), (175, "ok add 17 at n1")} <= {*told(card)}
+    assert card.left_out == "8 more operations"
