@@ -37,6 +37,7 @@ from cluster.worlds.lockstep.system_calls import NotModelled
 from cluster.worlds.platforms import no_simulator
 
 _CHECK_S = 0.5
+_BLOCK_BYTES = 1 << 20
 _SET_DEATH_SIGNAL = 1
 _LIMITS = {resource.RLIMIT_CORE: 0, resource.RLIMIT_NOFILE: 1 << 20, resource.RLIMIT_STACK: 8 << 20}
 
@@ -187,7 +188,9 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
     tracer, now_ns = supervisor.tracer, supervisor.clock[NOW]
     digest = blake2b(str(supervisor.fingerprint or tracer.fingerprint).encode(), digest_size=16)
     for log in sorted(Path(RUN).glob("nodes/*/node.log")):
-        digest.update(log.read_bytes().replace(os.fsencode(simulation.project), b""))
+        with log.open("rb") as file:  # blocks end with lines, so that none cuts a path in two
+            while block := file.read(_BLOCK_BYTES) + file.readline(_BLOCK_BYTES):
+                digest.update(block.replace(os.fsencode(simulation.project), b""))
     ending.fingerprint, ending.executed = digest.hexdigest(), [*tracer.executed]
     ending.load_ns = now_ns - supervisor.began_ns if supervisor.began_ns else 0
     ending.simulated_ns, ending.calls = now_ns - START_NS, tracer.calls
