@@ -16,13 +16,13 @@ from cluster.systems.system import System
 from harness.check.run_checker import Linearizability
 from harness.checkers.checker import Checker
 from harness.checkers.objects.counter_sums import CounterSums
-from harness.checkers.objects.revisions import REVISION, Revisions
+from harness.checkers.objects.revisions import Revisions
 from harness.checkers.objects.set_full import SetFull
 from harness.checkers.raft.unexpected_exits import UnexpectedExits
 from harness.checkers.run.circumstances import WithCircumstances
 from harness.checkers.run.crash_facts import CrashFacts
 from harness.checkers.run.logged_errors import LoggedErrors
-from harness.checkers.run.node_agreement import COMPARE, NodeAgreement
+from harness.checkers.run.node_agreement import NodeAgreement
 from harness.checkers.run.recovery import Recovery
 from harness.checkers.run.rejoin import Rejoin
 from harness.checkers.run.stats import Stats
@@ -38,14 +38,19 @@ from harness.generator import (
     time_limit,
     until_ok,
 )
-from harness.history.operation import Operation
+from harness.history.operation import (
+    BESIDE_THE_LOAD,
+    COMPARE,
+    REVISION,
+    SPARE_DELETE,
+    SPARE_WRITE,
+    Operation,
+)
 from harness.runner.test import Workload
 from harness.runner.timeouts import ClientTimeouts, RecoveryLimits, recovery_limits
 from workloads.drain import DrainedQueue, drain
 from workloads.system_client import Carry, Clients, NodeCaller, SystemClient, Unsuccessful
 from workloads.system_loads import (
-    SPARE_DELETE,
-    SPARE_WRITE,
     counter_load,
     readers,
     set_load,
@@ -349,7 +354,7 @@ def on_system(
     kept |= {
         "crashes": CrashFacts(),
         "errors": WithCircumstances(UnexpectedExits()),
-        "stats": Stats((*variant.may_fail, SPARE_WRITE, SPARE_DELETE, REVISION, COMPARE)),
+        "stats": Stats((*variant.may_fail, *BESIDE_THE_LOAD)),
         "log": WithCircumstances(LoggedErrors()),
     }
     kept["availability"] = Recovery(limits.serve_ns)

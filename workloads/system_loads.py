@@ -12,7 +12,6 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.objects.revisions import REVISION
 from harness.generator import (
     PENDING,
     SECOND_NS,
@@ -27,10 +26,9 @@ from harness.generator import (
     generator,
 )
 from harness.generator.base import Wrapper
-from harness.history.operation import Operation
+from harness.history.operation import REVISION, SPARE_DELETE, SPARE_WRITE, Operation
 from workloads.operation_mix import Mix, NextOperation, NumbersUsed
 
-SPARE_WRITE, SPARE_DELETE = "spare-write", "spare-delete"
 _LIFE_OF_A_KEY = (SPARE_WRITE, SPARE_WRITE, SPARE_DELETE, SPARE_WRITE, SPARE_DELETE)
 _SPARES_AMONG = 18
 """Each step of the spare operations comes once among so many operations."""

@@ -13,6 +13,7 @@ import click
 
 from commands.cli.parameter_types import unknown_name
 from harness.errors import UserMistake
+from harness.history.operation import BESIDE_THE_LOAD, Operation
 from harness.history.shown import printable
 
 VIEWER: Final = "porcupine"
@@ -112,10 +113,20 @@ def _convert(file: Path, values: dict[str, Any], out: BinaryIO) -> None:
     if values["to"] not in WRITERS:
         raise unknown_name("format to write", values["to"], [*WRITERS, VIEWER])
     operations, _ = load_operations(path, name)
+    if name == "jsonl" and values["to"] != "jsonl":
+        operations = _of_the_workload(operations)
     try:
         WRITERS[values["to"]](operations, out)
     except TypeError as error:
         raise UserMistake(f"{path} cannot be written as {values['to']}: {error}") from None
+
+
+def _of_the_workload(operations: list[Operation]) -> list[Operation]:
+    """Return `operations` without those beside the load, at which other tools would stop."""
+    beside = [*dict.fromkeys(one.f for one in operations if one.f in BESIDE_THE_LOAD)]
+    if beside:
+        click.echo(f"reprise: left out, as no other tool knows them: {', '.join(beside)}", err=True)
+    return [one for one in operations if one.f not in beside]
 
 
 def _to_viewer(path: Path, name: str, values: dict[str, Any], out: BinaryIO) -> None:

@@ -4,9 +4,8 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from cluster.worlds.world import World
-from harness.checkers.objects.revisions import REVISION
 from harness.generator import SECOND_NS
-from harness.history.operation import NEMESIS, Operation
+from harness.history.operation import NEMESIS, REVISION, Operation
 
 POLL_NS: Final = SECOND_NS // 50
 

@@ -47,7 +47,7 @@ class CounterBounds:
         Facts: ``counter_adds``, ``counter_adds_indeterminate``, ``counter_reads``,
         ``counter_reads_wrong``.
         """
-        operations = paired(run.history)
+        operations = [one for one in paired(run.history) if one.f in ("add", "read")]
         readings = _readings(operations)
         if self._any_initial and readings:
             readings = _from_any_start(readings)

@@ -1,15 +1,13 @@
 """Checks the revisions that a system returns: each write has its own, above all that were known
-when it began, at whichever node. A read of the revision returns no less than was known.
+when it began, at whichever node. The operation ``revision`` returns no less than was known; all
+others that have a revision are writes.
 """
 
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding, untested
-from harness.history.operation import Operation
-
-REVISION = "revision"
-"""The operation that reads the newest revision; all others that have one are writes."""
+from harness.history.operation import REVISION, Operation
 
 
 class Revisions:

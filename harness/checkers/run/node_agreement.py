@@ -12,9 +12,8 @@ from typing import Any
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, untested
-from harness.history.operation import Operation
+from harness.history.operation import COMPARE, Operation
 
-COMPARE = "compare"
 _KEYS_MAX = 100
 _SHOWN = 100
 """How many characters of a value are shown, around the first that differs."""

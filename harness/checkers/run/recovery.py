@@ -17,9 +17,8 @@ import msgspec
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
 from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS, Availability
-from harness.checkers.run.node_agreement import COMPARE
 from harness.checkers.run.rejoin import broken_nodes, damaged_nodes
-from harness.history.operation import NEMESIS, Operation
+from harness.history.operation import COMPARE, NEMESIS, Operation
 
 AWAIT_SERVICE = "await-service"
 """The wait of the nemesis before its first fault."""
