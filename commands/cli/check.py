@@ -20,7 +20,7 @@ import msgspec
 
 from cluster.command_name import CALLED
 from commands.cli.exit_codes import Exit, exit_for
-from commands.cli.parameter_types import DURATION, LIST
+from commands.cli.parameter_types import DURATION, LIST_OR_NOTHING
 from harness.checkers.checker import merge_valid
 from harness.errors import RunFailed, UserMistake
 from harness.run_result import CheckResult
@@ -57,15 +57,15 @@ PIPED_BYTES_MAX: Final = 1 << 32
 @click.option(
     "-c",
     "--consistency-models",
-    type=LIST,
-    default=(),
+    type=LIST_OR_NOTHING,
     metavar="LIST",
-    help="Consistency models for transactions (default: strict-serializable).",
+    help="Consistency models for transactions (default: strict-serializable); '': none, look for "
+    "--anomalies alone.",
 )
 @click.option(
     "-a",
     "--anomalies",
-    type=LIST,
+    type=LIST_OR_NOTHING,
     default=(),
     metavar="LIST",
     help="Further anomalies that transactions must not show, such as G2-item.",
@@ -317,8 +317,9 @@ def _check_options(values: dict[str, Any]) -> Any:
         format_name=values["format_name"],
         independent=values["independent"],
         budget_s=budget_s,
-        consistency_models=values["consistency_models"],
+        consistency_models=values["consistency_models"] or (),
         anomalies=values["anomalies"],
+        anomalies_only=values["consistency_models"] == (),
         initial=_parse_initial(values["initial"]),
         silent_nil=None if values["nil"] is None else values["nil"] == "unknown",
         settings={

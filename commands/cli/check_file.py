@@ -58,7 +58,8 @@ class CheckOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The options of one ``reprise check``.
 
     `settings` holds arguments of the model's checker, by name, as far as they were given. The
-    `initial` value ``"any"`` means that it is unknown.
+    `initial` value ``"any"`` means that it is unknown. With `anomalies_only` there is no default
+    consistency model.
     """
 
     model: str
@@ -67,6 +68,7 @@ class CheckOptions(msgspec.Struct, frozen=True, kw_only=True):
     budget_s: float = 60.0
     consistency_models: tuple[str, ...] = ()
     anomalies: tuple[str, ...] = ()
+    anomalies_only: bool = False
     initial: Any = None
     silent_nil: bool | None = None
     settings: Mapping[str, Any] = {}
@@ -136,6 +138,11 @@ def model_for(options: CheckOptions) -> Judge:
         raise UserMistake(
             f"the model {options.model} has no consistency models; only models of transactions do"
         )
+    if model.transactions and options.anomalies_only and not options.anomalies:
+        raise UserMistake(
+            "without a consistency model there is nothing to look for: "
+            "name anomalies, such as -a G1c"
+        )
     forbidden_by(options.consistency_models)
     anomalies_by_name(options.anomalies)
     for name in options.settings:
@@ -192,6 +199,7 @@ def _check_request(path: Path, options: CheckOptions, model: Judge) -> Question:
         budget_s=options.budget_s,
         consistency_models=options.consistency_models,
         anomalies=options.anomalies,
+        anomalies_only=options.anomalies_only and not options.consistency_models,
         initial=ANY_INITIAL if _is_any(options.initial) else options.initial,
         silent_nil=options.silent_nil,
         settings=options.settings,

@@ -41,11 +41,16 @@ class _List(click.ParamType[tuple[str, ...]]):
 
     name = "list"
 
+    def __init__(self, *, may_be_empty: bool = False) -> None:
+        self._may_be_empty = may_be_empty
+
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> tuple[str, ...]:
         if isinstance(value, tuple):
             return value
+        if self._may_be_empty and not str(value).strip():
+            return ()
         names = [name.strip() for name in str(value).split(",")]
         if not all(names):
             self.fail(f"{value!r} contains an empty name", param, ctx)
@@ -80,4 +85,5 @@ def _typed(text: str) -> Any:
 
 DURATION: Final = _Duration()
 LIST: Final = _List()
+LIST_OR_NOTHING: Final = _List(may_be_empty=True)
 KEY_VALUE: Final = _KeyValue()

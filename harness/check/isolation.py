@@ -18,6 +18,7 @@ from harness.checkers.transactions.lattice import (
     anomalies_by_name,
     canonical_model,
     forbidden_by,
+    instances_of,
 )
 from harness.checkers.transactions.version_search import EDGES_MAX
 from harness.errors import UserMistake
@@ -38,15 +39,17 @@ def isolation(request: Question, kind: str) -> Verdict:
     """Return whether transactions of a `kind` satisfy the consistency models of the request."""
     timed = request.format.timed
     models = request.consistency_models or (DEFAULT_MODEL if timed else UNTIMED_MODEL,)
-    if not timed:
-        models = tuple(map(_in_sessions, models))
-    forbidden = forbidden_by(models)
+    wanted = anomalies_by_name(request.anomalies)
+    if request.anomalies_only:
+        models, forbidden = (), instances_of(wanted)
+    else:
+        models = models if timed else tuple(map(_in_sessions, models))
+        forbidden = forbidden_by(models)
     if not timed and any(name.endswith("-realtime") for name in forbidden):
         raise UserMistake(
-            f"{', '.join(models)} depends on real time, "
+            f"{', '.join(models or wanted)} depends on real time, "
             f"which the format {request.format_name} does not record"
         )
-    wanted = anomalies_by_name(request.anomalies)
     unseen = [name for name in wanted if not _is_searched(name, forbidden)]
     if unseen:
         raise UserMistake(
@@ -66,6 +69,7 @@ def isolation(request: Question, kind: str) -> Verdict:
             models,
             edges_max=max(1, int(EDGES_MAX * request.budget_s / BUDGET_S)),
             tolerated=() if kind == "list-append" else request.tolerated,
+            also_forbidden=forbidden,
         )
     if any_order(transactions, forbidden):
         verdict = request.idle(verdict)

@@ -25,6 +25,7 @@ from harness.history.columns import (
     Misfit,
     columns_of,
     held_columns_of,
+    left_out,
     pairs_of,
     rises,
     rows_against_time,
@@ -39,7 +40,7 @@ STIMULUS: Final = "stimulus"
 
 class Question:
     """A history to be judged. `consistency_models` is empty if none was named; `anomalies` are
-    forbidden in addition.
+    forbidden in addition, or with `anomalies_only` instead of a default model.
 
     `initial` is the value of registers before the first write, or `ANY_INITIAL`. With `silent_nil`
     reads of nil are left out (None: as the format says). `settings` are arguments of the checker,
@@ -56,6 +57,7 @@ class Question:
         budget_s: float,
         consistency_models: Sequence[str] = (),
         anomalies: Sequence[str] = (),
+        anomalies_only: bool = False,
         initial: Any = None,
         silent_nil: bool | None = None,
         settings: Mapping[str, Any] | None = None,
@@ -67,6 +69,7 @@ class Question:
         self.budget_s = budget_s
         self.consistency_models = tuple(consistency_models)
         self.anomalies = tuple(anomalies)
+        self.anomalies_only = anomalies_only
         self.initial = initial
         self._silent_nil = self.format.silent_nil if silent_nil is None else silent_nil
         self.settings = settings or {}
@@ -159,12 +162,17 @@ class Question:
         with self.refusing():
             self.columns = encode(found, self._convention)
         self._add_notes(source, self.columns)
+        if beside := left_out(self.columns.fs, self._convention):
+            # Like those of the nemesis they keep their places, by which messages find their lines.
+            return [replace(one, process=NEMESIS) if one.f in beside else one for one in found]
         return found
 
     def _add_notes(self, source: Source, columns: Columns) -> None:
         self.torn = source.torn
         self.goes_on = source.goes_on
         self.notes = [*source.notes]
+        if beside := left_out(columns.fs, self._convention):
+            self.notes.append(f"left out, as they are no part of the model: {', '.join(beside)}")
         if not rises(columns):
             self.notes.append("indexes occur twice in the file; the order of its lines counts")
         against = rows_against_time(columns) if self.format.timed else None

@@ -45,6 +45,7 @@ class Format(msgspec.Struct, frozen=True, kw_only=True):
     * `timed`: the order of operations is their order in time.
     * `refusals`: a compare-and-set that failed without an error saw another value.
     * `silent_nil`: a register's read of nil has an unknown result, as in Knossos.
+    * `as_knossos`: the value of a write's completion counts, see `harness.history.written`.
     * `tolerated`: anomalies of transactions over registers that fail a history only on request, as
       in Elle.
     * `unit`: what line numbers in messages count.
@@ -56,6 +57,7 @@ class Format(msgspec.Struct, frozen=True, kw_only=True):
     timed: bool = True
     refusals: bool = False
     silent_nil: bool = False
+    as_knossos: bool = False
     tolerated: tuple[str, ...] = ()
     unit: str = "line"
     read_events: Callable[[Source], Events] | None = None
@@ -87,6 +89,7 @@ FORMATS: Final[dict[str, Format]] = {
         read=elle_json.read,
         begins=re.compile(r'\s*\[\s*(?:\{\s*"|\])'),
         silent_nil=True,
+        as_knossos=True,
         tolerated=_ELLE_TOLERATES,
     ),
     "porcupine-kv": Format(
@@ -97,6 +100,7 @@ FORMATS: Final[dict[str, Format]] = {
     "edn": Format(
         read=jepsen_edn.read,
         silent_nil=True,
+        as_knossos=True,
         tolerated=_ELLE_TOLERATES,
         read_events=edn_scanned.read_events,
         begins=re.compile(
@@ -107,6 +111,7 @@ FORMATS: Final[dict[str, Format]] = {
     "text": Format(
         read=jepsen_text.read,
         silent_nil=True,
+        as_knossos=True,
         begins=re.compile(r"\s*\S+[ \t]+:(?:invoke|ok|fail|info)\s"),
     ),
     "plume": Format(read=plume.read, begins=re.compile(r"\s*[rwRW]\("), timed=False),
@@ -199,7 +204,8 @@ def load_columns(
     `compared` has the meaning that it has in `columns`.
     """
     with events_located(path, name), opened(path, name) as source:
-        return columns(_read_events(source, name), convention, compared=compared), source
+        events, as_knossos = _read_events(source, name), FORMATS[name].as_knossos
+        return columns(events, convention, compared=compared, as_knossos=as_knossos), source
 
 
 @contextmanager

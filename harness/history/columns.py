@@ -2,7 +2,7 @@
 
 `Events` has one row for each event, `Columns` one for each operation, in order of the invocations.
 Values, keys and fs are *codes*: dense numbers into a table of the originals, equal if the values
-are equal. Operations of the nemesis are events, but have no row.
+are equal. Operations of the nemesis, and those beside the load, are events without a row.
 
 Two kinds of input raise a `Misfit`, which names the event: histories that no run can have produced
 (the rule of `harness.history.paired.pair`, for millions of events at once), and values that do not
@@ -19,10 +19,11 @@ import numpy.typing as npt
 
 from harness.history.conventions import Convention, Path, Roles, parts
 from harness.history.journal import without_collector
-from harness.history.operation import NEMESIS, Operation
+from harness.history.operation import BESIDE_THE_LOAD, NEMESIS, Operation
 from harness.history.paired import NEVER, HistoryInvalid
 from harness.history.shown import brief
 from harness.history.values import frozen, frozen_all
+from harness.history.written import counting_completions, written_part
 
 __all__ = [
     "ABSENT",
@@ -41,6 +42,7 @@ __all__ = [
     "columns_of",
     "events_from",
     "held_columns_of",
+    "left_out",
     "pairs_of",
     "rises",
     "rows_against_time",
@@ -314,18 +316,30 @@ def _event_text(events: Events, position: int) -> str:
     return f"{kind} {f if f.isprintable() else brief(f)} of process {events.process[position]}"
 
 
-def columns(events: Events, convention: Convention, *, compared: bool = True) -> Columns:
+def left_out(fs: Iterable[str], convention: Convention) -> list[str]:
+    """Return those of `fs` that get no rows: they are beside the load, and not of the model."""
+    return [f for f in fs if f in BESIDE_THE_LOAD and f not in convention]
+
+
+def columns(
+    events: Events, convention: Convention, *, compared: bool = True, as_knossos: bool = False
+) -> Columns:
     """Pair `events` and split their values as `convention` says. Raises Misfit.
 
-    Unless `compared`, each value gets a code of its own, also if it equals another.
+    Unless `compared`, each value gets a code of its own, also if it equals another. For
+    `as_knossos` see `harness.history.written`.
     """
     called, returned = _paired(events)
+    if beside := [events.fs.index(f) for f in left_out(events.fs, convention)]:
+        kept = ~np.isin(events.f[called], beside)
+        called, returned = called[kept], returned[kept]
     ended = returned >= 0
     kind = np.where(ended, events.type[returned], INFO).astype(np.int8)
     parts_of = _Parts(events, called, np.where(kind == OK, returned, -1), compared=compared)
     f = events.f[called]
+    rows_of: dict[str, Integers] = {}
     for code in np.unique(f).tolist():
-        rows = np.flatnonzero(f == code)
+        rows = rows_of[events.fs[code]] = np.flatnonzero(f == code)
         roles = convention.get(events.fs[code])
         if roles is None:
             known = ", ".join(convention)
@@ -338,11 +352,14 @@ def columns(events: Events, convention: Convention, *, compared: bool = True) ->
         if roles.key is not None:
             parts_of.take(rows, "key", parts_of.positions_of_keys(rows), roles.key)
             parts_of.compare_keys(rows)
-            if events.fs[code] in _WRITING and roles.result is None:
-                parts_of.compare_written(rows)
         parts_of.take(rows, "argument", parts_of.called, roles.argument)
         parts_of.take(rows, "second", parts_of.called, roles.second)
         parts_of.take(rows, "result", parts_of.completed, roles.result)
+    if not (compared and parts_of.take_written(rows_of, convention, as_knossos=as_knossos)):
+        for name, rows in rows_of.items():
+            roles = convention[name]
+            if name in _WRITING and roles.key is not None and roles.result is None:
+                parts_of.compare_written(rows)
     return Columns(
         process=events.process[called],
         f=f,
@@ -448,6 +465,41 @@ class _Parts:
         translation = np.empty(len(events.values), np.int32)
         translation[used] = found
         self.columns[column][rows] = translation[codes]
+
+    def take_written(
+        self, rows_of: dict[str, Integers], convention: Convention, *, as_knossos: bool
+    ) -> bool:
+        """Take the arguments of writes from those completions that count; return whether any do."""
+        events = self._events
+        changed: dict[str, Integers] = {}
+        completions: dict[tuple[str, int], Any] = {}
+        for f, all_rows in rows_of.items():
+            if convention[f].completion_counts:
+                rows = all_rows[self.completed[all_rows] >= 0]
+                codes = events.value[self.completed[rows]]
+                differs = codes != events.value[self.called[rows]]
+                changed[f] = rows[differs]
+                for code in np.unique(codes[differs]).tolist():
+                    if (part := written_part(events.values[code], convention[f])) is not None:
+                        completions[f, code] = part
+        if not completions:
+            return False
+        argument, second = self.columns["argument"], self.columns["second"]
+        counting = counting_completions(
+            completions,
+            invoked=self._values_of(np.where(second == ABSENT, argument, second)),
+            seen=self._values_of(np.append(self.columns["result"], argument[second != ABSENT])),
+            as_knossos=as_knossos and all(convention[f].key is None for f in changed),
+        )
+        for f, rows in changed.items():
+            wanted = [code for name, code in counting if name == f]
+            taken = rows[np.isin(events.value[self.completed[rows]], wanted)]
+            self.take(taken, "argument", self.completed, convention[f].argument)
+            self.take(taken, "second", self.completed, convention[f].second)
+        return bool(counting)
+
+    def _values_of(self, codes: Codings) -> list[Any]:
+        return [self.values[code] for code in np.unique(codes).tolist() if code > NIL]
 
     def positions_of_keys(self, rows: Integers) -> Integers:
         """Return the positions of the events that name the keys: the invocations, or the

@@ -26,6 +26,8 @@ class Roles(msgspec.Struct, frozen=True, kw_only=True):
     """The second argument: the new value of a compare-and-set."""
     result: Path | None = None
     """Leads into the completed value; the others lead into the invoked one."""
+    completion_counts: bool = False
+    """Whether a completion can say what was written, see `harness.history.written`."""
 
 
 Convention = Mapping[str, Roles]
@@ -43,6 +45,7 @@ def independent(convention: Convention) -> Convention:
             argument=behind_key(roles.argument),
             second=behind_key(roles.second),
             result=behind_key(roles.result),
+            completion_counts=roles.completion_counts,
         )
         for f, roles in convention.items()
     }

@@ -6,12 +6,12 @@ from harness.checkers.objects.total_queue import TotalQueue
 
 CONVENTIONS = {
     "queue": {
-        "enqueue": OperationSpec(argument=WHOLE, effect=INSERT),
+        "enqueue": OperationSpec(argument=WHOLE, effect=INSERT, completion_counts=True),
         "dequeue": OperationSpec(result=WHOLE, effect=REMOVE),
         "drain": OperationSpec(result=WHOLE, completed=LIST),
     },
     "stack": {
-        "push": OperationSpec(argument=WHOLE, effect=INSERT),
+        "push": OperationSpec(argument=WHOLE, effect=INSERT, completion_counts=True),
         "pop": OperationSpec(result=WHOLE, effect=REMOVE),
     },
 }

@@ -6,8 +6,8 @@ from harness.check.operations import CAS, READ, TRANSACTION, WHOLE, WRITE, Opera
 CONVENTIONS = {
     "register": {
         "read": OperationSpec(result=WHOLE, effect=READ),
-        "write": OperationSpec(argument=WHOLE, effect=WRITE),
-        "cas": OperationSpec(argument=(0,), second=(1,), effect=CAS),
+        "write": OperationSpec(argument=WHOLE, effect=WRITE, completion_counts=True),
+        "cas": OperationSpec(argument=(0,), second=(1,), effect=CAS, completion_counts=True),
     },
     "multi-register": {"txn": OperationSpec(argument=WHOLE, result=WHOLE, effect=TRANSACTION)},
 }

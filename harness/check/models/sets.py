@@ -8,7 +8,7 @@ from harness.checkers.objects.set_full import SetFull
 
 CONVENTIONS = {
     "set": {
-        "add": OperationSpec(argument=WHOLE, effect=ADD),
+        "add": OperationSpec(argument=WHOLE, effect=ADD, completion_counts=True),
         "read": OperationSpec(result=WHOLE, completed=LIST, effect=READ_LIST),
     }
 }

@@ -168,15 +168,17 @@ def judge(
     key_order: KeyOrder = "unknown",
     edges_max: int = EDGES_MAX,
     tolerated: Collection[str] = (),
+    *,
+    also_forbidden: frozenset[str] = frozenset(),
 ) -> Verdict:
-    """Check whether all `models` hold.
+    """Check whether all `models` hold, and no anomaly of `also_forbidden` occurs.
 
     `key_order` is the order that the store claims for each single register (see `rw_register`),
     `edges_max` the budget of the search for a version order (see `version_search`). Anomalies in
     `tolerated` are counted in the fact of that name and rule out nothing. Raise `UserMistake` for
     unknown models.
     """
-    forbidden = forbidden_by(models)
+    forbidden = forbidden_by(models) | also_forbidden
     writes = Writes(transactions)
     if len(writes.repeated):
         again = int(writes.repeated[0])

@@ -118,8 +118,13 @@ def anomalies_by_name(anomalies: Iterable[str]) -> tuple[str, ...]:
 def forbidden_by(models: Iterable[str]) -> frozenset[str]:
     """Return the anomalies that rule out at least one of `models`."""
     held = _closure(map(canonical_model, models), _WEAKER)
-    forbidden = {name for model in held for name in _FORBIDS.get(model, ())}
-    return frozenset(name for name in ANOMALIES if _closure([name], _IS_ALSO) & forbidden)
+    return instances_of(name for model in held for name in _FORBIDS.get(model, ()))
+
+
+def instances_of(anomalies: Iterable[str]) -> frozenset[str]:
+    """Return `anomalies` and all that are special cases of them."""
+    general = set(anomalies)
+    return frozenset(name for name in ANOMALIES if _closure([name], _IS_ALSO) & general)
 
 
 def implied_models(model: str) -> frozenset[str]:
