@@ -113,7 +113,7 @@ class NodeProcesses(WallTimeline):
     async def _launch(self, slot: NodeSlot, changes: Mapping[str, Any]) -> None:
         node = slot.node.name
         async with slot.turn:
-            if slot.running or self._closing:
+            if slot.running or self._closing or (changes.get("by_itself") and slot.intent):
                 return
             slot.starved = self._is_up and not slot.served
             if slot.host.killed_by is not None and slot.host.killed_by.crash.power:
@@ -164,10 +164,10 @@ class NodeProcesses(WallTimeline):
             self.spawn(self._restart(slot, incarnation.number))
 
     async def _restart(self, slot: NodeSlot, incarnation: int) -> None:
-        """Start a node that ended by itself, unless somebody else has."""
+        """Start a node that ended by itself, unless a fault has started or stopped it since."""
         await asyncio.sleep(RESTART_DELAY_S)
         if len(slot.incarnations) == incarnation:
-            await self.start(slot.node.name)
+            await self.start(slot.node.name, by_itself=True)
 
     async def kill(self, node: str) -> None:
         """See `World`."""
@@ -180,8 +180,8 @@ class NodeProcesses(WallTimeline):
 
     async def _stop(self, slot: NodeSlot, intent: str, *, lose_power: bool = False) -> None:
         async with slot.turn:
+            slot.intent = intent  # also if it has just ended by itself: it must stay down now
             if slot.running:
-                slot.intent = intent
                 await slot.host.kill()
             if lose_power:
                 await slot.host.lose_power()
