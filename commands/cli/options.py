@@ -125,13 +125,13 @@ def _named(values: Mapping[str, Any], what: str) -> tuple[str, ...]:
     return tuple(name for name in found if isinstance(name, str))
 
 
-def _scenario_in(path: Path, names: Known) -> Scenario:
-    """Read the scenario file `path`. Raise UserMistake with its name."""
+def _scenario_in(path: Path, names: Known, system: str | None) -> Scenario:
+    """Read the scenario file `path` for ``--system``, if given. Raise UserMistake with its name."""
     from commands.campaign.subjects.catalogue import scenario_from_file
     from harness.scenario import ScenarioError, load_scenario
 
     try:
-        return scenario_from_file(load_scenario(read_text(path), names), path)
+        return scenario_from_file(load_scenario(read_text(path), names), path, system)
     except ScenarioError as error:
         raise UserMistake(f"{path}: {error}") from None
 
@@ -144,7 +144,9 @@ def request_from(values: Mapping[str, Any]) -> Request:
     folder = values["scenario"].parent if values["scenario"] else None
     register(_named(values, "workload"), _named(values, "nemesis"), folder)
     names = known()
-    file = _scenario_in(values["scenario"], names) if values["scenario"] else None
+    file = None
+    if values["scenario"]:
+        file = _scenario_in(values["scenario"], names, values.get("system"))
     workload, seed = values["workload"], values["seed"]
     if workload is not None and file is not None:
         raise UserMistake(

@@ -190,7 +190,7 @@ def _scenario(what: str, world: str, changes: Mapping[str, Any], about: PlanCont
         changes = {**changes, "options": absolute_paths(changes["options"], about.folder)}
     if what.endswith(".toml"):
         base = load_scenario(about.read(what), about.known)
-        base = scenario_from_file(base, about.folder / what)
+        base = scenario_from_file(base, about.folder / what, changes.get("system"))
         world = world or base.world
         fields = {**msgspec.to_builtins(base), **changes, "world": world}
     else:
