@@ -555,3 +555,29 @@ def test_a_mount_that_another_harness_has_removed_is_no_error(tmp_path: Path) ->
     """Several starts at the same time find the same mount of a killed daemon."""
     power_disk._unmount(str(tmp_path))
     power_disk._unmount(str(tmp_path / "gone"))
+
+
+LATE_DISK = """import sys
+from pathlib import Path
+from cluster.worlds.host.power_disk.power_disk import PowerDisk
+print("entered", flush=True)
+sys.stdin.read()
+with PowerDisk(Path("late/source"), Path("late/mount")):
+    print("mounted")
+"""
+
+
+def test_the_end_of_another_run_does_not_fail_a_run_without_root(tmp_path: Path, require) -> None:
+    """Its user namespace keeps a copy of the other disk's mount, and may not remove it."""
+    require("fuse", "mounts the disks")
+    require("namespaces", "hold the copy")
+    words = ["unshare", "--user", "--map-root-user", "--mount", sys.executable, "-c", LATE_DISK]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+    with PowerDisk(tmp_path / "source", tmp_path / "mount") as disk:
+        daemon = disk._process
+        with subprocess.Popen(words, cwd=tmp_path, **pipes) as late:
+            assert late.stdout.readline() == "entered\n"
+            daemon.kill()
+            disk.close()
+
+            assert late.communicate()[0] == "mounted\n"

@@ -80,7 +80,7 @@ class ProgramHost(ABC):
         self._steps: list[RunningProgram] = []
         """The programs that `run` waits for."""
         self._starting = threading.Lock()
-        """Held until `_program` is the program that was started."""
+        """Held until a program that was started is `_program`, or one of `_steps`."""
         self._paused = False
         self._gone = asyncio.Event()
         self._exit_code: int | None = None
@@ -123,8 +123,9 @@ class ProgramHost(ABC):
         added to that of the harness. Raises WorldFailed with the end of its output.
         """
         begin = self.log.stat().st_size if self.log.exists() else 0
-        program = self._launch(command, user, environment)
-        self._steps.append(program)
+        with self._starting:
+            program = self._launch(command, user, environment)
+            self._steps.append(program)
         try:
             code = program.wait(timeout_s)
             reason = f"exit code {code}"
@@ -304,7 +305,9 @@ class ProgramHost(ABC):
 
     def close(self) -> None:
         """Kill the program, unmount the disk and leave its files in `data`."""
-        for step in self._steps[:]:  # else Ctrl-C would wait for their threads
+        with self._starting:
+            steps = self._steps[:]
+        for step in steps:  # else Ctrl-C would wait for their threads
             step.kill()
         program = self._program
         if program is not None:

@@ -10,12 +10,14 @@ from __future__ import annotations
 
 import importlib.util
 import os
+import re
 import shutil
 import signal
 import socket
 import subprocess
 import sys
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 from typing import Literal, Self
 
@@ -97,18 +99,23 @@ def require_mount() -> None:
 
 
 def unmount_stale() -> list[str]:
-    """Unmount the disks of killed daemons; return their mount points."""
+    """Unmount the disks of killed daemons; return their mount points.
+
+    Those that we may not unmount are not ours: they belong to another user, or a user namespace got
+    a locked copy of them while their run was alive.
+    """
     stale = []
-    for line in Path("/proc/self/mountinfo").read_text().splitlines():
+    for line in os.fsdecode(Path("/proc/self/mountinfo").read_bytes()).split("\n")[:-1]:
         left, _, right = line.partition(" - ")
         kind, label = right.split(" ")[:2]
         if kind != FILE_SYSTEM:
             continue
-        mount = left.split(" ")[4].encode().decode("unicode_escape")
+        mount = re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), left.split(" ")[4])
         _, pid, started = label.split(":")
         if start_ticks(int(pid)) != int(started):
-            _unmount(mount)
-            stale.append(mount)
+            with suppress(WorldFailed):
+                _unmount(mount)
+                stale.append(mount)
     return stale
 
 
