@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import fcntl
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -29,6 +30,10 @@ _PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads"
 _ALWAYS_IMPORTED = ("click", "jinja2", "msgspec", "numpy/_core", "numpy/lib", "rich")
 _ON_DEMAND = ("aiormq", "distributed", "numba", "pyarrow")  # not in requirements.lock
 _INSTALLERS_MAX = 4
+_MIRROR = re.compile(
+    r"(?i)\s*(\[\[index]]|((extra.|default.|no.)?index(.url)?|find.links|proxy)\s*[=:])"
+)
+"""Begins a setting of pip or uv that names another source of packages."""
 _IS_OURS = "import sys; sys.exit(sys.prefix == sys.base_prefix or sys.prefix != sys.argv[1])"
 _FOLDER = "import sysconfig; print(sysconfig.get_path('purelib'))"
 
@@ -114,14 +119,49 @@ def _link(source: str, target: str) -> None:
             shutil.copy2(source, target)
 
 
+def _wheels_of_pip() -> list[str]:
+    """Return the wheels of pip that come with this Python; pip can run from its wheel."""
+    bundled = sysconfig.get_config_var("WHEEL_PKG_DIR") or Path(os.__file__).with_name("ensurepip")
+    return [*map(str, Path(bundled).rglob("pip-*.whl"))]
+
+
+def _uv() -> str | None:
+    """Return the path of uv if it is to install. It reads none of pip's settings, so it does not
+    where only pip knows a mirror.
+    """
+    own = os.environ.get("XDG_CONFIG_HOME") or "~/.config"
+    shared = (os.environ.get("XDG_CONFIG_DIRS") or "/etc/xdg").split(os.pathsep)
+    on_macos = ("/Library/Application Support", "~/Library/Application Support")
+    of_uv = [f"{folder}/uv/uv.toml" for folder in (own, *shared, "/etc")]
+    of_pip = [f"{folder}/pip/pip.conf" for folder in (own, *shared, *on_macos)]
+    of_pip += ["/etc/pip.conf", "~/.pip/pip.conf"]
+    if _has_mirror("PIP", of_pip) and not _has_mirror("UV", of_uv) and _wheels_of_pip():
+        return None
+    return shutil.which("uv")
+
+
+def _has_mirror(installer: str, files: Sequence[str]) -> bool:
+    """Return whether the variables of an `installer`, or its `files`, say where packages are."""
+    prefix = f"{installer}_"
+    lines = [
+        f"{name.removeprefix(prefix)}="
+        for name, value in os.environ.items()
+        if name.startswith(prefix) and value
+    ]
+    named = os.environ.get(f"{prefix}CONFIG_FILE", "")
+    for file in () if named == os.devnull else (named, *files):
+        with suppress(OSError, RuntimeError):  # RuntimeError: the user has no home
+            lines += Path(file).expanduser().read_text(errors="replace").splitlines()
+    return any(map(_MIRROR.match, lines))
+
+
 def _create(new: Path, lock: Path) -> None:
     """Make an environment with the packages of `lock`."""
     # The file behind links such as python3: when that link means another version one day, this one
     # is still right, or gone, which the script notices.
     base = os.path.realpath(getattr(sys, "_base_executable", sys.executable))
-    bundled = sysconfig.get_config_var("WHEEL_PKG_DIR") or Path(os.__file__).with_name("ensurepip")
-    wheels = [*map(str, Path(bundled).rglob("pip-*.whl"))]
-    if uv := shutil.which("uv"):
+    wheels = _wheels_of_pip()
+    if uv := _uv():
         _run(uv, "venv", "--quiet", "--python", base, str(new))
     else:
         _run(base, "-I", "-m", "venv", *(["--without-pip"] if wheels else []), str(new))
@@ -133,18 +173,24 @@ def _create(new: Path, lock: Path) -> None:
     alone = ("--no-deps", "--ignore-installed")
     with ThreadPoolExecutor(count) as pool:
         parts = [wanted[first::count] for first in range(min(count, len(wanted)))]
-        jobs = [pool.submit(_add, new, *alone, *part, pip=[f"{wheels[0]}/pip"]) for part in parts]
+        jobs = [pool.submit(_add, new, *alone, *part, at_once=True) for part in parts]
         for job in (*jobs, pool.submit(_compile, new, *(new.parent / one for one in _PACKAGES))):
             job.result()
 
 
-def _add(new: Path, *wanted: str, pip: Sequence[str] = ("-m", "pip")) -> None:
-    """Install into the environment `new`. Installers replace files and never write into them."""
+def _add(new: Path, *wanted: str, at_once: bool = False) -> None:
+    """Install into the environment `new`, perhaps `at_once` with others, one of which installs pip.
+
+    Installers replace files and never write into them.
+    """
     python = str(new / "bin" / "python")
     _run(python, "-I", "-c", _IS_OURS, str(new))
-    if uv := shutil.which("uv"):
+    if uv := _uv():
         _run(uv, "pip", "install", "--quiet", "--python", python, *wanted)
         return
+    wheels = _wheels_of_pip()  # an environment that uv made has no pip, nor has a new one
+    has_pip = (new / "bin" / "pip").exists() and not at_once
+    pip = ["-m", "pip"] if has_pip or not wheels else [f"{wheels[0]}/pip"]
     options = ("--disable-pip-version-check", "--require-virtualenv", "--quiet")
     _run(python, "-I", *pip, *options, "install", "--no-compile", *wanted)
 

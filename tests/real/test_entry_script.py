@@ -14,6 +14,7 @@ import signal
 import subprocess
 import sys
 import time
+import zipfile
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -78,7 +79,8 @@ class Checkout:
 
     def environment(self, **more: str) -> dict[str, str]:
         """What the script sees of the machine."""
-        return {"PATH": str(self.programs), "INSTALLER_LOG": str(self.log), **more}
+        bare = {"PIP_CONFIG_FILE": os.devnull, "UV_CONFIG_FILE": os.devnull}
+        return {"PATH": str(self.programs), "INSTALLER_LOG": str(self.log), **bare, **more}
 
     def run(self, *arguments: str, **more: str) -> subprocess.CompletedProcess[str]:
         """Start the script and wait for it."""
@@ -204,6 +206,31 @@ def test_without_uv_the_pip_of_python_installs_itself(checkout: Checkout) -> Non
 
     assert checkout.run(PIP_NO_INDEX="1").returncode == 0
     assert (checkout.root / ".venv" / "bin" / "pip").exists()
+
+
+@pytest.mark.parametrize("made_by_uv", [False, True])
+def test_a_mirror_that_only_pip_knows_is_used(
+    checkout: Checkout, tmp_path: Path, made_by_uv: bool
+) -> None:
+    """It is at the first start, from pip's file, and for an addition, from pip's variable."""
+    (tmp_path / "mirror" / "mine").mkdir(parents=True)
+    (tmp_path / "mirror/mine/index.html").write_text('<a href="mine-1-py3-none-any.whl">1</a>')
+    with zipfile.ZipFile(tmp_path / "mirror/mine/mine-1-py3-none-any.whl", "w") as wheel:
+        wheel.writestr("mine.py", "")
+        wheel.writestr("mine-1.dist-info/METADATA", "Metadata-Version: 2.1\nName: mine\nVersion: 1")
+        wheel.writestr("mine-1.dist-info/WHEEL", "Wheel-Version: 1.0\nRoot-Is-Purelib: true")
+        wheel.writestr("mine-1.dist-info/RECORD", "")
+    mirror = (tmp_path / "mirror").as_uri()
+    (tmp_path / "pip.conf").write_text(f"[global]\nindex-url = {mirror}\n")
+    setting = {"PIP_CONFIG_FILE": str(tmp_path / "pip.conf")}
+    if made_by_uv:
+        setting = {"PIP_INDEX_URL": mirror}
+        checkout.run(**setting, UV_DEFAULT_INDEX=mirror)
+    (checkout.root / "requirements.lock").write_text("mine==1\n")
+
+    assert checkout.run(**setting).returncode == 0
+    assert any(checkout.root.glob(".venv/lib/*/site-packages/mine.py"))
+    assert len(checkout.installed()) == (2 if made_by_uv else 0)
 
 
 NEEDS_NUMBA = """
