@@ -14,9 +14,11 @@ import re
 import shlex
 import sys
 from collections.abc import Mapping, Sequence
+from contextlib import aclosing
 from pathlib import Path
 from typing import Any
 
+from cluster.systems.option_paths import is_one_path
 from cluster.systems.system import Fail, Node, System
 
 PORT = 4300
@@ -43,10 +45,15 @@ class Maelstrom(System):
     source = "https://github.com/jepsen-io/maelstrom/blob/main/doc/workloads.md"
 
     def command(self, node: Node) -> Sequence[str]:
-        return shlex.split(self.options["command"])
+        command = self.options["command"]
+        return [command] if is_one_path(command) else shlex.split(command)
 
     def launcher(self, node: Node) -> Sequence[str]:
         return relay(node, self.options)
+
+    async def ready(self, node: Node) -> None:
+        async with aclosing(make_client(node, self.options)) as client:
+            await client.ready()
 
     async def client(self, node: Node) -> Any:
         client = make_client(node, self.options)
@@ -85,6 +92,7 @@ class Client:
     """A client with a connection to one node."""
 
     _numbers = itertools.count(1)
+    _opening = "init"
 
     def __init__(self, node: Node) -> None:
         # The number tells every relay at which node the client is.
@@ -108,7 +116,13 @@ class Client:
 
     async def ready(self) -> None:
         """Raise an exception if the node does not serve clients yet."""
-        await self.connect()
+        try:
+            await self.connect()
+        except ConnectionRefusedError:  # the relay listens only after these answers
+            raise ConnectionError(
+                f"{self._opening} got no whole line as an answer; "
+                "the node must end each message with a newline, and flush its output"
+            ) from None
 
     async def setup(self) -> None:
         """Nothing has to be created."""
@@ -169,6 +183,8 @@ class SetClient(Client):
     def __init__(self, node: Node, messages: str) -> None:
         super().__init__(node)
         self._broadcast = messages == "broadcast"
+        if self._broadcast:
+            self._opening = "init or topology"
 
     async def add(self, element: int) -> None:
         """Add an element."""

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from contextlib import aclosing, suppress
 from typing import Any
 
-from cluster.systems.shipped import Shipped, named_by_most
+from cluster.systems.shipped import Shipped, named_by_most, quoted
 from cluster.systems.system import Node
 
 _STREAM = "elements"
@@ -21,7 +21,7 @@ _SERVER = """
 server_name: {name}
 listen: "{address}:{port}"
 jetstream {{
-    store_dir: "{data}"
+    store_dir: {data}
     sync_interval: "{sync}"
 }}
 cluster {{
@@ -52,7 +52,7 @@ class Nats(Shipped):
 
     def prepare(self, node: Node) -> None:
         routes = ", ".join(f'"nats://{peer.address}:6222"' for peer in node.peers)
-        places = {"address": node.address, "port": node.port, "data": node.data}
+        places = {"address": node.address, "port": node.port, "data": quoted(node.data)}
         sync = self.options.get("sync_interval", "always")
         text = _SERVER.format(name=node.name, routes=routes, sync=sync, **places)
         program = self.versions.get(node.version) or "nats-server"

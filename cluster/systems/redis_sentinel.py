@@ -12,7 +12,7 @@ from typing import Any
 
 from cluster.systems.redis import Client, Redis
 from cluster.systems.redis_client import ErrorReply, KeyValueClient
-from cluster.systems.shipped import named_by_most
+from cluster.systems.shipped import named_by_most, quoted
 from cluster.systems.system import Fail, Node
 
 _SENTINEL_PORT = 26379
@@ -58,7 +58,7 @@ class RedisSentinel(Redis):
             **self.options,
             "address": node.address,
             "port": node.port,
-            "data": node.data,
+            "data": quoted(node.data),
             "sentinel_port": _SENTINEL_PORT,
             "primary": node.nodes[0].address,
             "quorum": len(node.nodes) // 2 + 1,

@@ -5,7 +5,9 @@ promises.
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from pathlib import Path
 from statistics import mode
 from typing import Any, ClassVar
 
@@ -44,3 +46,8 @@ async def named_by_most(ask: Callable[[Node], Awaitable[str]], nodes: Sequence[N
 
     answers = await asyncio.gather(*map(soon, nodes), return_exceptions=True)
     return mode([name for name in answers if name and isinstance(name, str)] or [""])
+
+
+def quoted(path: Path) -> str:
+    """Return `path` in double quotes, as Lua and the configurations of Redis and NATS read it."""
+    return json.dumps(str(path), ensure_ascii=False)

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from cluster.systems.shipped import Shipped
+from cluster.systems.shipped import Shipped, quoted
 from cluster.systems.system import Fail, Node
 
 _START = """
-box.cfg{{work_dir = '{data}', wal_mode = '{wal_mode}'}}
+box.cfg{{work_dir = {data}, wal_mode = '{wal_mode}'}}
 box.schema.user.grant('guest', 'super', nil, nil, {{if_not_exists = true}})
 for name, kind in pairs({{registers = 'string', elements = 'unsigned', barrier = 'unsigned'}}) do
     local space = box.schema.space.create(name, {{if_not_exists = true}})
@@ -56,7 +56,7 @@ class Tarantool(Shipped):
     version = ("tarantool", "--version")
 
     def prepare(self, node: Node) -> None:
-        places = {"data": node.data, "address": node.address, "port": node.port}
+        places = {"data": quoted(node.data), "address": node.address, "port": node.port}
         node.write("start.lua", _START.format(**places, **self.options))
 
     def command(self, node: Node) -> Sequence[str]:

@@ -6,6 +6,7 @@ Needs kazoo: ``pip install 'reprise-harness[systems]'``.
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 from collections.abc import Sequence
 from contextlib import closing
@@ -48,7 +49,8 @@ class ZooKeeper(Shipped):
     version = ("java", "-cp", _CLASSES, "org.apache.zookeeper.version.VersionInfoMain")
 
     def prepare(self, node: Node) -> None:
-        settings = _SETTINGS.format(data=node.data, address=node.address, port=node.port)
+        data = json.dumps(str(node.data))[1:-1]  # a file of properties has the escapes of JSON
+        settings = _SETTINGS.format(data=data, address=node.address, port=node.port)
         servers = [f"server.{one.number}={one.address}:2888:3888" for one in node.nodes]
         node.write("zoo.cfg", "\n".join([settings, *servers, ""]))
         node.write(node.data / "myid", f"{node.number}\n")

@@ -4,8 +4,11 @@ node needs.
 
 from __future__ import annotations
 
+import shlex
+import shutil
 from collections.abc import Callable
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 
 import pytest
@@ -15,6 +18,7 @@ import reprise
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 EXAMPLES = Path(__file__).parents[2] / "examples" / "maelstrom"
+QUICK = {"settle_s": 0.5}
 
 
 @pytest.fixture(autouse=True)
@@ -63,3 +67,37 @@ def test_reads_from_a_copy_are_stale_during_a_partition(
     result = run(tmp_path, "register", str(file), keys=1, cas_percent=0, read_percent=80)
 
     assert result.valid is valid, result.findings
+
+
+@pytest.mark.parametrize("world", ["local", "sim"])
+def test_the_example_runs_in_a_folder_with_any_name(world: str) -> None:
+    """The folder lies right in /tmp, of which a simulation shows only what a command names."""
+    with TemporaryDirectory(prefix='it\'s "my" DOM\\user {port} ', dir="/tmp") as folder:
+        shutil.copytree(EXAMPLES, folder, dirs_exist_ok=True)
+        scenario = Path(folder, "lost-broadcast.toml")
+
+        result = reprise.run(
+            scenario=scenario, store=Path(folder, "store"), world=world, rate=20, options=QUICK
+        )
+
+        assert result.valid is False
+        assert result.data["facts"]["elements_lost"] > 0
+
+
+NO_NEWLINE = """import json, sys
+print(end=json.dumps({"methods": ["read", "write"]}), flush=True)
+sys.stdin.read()
+"""
+
+
+@pytest.mark.parametrize("keys", ["", 'protocol = "maelstrom"'])
+def test_a_node_that_forgets_the_newline_is_told_so(tmp_path: Path, keys: str) -> None:
+    """It hears nothing of the port of the relay, which it does not know."""
+    (tmp_path / "node.py").write_text(NO_NEWLINE)
+    command = ["python3", f"{tmp_path}/node.py"]
+    (tmp_path / "mine.toml").write_text(f"[system]\ncommand = {command}\n{keys}")
+    system = str(tmp_path / "mine.toml") if keys else "maelstrom"
+    options = {"ready_timeout_s": 0.5, **({} if keys else {"command": shlex.join(command)})}
+
+    with pytest.raises(reprise.HarnessError, match="init got no whole line as an answer"):
+        reprise.run("register", system=system, store=tmp_path, nodes=1, options=options)

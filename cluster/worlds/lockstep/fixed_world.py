@@ -21,7 +21,9 @@ from cluster.worlds.lockstep.waits import WALL_CLOCKS
 _ROOT = "/tmp/simulation"  # noqa: S108 - in a mount namespace
 RUN, HIDDEN = f"{_ROOT}/run", f"{_ROOT}/supervisor"
 _TEMPORARY = ("/tmp", "/var/tmp", "/run", "/dev/shm")  # noqa: S108 - in a mount namespace
-_NAMED = re.compile(rf"(?<![\w.])({'|'.join(_TEMPORARY)})/([^/\s:;,=\"'\0]+)")
+_NAMED = re.compile(rf"(?<![\w.])({'|'.join(_TEMPORARY)})/(?=([^/\0]{{1,255}}))")
+_NAME_MAY_END = re.compile(r"[\s:;,=\"']|\Z")
+"""A name may also have such characters in it, so each possible end is tried."""
 _NOT_INSTALLED = (*_TEMPORARY, "/dev", "/proc", "/sys", "/etc/hosts", "/etc/resolv.conf")
 _READ_ONLY, _AT_RECURSIVE = 1, 0x8000
 _MEMORY_BYTES = 8 << 30
@@ -110,7 +112,9 @@ class FixedWorld:
 
     def show_named(self, text: str) -> None:
         """Let programs that start from now on see what `text` names in temporary folders."""
-        for folder, name in _NAMED.findall(text):
+        found = _NAMED.findall(text)
+        names = [(at, it[: end.start()]) for at, it in found for end in _NAME_MAY_END.finditer(it)]
+        for folder, name in names:
             real, shown = f"/proc/self/fd/{self._real.get(folder)}/{name}", f"{folder}/{name}"
             if os.path.lexists(shown):
                 continue

@@ -209,6 +209,11 @@ class SystemWorld(HostFaults):
                         break
         except Exception as error:
             text = f"the system's client cannot be made: {type(error).__name__}: {error}"
+            if isinstance(error, TimeoutError) and not str(error):
+                text = (
+                    f"the system's client was not ready after {self.system.ready_timeout_s:g} s; a "
+                    "client program must name its methods in a whole line, and flush its output"
+                )
             raise WorldFailed(text) from error
         finally:
             thread.close()

@@ -21,6 +21,7 @@ from cluster.systems.attributes import check_attributes
 from cluster.systems.catalogue import GROUP, registered_systems
 from cluster.systems.described import Description, described
 from cluster.systems.missing_library import with_remedy
+from cluster.systems.option_paths import with_folder
 from cluster.systems.system import System
 from commands.campaign.extras import require_client
 from harness.errors import UserMistake, allowed_names
@@ -67,7 +68,7 @@ def absolute_paths(options: Any, folder: Path) -> Any:
         return [absolute_paths(value, folder) for value in options]
     if not isinstance(options, str):
         return options
-    return re.sub(r"(?<![^\s=,])(?=\.\.?/)", lambda _: f"{folder.absolute()}/", options)
+    return with_folder(options, folder)
 
 
 def is_file(name: str, folder: Path = Path()) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -63,7 +64,8 @@ def running_versions(trace: Sequence[Event]) -> dict[str, list[list[Any]]]:
 
 def _table(given: object) -> dict[str, str | list[str]]:
     if isinstance(given, str):
-        pairs = [part.partition("=") for part in given.split(",")]
+        # A comma before a slash is part of the name of a folder.
+        pairs = [part.partition("=") for part in re.split(r",(?![^,=]*/)", given)]
         found: Any = {name.strip(): program.strip() for name, equals, program in pairs if equals}
         right = len(found) == len(pairs)
     else:
