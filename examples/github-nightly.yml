@@ -31,7 +31,7 @@ jobs:
         if: always()
         run: |
           night="$(ls -d store/nights/nightly/*/ | tail -n 1)"
-          { echo '```'; cat "${night}summary.txt"; echo '```'; } >> "$GITHUB_STEP_SUMMARY"
+          sed 's/^/    /' "${night}summary.txt" >> "$GITHUB_STEP_SUMMARY"
       - uses: actions/upload-artifact@v6
         if: always()
         with:

@@ -141,15 +141,16 @@ def render_summary(view: NightView, index: Path) -> str:
     """Return the run as a few lines of text."""
     counts = ", ".join(f"{count} {grade}" for grade, count in view.counts.items())
     lines = [f"{view.name}, started {start_phrase(view.started)}: {counts}"]
-    width = max(len(row.name) for row in view.rows)
-    for row in view.rows:
+    names = [" ".join(row.name.splitlines()) for row in view.rows]
+    width = max(map(len, names))
+    for name, row in zip(names, view.rows, strict=True):
         words = row.words.splitlines()[0]
         for run in _unexpected(row):
             words = words.removesuffix(f"; {run.words}")
         marks = ("  [new]" if row.new else "") + ("  [planted bug]" if row.planted else "")
         lines.append(
             f"  {row.grade.upper() if row.grade != 'passed' else 'passed':<10}  "
-            f"{row.name:<{width}}  {_time(row.wall_s):>8}  {words}{marks}"
+            f"{name:<{width}}  {_time(row.wall_s):>8}  {words}{marks}"
         )
         below = guarantee_table(_proved(row)) if row.grade == "passed" else []
         for run in _unexpected(row):

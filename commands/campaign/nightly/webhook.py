@@ -77,11 +77,12 @@ def _request(address: str, summary: str) -> urllib.request.Request:
 
 def _message(path: str, summary: str) -> dict[str, Any]:
     """Return the body for the chat whose webhooks have such a `path`."""
+    summary = _harmless(summary)
     if _DISCORD.fullmatch(path):
         if len(summary) > _DISCORD_CHARACTERS_MAX:
             more = f"\n(cut: the summary has {len(summary):,} characters)"
             summary = summary[: _DISCORD_CHARACTERS_MAX - len(more)] + more
-        return {"text": summary, "content": summary}
+        return {"text": summary, "content": summary, "allowed_mentions": {"parse": []}}
     if _TEAMS.fullmatch(path):
         lines = [line for line in summary.splitlines() if line.strip()]
         body = [
@@ -91,6 +92,15 @@ def _message(path: str, summary: str) -> dict[str, Any]:
         attachment = {"contentType": "application/vnd.microsoft.card.adaptive", "content": card}
         return {"text": summary, "type": "message", "attachments": [attachment]}
     return {"text": summary}
+
+
+def _harmless(text: str) -> str:
+    """Return `text`, which quotes logs and plans, without anything that mentions or hides a link.
+
+    Chats escape in different ways, or not at all. All begin mentions and links with ``<``, ``@`` or
+    ``[text](``, so the first gets a character that looks alike, and the others an invisible space.
+    """
+    return re.sub(r"@|\](?=[(\[:])", "\\g<0>\u200b", text.replace("<", "\u2039"))
 
 
 def _reason(error: object) -> str:

@@ -113,6 +113,20 @@ def test_discord_gets_at_most_2000_characters(chat, end):
     assert body["text"].endswith("x\n(cut: the summary has 3,000 characters)")
 
 
+@pytest.mark.parametrize(
+    "path", ["/hooks/1", "/api/webhooks/12/token", "/workflows/a/triggers/b/paths/invoke"]
+)
+def test_the_log_of_a_node_mentions_nobody_and_hides_no_link(chat, path):
+    """That holds for every field of every chat's format, and the words can still be read."""
+    host, posts = chat
+    markup = ["<!channel>", "@everyone", "<@U1>", "@here", "<users/all>", "<at>", "[page](/evil)"]
+    post_summary(f"http://{host}{path}", f"panic: {' '.join(markup)}")
+    sent = json.dumps(posts[0][2], ensure_ascii=False)
+
+    assert [one for one in markup if one in sent] == []
+    assert "@everyone" in sent.replace("\u200b", "")
+
+
 def test_a_workflow_of_teams_gets_an_adaptive_card(chat):
     """With a block for each line."""
     host, posts = chat
