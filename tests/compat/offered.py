@@ -23,7 +23,7 @@ KEYS = {
     "plan": ("harness.campaign.nightly.plan", "_File"),
     "plan.entries": ("harness.campaign.nightly.plan", "Entry"),
 }
-PACKAGES = ("cluster", "harness", "nemesis", "reports", "workloads")
+PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
 
 
 def options(name: str, command: click.Command) -> Iterator[str]:

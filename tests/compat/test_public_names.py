@@ -1,7 +1,7 @@
 """What programs import keeps working: from its old place, with its arguments.
 
-That is every public name of commit 543339b, and of commit 0c2c3e5 the API and what its docs and
-examples import.
+That is every public name of commit 543339b, and of 0c2c3e5 and 620d250 the API and what their docs
+and examples import.
 """
 
 from __future__ import annotations
@@ -21,7 +21,9 @@ from signatures import PACKAGES, parameters
 from cluster.moved_names import ARGUMENTS, NAMES
 
 ROOT = Path(__file__).parents[2]
-RECORDED = [Path(__file__).with_name(f"public_names_{one}.txt") for one in ("1", "0c2c3e5")]
+RECORDED = [
+    Path(__file__).with_name(f"public_names_{one}.txt") for one in ("1", "0c2c3e5", "620d250")
+]
 PLAIN = re.compile(r"\w+=?$")
 
 
