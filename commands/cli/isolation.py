@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import os
+from collections.abc import Sequence
+
 from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.run.world_errors import world_errors
 from commands.cli.output import print_notice
+from harness.errors import UserMistake
 from harness.scenario import Scenario
 
 
@@ -21,12 +25,28 @@ def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None
         prepare(scenario, print_notice, reach)
 
 
-def ensure_isolation() -> None:
-    """Return if this process can isolate nodes; without root, start it again in a user namespace.
+def prepare_first_start(scheduler: str, scenario: Scenario) -> None:
+    """`prepare_worlds` for the start that tells a search which workloads a client supports."""
+    from commands.campaign.search.dask_pool import LOCAL
+    from commands.campaign.subjects.catalogue import subject_of
+
+    isolates = subject_of(scenario.system).needs_namespaces(scenario.world)
+    if scheduler not in ("", LOCAL) and isolates and os.geteuid() != 0:
+        # From a user namespace no scheduler can be reached.
+        raise UserMistake(
+            "without root, a search on the workers of a scheduler cannot start the system here to "
+            "see what its client supports; name a workload"
+        )
+    prepare_worlds(scenario)
+
+
+def ensure_isolation(arguments: Sequence[str] = ()) -> None:
+    """Return if this process can isolate nodes; without root, start it again in a user namespace,
+    with other `arguments` of Python if there are any.
 
     Call it before anything is done. Raises UserMistake with what to install or to allow.
     """
     from cluster.worlds.isolated.unprivileged import enter_user_namespace
 
     with world_errors("--system cannot run here: "):
-        enter_user_namespace()
+        enter_user_namespace(arguments)

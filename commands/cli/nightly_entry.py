@@ -8,10 +8,15 @@ finished run leaves a line in the entry's folder, and ``error.txt`` says why it 
 
 from __future__ import annotations
 
+import multiprocessing
 import os
+import pickle
 import signal
 import sys
+import tempfile
+import threading
 import traceback
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
@@ -21,12 +26,15 @@ import msgspec
 from commands.campaign.extensions import reload
 from commands.campaign.nightly.search_progress import search_progress
 from commands.campaign.project.copies import choose_copy
+from commands.campaign.run.guarantees import with_all_guarantees
 from commands.campaign.run.jobs import prepare, run_seed, run_seeds
 from commands.campaign.run.places import ignore
+from commands.campaign.search.dask_pool import LOCAL
 from commands.campaign.search.many_seeds import PLAIN, SearchMode, SearchState
 from commands.campaign.search.worker_process import end_with_parent
-from commands.campaign.subjects.catalogue import subject_of_run
+from commands.campaign.subjects.catalogue import subject_of, subject_of_run
 from commands.campaign.subjects.interface import Job
+from commands.cli.isolation import ensure_isolation
 from commands.cli.options import known_in
 from commands.cli.output import cause_lines
 from commands.cli.progress import progress
@@ -61,6 +69,10 @@ def run_entry(
     """
     _lead_session(folder / LOG_FILE)
     try:
+        runs_here = step.kind == "run" or scheduler in ("", LOCAL)
+        isolates = any(subject_of(one.system).needs_namespaces(one.world) for one in step.scenarios)
+        if runs_here and isolates:
+            _again_as_root(partial(run_entry, step, seed, store, folder, scheduler, files=files))
         reload(*files)
         done = read_runs(folder)
         for number, scenario in enumerate(step.scenarios):
@@ -84,6 +96,9 @@ def shrink_run(run: Path, budget_s: float, log: Path) -> None:
     """Shrink the failing run in the folder `run`, and write the page of the result."""
     _lead_session(log)
     folder = open_run(run)
+    world = folder.read_results().world
+    if subject_of_run(folder).needs_namespaces(world):
+        _again_as_root(partial(shrink_run, run, budget_s, log))
     copy = choose_copy(folder)
     # The entry has prepared the world.
     job = Job(
@@ -113,12 +128,43 @@ def _latencies_ns(run: RunFolder) -> list[int]:
 
 def _lead_session(log: Path) -> None:
     """Lead a session of its own, exit with the parent, and write output to `log`."""
-    os.setsid()
+    if os.getsid(0) != os.getpid():  # it does after `_again_as_root`
+        os.setsid()
     signal.signal(signal.SIGINT, signal.default_int_handler)
     end_with_parent()
     file = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644)
     os.dup2(file, sys.stdout.fileno())
     os.dup2(file, sys.stderr.fileno())
+
+
+def _again_as_root(call: Callable[[], None]) -> None:
+    """Without root, replace this process by one that makes `call` in a user namespace.
+
+    The night itself stays outside: it needs the machine's network for its webhook and for hosts.
+    """
+    parent = multiprocessing.parent_process()
+    if os.geteuid() == 0 or parent is None:
+        return
+    with tempfile.TemporaryFile() as file:
+        pickle.dump(call, file)
+        file.seek(0)
+        descriptors = file.fileno(), parent.sentinel
+        for descriptor in descriptors:
+            os.set_inheritable(descriptor, True)
+        ensure_isolation(["-P", "-c", f"from {__name__} import _resume; _resume{descriptors}"])
+
+
+def _resume(call_descriptor: int, parent_descriptor: int) -> None:
+    """Go on after `_again_as_root`. The second descriptor ends when the parent does."""
+
+    def exit_after_parent() -> None:
+        os.read(parent_descriptor, 1)
+        os._exit(1)
+
+    threading.Thread(target=exit_after_parent, daemon=True).start()
+    with os.fdopen(call_descriptor, "rb") as file:
+        call = pickle.load(file)  # noqa: S301 - written by this process
+    call()
 
 
 def _run_scenario(
@@ -144,4 +190,4 @@ def _run_scenario(
         )
     for line in cause_lines(summary.causes):
         click.echo(line)
-    return summary
+    return with_all_guarantees(scenario, summary)

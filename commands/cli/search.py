@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -11,7 +12,7 @@ import msgspec
 from click.core import ParameterSource
 
 from commands.cli.exit_codes import exit_for
-from commands.cli.isolation import prepare_worlds
+from commands.cli.isolation import prepare_first_start, prepare_worlds
 from commands.cli.options import (
     Request,
     jobs_option,
@@ -122,7 +123,7 @@ def command(
     if like is not None:
         altered = varied or keep_going or bool(scheduler)
         return _search_like(like, request, seeds=seeds, budget_s=budget_s, altered=altered)
-    scenario, workloads = _scenario(request, wide=wide, mixed=mixed)
+    scenario, workloads = _scenario(request, scheduler, wide=wide, mixed=mixed)
     mode = SearchMode(
         steered=steered,
         wide=wide,
@@ -133,7 +134,7 @@ def command(
     )
     if varied and not request.subject.quick_seeds:
         raise UserMistake("--wide and --mixed work in simulation, and not with --system")
-    if not scheduler:  # its workers have worlds of their own
+    if scheduler in ("", "local"):  # other workers have worlds of their own
         prepare_worlds(scenario)
     store, start_time = Store(request.store), start_time_now()
     what = f"searching {', '.join(workloads) or scenario.workload}"
@@ -175,7 +176,9 @@ def _with_first_seed(scenario: Scenario, request: Request, what: str) -> Scenari
     return msgspec.structs.replace(scenario, seed=seed)
 
 
-def _scenario(request: Request, *, wide: bool, mixed: bool) -> tuple[Scenario, tuple[str, ...]]:
+def _scenario(
+    request: Request, scheduler: str, *, wide: bool, mixed: bool
+) -> tuple[Scenario, tuple[str, ...]]:
     """Return the scenario to search, and its workloads if the request names none. Raise UserMistake
     if the options exclude each other.
     """
@@ -197,7 +200,7 @@ def _scenario(request: Request, *, wide: bool, mixed: bool) -> tuple[Scenario, t
         unnamed, **{**subject.usual_size(worlds[0]), **request.changes}
     )
     scenarios, mistakes = [], []
-    for workload in subject.workloads(unnamed, prepare_worlds):
+    for workload in subject.workloads(unnamed, partial(prepare_first_start, scheduler)):
         try:
             named = msgspec.structs.replace(request, workload=workload)
             scenarios += scenarios_from(named, workload=None, worlds=worlds)

@@ -49,6 +49,18 @@ def test_a_night_names_what_was_not_exercised(tmp_path):
     assert "not exercised on sim: rollbacks halt" in summary
 
 
+def test_the_search_of_a_night_passes_only_with_every_guarantee(tmp_path):
+    """Without faults nothing is replayed; the rollback is left out on purpose, and not missed."""
+    (tmp_path / "plan.toml").write_text(
+        'name = "night"\n[[entries]]\nname = "a"\nsearch = "registry"\nbudget = "1s"\n'
+        'scenario = { nemesis = ["none"], options = { poison = "none" } }\n'
+    )
+
+    assert main(["nightly", str(tmp_path / "plan.toml"), "--store", str(tmp_path), "--quiet"]) == 2
+    summary = next(tmp_path.rglob("summary.txt")).read_text()
+    assert "not exercised by any seed: replays of an equal epoch are no-ops; give" in summary
+
+
 def test_the_seeds_of_a_search_count_together(tmp_path, capsys):
     """The first has no replay and is valid, because the second has one."""
     words = ["search", "registry", "--seeds", "2", "--jobs", "1", "--json", "--quiet"]

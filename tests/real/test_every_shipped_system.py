@@ -30,7 +30,7 @@ how.
 @pytest.mark.parametrize(
     ("system", "world"), [(one, "local") for one in SYSTEMS] + [(one, "sim") for one in LOSING]
 )
-def test_nothing_acknowledged_is_lost(
+def test_a_system_serves_after_a_crash_and_loses_writes_only_where_that_is_known(
     tmp_path: Path, system: str, world: str, require: Callable[[str, str], str]
 ) -> None:
     """With the default settings, after a node lost its power; a system that never fsyncs is killed

@@ -19,6 +19,7 @@ def shown_after(command: str) -> str:
     return match[1]
 
 
+@pytest.mark.debian
 def test_the_first_command_prints_the_three_guarantees(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -33,6 +33,7 @@ def containers_of(client: Any, harness: int) -> list[str]:
     return [one.id for one in found if one.attrs["Labels"][HARNESS].split(" ")[2] == str(harness)]
 
 
+@pytest.mark.debian
 def test_a_system_loses_its_power_in_a_container(tmp_path: Path, require: Any) -> None:
     """Redis comes from Debian's packages; unsynced elements are lost; a run that was killed before
     leaves nothing.

@@ -74,7 +74,10 @@ class IsolatedHosts:
         """
         require_isolation()
         if os.geteuid() != 0:
-            raise WorldFailed("without root, call `enter_user_namespace` before anything else")
+            raise WorldFailed(
+                "this process cannot isolate nodes without root; "
+                "if it is a worker of dask, start it as root, or use --scheduler local"
+            )
         if (self._directory / "nodes").exists():
             raise WorldFailed(
                 f"{self._directory} holds the nodes of an earlier run; a run needs a fresh folder"

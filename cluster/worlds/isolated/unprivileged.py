@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 from cluster.worlds.errors import WorldMissing
@@ -18,6 +19,8 @@ from cluster.worlds.host.programs import missing_programs
 from cluster.worlds.platforms import require_linux
 
 _ENTER = ("unshare", "--user", "--map-root-user", "--net", "--mount")
+_WITH_LOOPBACK = ("sh", "-c", '(PATH=$PATH:/usr/sbin:/sbin; ip link set lo up) && exec "$@"', "sh")
+"""The scheduler and the workers of ``--scheduler local`` talk over it."""
 _PROGRAMS = {"ip": "iproute2", "nft": "nftables", "nsenter": "util-linux", "unshare": "util-linux"}
 """Program -> Debian's package."""
 _FORBIDDING = {
@@ -29,10 +32,11 @@ _FORBIDDING = {
 _INSTEAD = "or run this as root, or with --world docker"
 
 
-def enter_user_namespace() -> None:
-    """Start this command again as root of a new user namespace; return at once for root.
+def enter_user_namespace(arguments: Sequence[str] = ()) -> None:
+    """Start this command again, or Python with `arguments`, as root of a new user namespace; return
+    at once for root.
 
-    Call it before anything else: the process is replaced, and its network is empty from then on.
+    Call it before anything else: the process is replaced, and has only a loopback of its own.
     Raises WorldMissing where user namespaces are forbidden.
     """
     if os.geteuid() == 0:
@@ -40,7 +44,8 @@ def enter_user_namespace() -> None:
     require_isolation()
     sys.stdout.flush()
     sys.stderr.flush()
-    os.execvp(_ENTER[0], [*_ENTER, "--", sys.executable, *sys.orig_argv[1:]])  # noqa: S606
+    command = [sys.executable, *(arguments or sys.orig_argv[1:])]
+    os.execvp(_ENTER[0], [*_ENTER, "--", *_WITH_LOOPBACK, *command])  # noqa: S606
 
 
 def require_isolation(settings: Path = Path("/proc/sys")) -> None:

@@ -1,7 +1,8 @@
 """The three guarantees of the workload ``registry``, and what a run must show of them.
 
 Under the nemesis ``crash-replay`` a pass needs a replayed entry: of a run that stands alone, and of
-the seeds of a search together. A single valid run names the guarantees that it did not exercise.
+the seeds of a search together. A single valid run names the guarantees that it did not exercise;
+the search of a night passes only with all of them.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ import msgspec
 from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.plan import ALWAYS, EXACT, make_plan
-from harness.run_result import RunResult
+from harness.run_result import RunResult, Summary
 from harness.scenario import Scenario
 
 _WORKLOAD: Final = "registry"
@@ -68,3 +69,20 @@ def not_exercised(results: RunResult) -> list[str]:
     if results.workload != _WORKLOAD or results.valid is not True:
         return []
     return [words for fact, words in GUARANTEES.items() if not results.facts.get(fact)]
+
+
+def with_all_guarantees(scenario: Scenario, search: Summary) -> Summary:
+    """Return the totals of a search, as unknown if no seed exercised one of the guarantees.
+
+    A scenario that chooses another poison has left the rollbacks out on purpose.
+    """
+    gaps = not_exercised(search)
+    if scenario.options.get("poison", EARNING["poison"]) != EARNING["poison"]:
+        gaps = [gap for gap in gaps if gap != GUARANTEES["rollbacks_halted"]]
+    if not gaps:
+        return search
+    what = (
+        f"not exercised by any seed: {', '.join(gaps)}; "
+        f"give the search more time, or the nemesis {ALWAYS}"
+    )
+    return search.replace(valid="unknown", evidence=[{"checker": "stimuli", "what": what}])
