@@ -194,6 +194,7 @@ def test_a_run_on_hosts_is_valid_and_leaves_no_secret(tmp_path, lab, capsys):
         "config.json",
         "data",
         "node.log",
+        "node.times",
         "trace.jsonl",
     ]
     late = late_values(RunFolder(store / "latest").read_history().operations)

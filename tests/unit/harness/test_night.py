@@ -255,9 +255,11 @@ def test_an_interrupted_shrink_has_no_page(tmp_path: Path, monkeypatch: pytest.M
     """The page says that a run was shrunk; without it the next start continues."""
     pages: list[object] = []
     ended = Conclusion(summary={}, text="", end="interrupted", write_pages=lambda: pages.append(1))
-    for name in ("_lead_session", "open_run", "choose_copy", "known_in"):
+    for name in ("_lead_session", "choose_copy", "known_in"):
         monkeypatch.setattr(nightly_entry, name, lambda *_: None)
-    subject = SimpleNamespace(shrink=lambda *_: ended)
+    run = SimpleNamespace(read_results=lambda: SimpleNamespace(world="sim"))
+    monkeypatch.setattr(nightly_entry, "open_run", lambda _: run)
+    subject = SimpleNamespace(shrink=lambda *_: ended, needs_namespaces=lambda _: False)
     monkeypatch.setattr(nightly_entry, "subject_of_run", lambda _: subject)
 
     with pytest.raises(SystemExit, match="interrupted"):
