@@ -123,8 +123,8 @@ def forbidden_by(models: Iterable[str]) -> frozenset[str]:
 
 def instances_of(anomalies: Iterable[str]) -> frozenset[str]:
     """Return `anomalies` and all that are special cases of them."""
-    general = set(anomalies)
-    return frozenset(name for name in ANOMALIES if _closure([name], _IS_ALSO) & general)
+    named = set(anomalies)
+    return frozenset(name for name in ANOMALIES if _closure([name], _IS_ALSO) & named)
 
 
 def implied_models(model: str) -> frozenset[str]:
