@@ -285,6 +285,12 @@ NAMES: Final = {
     "cluster.raft.peer:LEADER_WORDS": "LEADER_MESSAGES",
     "cluster.storage.disk:SECTOR_BYTES": "cluster.power_loss:SECTOR_BYTES",
     "cluster.storage.wal_frames:witness_behind": "find_later_durable_frame",
+    "commands.campaign.search.many_seeds:FIRST_RUN_S": (
+        "commands.campaign.search.budget:FIRST_RUN_S"
+    ),
+    "commands.campaign.systems.execution:client_class": (
+        "commands.campaign.systems.known_client:client_class"
+    ),
     "cluster.worlds.system.world:IN_ORDER_WAIT_S": (
         "cluster.worlds.system.processes:IN_ORDER_WAIT_S"
     ),

@@ -19,6 +19,10 @@ class UserMistake(HarnessError):
     """A scenario, folder, file or option cannot be used as given. Exit code 254."""
 
 
+class SystemFailed(UserMistake):
+    """The user's system or client went wrong after nodes were started, so their logs are kept."""
+
+
 class GeneratorFailed(HarnessError):
     """A generator raised an exception or returned something that is not an operation.
 

@@ -144,6 +144,8 @@ class Summary(RunResult):
     did not.
     """
     never: list[str] = []
+    passed: Summary | None = None
+    """In an unknown search: the totals of the seeds that were valid."""
     cut_off: int = 0
     """Real-time runs that were not over when the budget was, and do not count."""
     wall_s: float = 0.0

@@ -72,6 +72,8 @@ class RunFolder:
         self.path = path
         self.began = False
         """Whether the load began; see `Store.new_run`."""
+        self.is_evidence = False
+        """Whether the folder stays although the load did not begin: the start has failed."""
         self._on_begin = on_begin
         self.scenario = path / "scenario.toml"
         self.history = path / "history.jsonl"
@@ -212,8 +214,8 @@ class Store:
         self, test_name: str, start_time: str, on_begin: Callable[[], None] = lambda: None
     ) -> Iterator[RunFolder]:
         """Like `create`, for a run that may never begin: it becomes ``latest`` at
-        `RunFolder.begin`, and an exception before that removes its folder. After a later one it
-        stays, but not as ``latest``.
+        `RunFolder.begin`, and an exception before that removes its folder unless it is
+        evidence. After a later one it stays, but not as ``latest``.
         """
         is_first = not self.root.exists()
         path = self._new_folder(test_name, start_time)
@@ -226,7 +228,7 @@ class Store:
         try:
             yield folder
         except BaseException:
-            if not folder.began:
+            if not folder.began and not folder.is_evidence:
                 self.remove(folder)
                 if is_first:
                     with suppress(OSError):  # another run is there by now

@@ -10,17 +10,18 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import Sequence
-from importlib.machinery import EXTENSION_SUFFIXES, ModuleSpec, SourceFileLoader
+from importlib.machinery import EXTENSION_SUFFIXES, ModuleSpec
 from importlib.util import spec_from_file_location
 from pathlib import Path
 from types import CodeType, FrameType, ModuleType
 
+from cluster.systems.user_code import UserLoader
 from harness.text_files import read_bytes
 
 _BYTES_MAX = 16 << 20
 
 
-class UserSource(SourceFileLoader):
+class UserSource(UserLoader):
     """Loads a file of the user, also one in UTF-16; its imports look in `folder`."""
 
     def __init__(self, name: str, path: Path, folder: Path) -> None:

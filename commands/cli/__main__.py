@@ -38,6 +38,7 @@ try:
     if not __package__:
         sys.path.append(str(Path(__file__).resolve().parents[2]))
     from commands.cli import main
+    from commands.cli.client_watch import allow_watching
 except KeyboardInterrupt:
     # `main`, which would print "interrupted", is not imported yet.
     sys.exit(130)
@@ -47,6 +48,8 @@ except ImportError as error:
     remedy = "delete .venv and start again" if in_checkout else "install Reprise again"
     sys.stderr.write(f"reprise: {error}; the environment is damaged: {remedy}\n")
     sys.exit(254)
+
+allow_watching()
 
 if __name__ == "__main__":  # child processes import this file under another name
     sys.exit(main())

@@ -19,8 +19,10 @@ def _main(name: str, request: str) -> int:
     # Before packages of the same names that the caller may have installed.
     sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
     from commands.cli.call_arguments import command_values
+    from commands.cli.client_watch import allow_watching
     from commands.cli.error_handling import run_command
 
+    allow_watching()
     return run_command([name], lambda: {name: command_values(name, Path(request))})
 
 

@@ -27,7 +27,7 @@ from harness.version import VERSION
 
 COMMANDS: Final[dict[str, str]] = {
     "run": "Run a workload while faults are injected, and check the history.",
-    "search": "Run many seeds in simulation to find one that fails.",
+    "search": "Run many seeds to find one that fails.",
     "explore": (
         "Crash a node at every write of a program, or test every disk that a crash can leave."
     ),

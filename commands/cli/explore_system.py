@@ -22,7 +22,7 @@ from commands.campaign.explore.operation_crashes import KINDS, OperationCrashes,
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.catalogue import load_system, name_of, with_options
-from commands.campaign.systems.execution import client_class
+from commands.campaign.systems.known_client import client_class
 from commands.campaign.systems.plan import NAME_RULE
 from commands.cli.exit_codes import exit_for
 from commands.cli.isolation import ensure_isolation

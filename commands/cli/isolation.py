@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.run.world_errors import world_errors
+from commands.cli.client_watch import watch_client
 from commands.cli.output import print_notice
 from harness.errors import UserMistake
 from harness.scenario import Scenario
@@ -18,9 +19,13 @@ def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None
     """
     from commands.campaign.run.jobs import prepare
     from commands.campaign.subjects.catalogue import subject_of
+    from commands.campaign.systems.catalogue import is_python_file
 
     if any(subject_of(one.system).needs_namespaces(one.world) for one in scenarios):
         ensure_isolation()
+    for scenario in scenarios:
+        if not scenario.simulated and is_python_file(scenario.system):
+            watch_client(scenario.system)
     for scenario in scenarios:
         prepare(scenario, print_notice, reach)
 

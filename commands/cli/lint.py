@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import tempfile
 import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -10,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from commands.campaign.run.world_errors import world_errors
+from commands.cli.client_watch import watch_client
 from commands.cli.exit_codes import exit_for
 from commands.cli.options import key_value_option, output_options
 from commands.cli.progress import progress
@@ -34,7 +34,13 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
     Replies of the database are lost on purpose. A client that then reports a failure, or sends the
     request again, makes a healthy database look broken, or hides that it is.
     """
-    from commands.campaign.systems.catalogue import load_system, name_of, with_options
+    from commands.campaign.run.evidence import temporary_run
+    from commands.campaign.systems.catalogue import (
+        is_python_file,
+        load_system,
+        name_of,
+        with_options,
+    )
     from commands.cli.isolation import ensure_isolation
     from commands.cli.output import print_result
 
@@ -43,12 +49,14 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
     )
     under_test = with_options(kind, dict(option))
     ensure_isolation()
+    if is_python_file(system):
+        watch_client(system)
     name, started_s = name_of(kind), time.monotonic()
     with (
-        tempfile.TemporaryDirectory(prefix="reprise-lint-") as folder,
+        temporary_run("reprise-lint-") as folder,
         progress(f"losing replies of {name}", 0, quiet=quiet),
     ):
-        found, unchecked, failure = _lint(under_test, Path(folder))
+        found, unchecked, failure = _lint(under_test, folder.path)
     valid = _verdict(found)
     lost, took_s = sum(one.lost for one in found), time.monotonic() - started_s
     lines = [

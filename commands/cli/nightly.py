@@ -11,6 +11,7 @@ import multiprocessing
 import os
 import signal
 import time
+from contextlib import closing
 from datetime import UTC, datetime
 from importlib.util import find_spec
 from pathlib import Path
@@ -49,6 +50,8 @@ SEARCH_GRACE_S: Final = 120.0
 """Time that a search gets after its budget to store the runs it found."""
 ENDING_GRACE_S: Final = 30.0
 """Time that an entry gets to clean up after it was asked to stop."""
+CLEANUP_SHARE: Final = 0.8
+"""The share of a budget's slack that an entry gets for that when its time is up."""
 
 _EXITS: Final[dict[str, Exit]] = {
     "error": Exit.INTERNAL,
@@ -186,46 +189,55 @@ def _run_entry(step: Step, seed: int, store: Path, folder: Path, scheduler: str)
     this call.
     """
     from commands.campaign.extensions import registered_files
+    from commands.campaign.run.process_note import ProcessNote
+    from commands.campaign.search.budget import slack_of
+    from commands.campaign.systems.catalogue import is_python_file
     from commands.cli.nightly_entry import ERROR_FILE, run_entry
 
     began_s = time.monotonic()
     limit_s = step.budget_s + (SEARCH_GRACE_S if step.kind == "search" else 0.0)
     context = multiprocessing.get_context("spawn")
     arguments = (step, seed, store.absolute(), folder, scheduler)
-    process = context.Process(
-        target=run_entry, args=arguments, kwargs={"files": registered_files()}
-    )
-    process.start()
-    try:
-        process.join(limit_s)
-        late = process.exitcode is None
-    finally:
-        _stop(process)
+    with closing(ProcessNote()) as note:
+        named = {"files": registered_files(), "note": note.path, "began_s": time.time()}
+        process = context.Process(target=run_entry, args=arguments, kwargs=named)
+        process.start()
+        cleanup_s = ENDING_GRACE_S
+        try:
+            process.join(limit_s)
+            late, times = process.exitcode is None, note.times()
+            cleanup_s = min(cleanup_s, CLEANUP_SHARE * slack_of(step.budget_s))
+        finally:
+            _stop(process, cleanup_s)
+        error = folder / ERROR_FILE
+        system = step.scenarios[0].system
+        if not late and not error.exists() and is_python_file(system):
+            exited = str(note.crash(system, process.exitcode or 0))
+        else:
+            exited = f"the process exited with {process.exitcode}; see steps/{folder.name}/log.txt"
     found = read_runs(folder)
     finished = sum(not run.interrupted for run in found.values())
     runs = tuple(found[number] for number in sorted(found))
     wall_s = round(took_s(step, time.monotonic() - began_s, runs), 3)
-    error = folder / ERROR_FILE
     if finished == len(step.scenarios):
         return Outcome(state="done", wall_s=wall_s, runs=runs)
     if late:
         words = (
             f"timed out after {step.budget_s:g} s; "
             f"{finished} of {len(step.scenarios)} runs were finished"
-        )
+        ) + (f" ({times})" if times else "")
         return Outcome(state="late", wall_s=wall_s, runs=runs, words=words)
-    exited = f"the process exited with {process.exitcode}; see steps/{folder.name}/log.txt"
     words = error.read_text(encoding="utf-8") if error.exists() else exited
     return Outcome(state="failed", wall_s=wall_s, runs=runs, words=words)
 
 
-def _stop(process: Any) -> None:
+def _stop(process: Any, cleanup_s: float = ENDING_GRACE_S) -> None:
     """Interrupt the process if it still runs, then kill it. Ctrl-C does not reach it: it leads its
     own session.
     """
     if process.exitcode is None:
         os.kill(process.pid, signal.SIGINT)
-        process.join(ENDING_GRACE_S)
+        process.join(cleanup_s)
     if process.exitcode is None:
         process.kill()
         process.join()

@@ -15,6 +15,7 @@ import signal
 import sys
 import tempfile
 import threading
+import time
 import traceback
 from collections.abc import Callable
 from functools import partial
@@ -29,6 +30,7 @@ from commands.campaign.project.copies import choose_copy
 from commands.campaign.run.guarantees import with_all_guarantees
 from commands.campaign.run.jobs import prepare, run_seed, run_seeds
 from commands.campaign.run.places import ignore
+from commands.campaign.run.process_note import inherited_note, writing_note
 from commands.campaign.search.dask_pool import LOCAL
 from commands.campaign.search.many_seeds import PLAIN, SearchMode, SearchState
 from commands.campaign.search.worker_process import end_with_parent
@@ -46,6 +48,7 @@ from harness.records.night_progress import run_line
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import RunFolder, Store, open_run
+from harness.user_files import mistake_in_file, words_of
 from reports.loading import write_report
 
 ERROR_FILE = "error.txt"
@@ -60,25 +63,33 @@ def run_entry(
     scheduler: str = "",
     *,
     files: tuple[list[str], list[str], dict[str, str]] = ([], [], {}),
+    note: str = "",
+    began_s: float | None = None,
 ) -> None:
     """Run the scenarios of `step` that are not finished in `folder`. Exit with 0, or with 1 and an
     ``error.txt``.
 
     `seed` is the first seed if the step names none. A search uses the workers of `scheduler`, if
-    there is one. `files` are the workloads and nemeses of `registered_files`.
+    there is one. `files` are the workloads and nemeses of `registered_files`. `note` is the
+    path of a `ProcessNote`; the budget counts from `began_s` (`time.time`).
     """
     _lead_session(folder / LOG_FILE)
+    began_s = began_s or time.time()
     try:
         runs_here = step.kind == "run" or scheduler in ("", LOCAL)
         isolates = any(subject_of(one.system).needs_namespaces(one.world) for one in step.scenarios)
         if runs_here and isolates:
-            _again_as_root(partial(run_entry, step, seed, store, folder, scheduler, files=files))
-        reload(*files)
-        done = read_runs(folder)
-        for number, scenario in enumerate(step.scenarios):
-            if number not in done or done[number].interrupted:
+            note = inherited_note(note)
+            again = partial(run_entry, step, seed, store, folder, scheduler)
+            _again_as_root(partial(again, files=files, note=note, began_s=began_s))
+        with writing_note(note):
+            reload(*files)
+            done = read_runs(folder)
+            for number, scenario in enumerate(step.scenarios):
+                if number in done and not done[number].interrupted:
+                    continue
                 seeded = msgspec.structs.replace(scenario, seed=seed) if step.fresh else scenario
-                summary = _run_scenario(step, seeded, store, folder, scheduler)
+                summary = _run_scenario(step, seeded, store, folder, scheduler, began_s=began_s)
                 stored = open_run(Path(summary.run))
                 write_report(stored)
                 write_run(folder, number, run_line(summary, _latencies_ns(stored)))
@@ -87,7 +98,7 @@ def run_entry(
     except Exception as error:  # noqa: BLE001 - reported to the parent in a file
         traceback.print_exc()
         expected = isinstance(error, HarnessError)
-        message = str(error) if expected else f"{type(error).__name__}: {error}"
+        message = str(error) if expected else mistake_in_file(error) or words_of(error)
         (folder / ERROR_FILE).write_text(message, encoding="utf-8")
         sys.exit(1)
 
@@ -168,7 +179,7 @@ def _resume(call_descriptor: int, parent_descriptor: int) -> None:
 
 
 def _run_scenario(
-    step: Step, scenario: Scenario, store: Path, folder: Path, scheduler: str
+    step: Step, scenario: Scenario, store: Path, folder: Path, scheduler: str, *, began_s: float
 ) -> Summary:
     prepare(scenario, click.echo)
     if step.kind == "run":
@@ -184,7 +195,7 @@ def _run_scenario(
             stop_at_first=not step.keep_going,
             progress=ignore,
             mode=PLAIN if step.chosen is None else SearchMode(profiles=True, chosen=step.chosen),
-            memory=SearchState(briefs, spent_s, remember),
+            memory=SearchState(briefs, spent_s + time.time() - began_s, remember),
             scheduler=scheduler,
             say=click.echo,
         )

@@ -80,23 +80,33 @@ def print_summary(summary: Mapping[str, Any], *, verbose: bool = False) -> None:
             {path: summary.facts.get(NOT_FSYNCED, {}).get(path, 1) for path in files}
         )
     if len(summary.causes) > (summary.valid is False):
-        lines += cause_lines(summary.causes)
+        lines += cause_lines(summary.causes, summary.run if summary.valid == UNKNOWN else "")
     if summary.valid is not True:
         lines.append(f"  reproduce: {as_called(summary.command)}")
     if summary.valid is False and shlex.split(summary.command)[1:2] == ["replay"]:
         lines.append(f"  shrink:    {CALLED} shrink {shlex.quote(summary.run)}")
-    if summary.valid is True or verbose:
-        lines += _wrapped("  faults:    ", faults_phrase([summary]))
-        happened = ", ".join(f"{count:,} {what}" for what, count in summary.happened.items())
-        lines += _wrapped("  rests on:  ", happened)
-        lines += [line for words in summary.never for line in _wrapped("  never:     ", words)]
-        if summary.cut_off:
-            late = f"{counted(summary.cut_off, 'run')} still going at the end of the budget"
-            lines.append(f"  unjudged:  {late}; a run that fails may take a minute longer")
+    if summary.passed is not None:
+        passed = Summary.of(summary.passed)
+        lines.append(f"  what the {counted(passed.seeds, 'valid seed')} showed:")
+        lines += [*guarantee_lines([passed]), *_went_through(passed)]
+    elif summary.valid is True or verbose:
+        lines += _went_through(summary)
+    if summary.cut_off and (summary.valid is not False or verbose):
+        late = f"{counted(summary.cut_off, 'run')} still going at the end of the budget"
+        lines.append(f"  unjudged:  {late}; a run that fails may take a minute longer")
     lines += _promise(summary, verbose=verbose)
     if verbose:
         lines += _counters(summary)
     click.echo("\n".join([*lines, f"  report:    {summary.report}"]))
+
+
+def _went_through(summary: Summary) -> list[str]:
+    happened = ", ".join(f"{count:,} {what}" for what, count in summary.happened.items())
+    return [
+        *_wrapped("  faults:    ", faults_phrase([summary])),
+        *_wrapped("  rests on:  ", happened),
+        *(line for words in summary.never for line in _wrapped("  never:     ", words)),
+    ]
 
 
 def print_finding(results: Mapping[str, Any]) -> None:
@@ -214,9 +224,9 @@ def _promise(summary: Summary, *, verbose: bool) -> list[str]:
     ]
 
 
-def cause_lines(groups: Sequence[Mapping[str, Any]]) -> list[str]:
+def cause_lines(groups: Sequence[Mapping[str, Any]], shown_run: str = "") -> list[str]:
     """Return a line for each of the frequent causes of a search, and the reason below one that is
-    unknown.
+    unknown, unless that of `shown_run`.
 
     However many seeds are invalid, the causes of those that are unknown are shown too.
     """
@@ -230,7 +240,7 @@ def cause_lines(groups: Sequence[Mapping[str, Any]]) -> list[str]:
                 f"  {group['runs']:>8,}  not valid: {named_cause(group['cause'])}; "
                 f"first seed {group['seed']}"
             )
-            if is_unknown and group["run"]:
+            if is_unknown and group["run"] and group["run"] != shown_run:
                 evidence = open_run(Path(group["run"])).read_results().evidence
                 lines += [f"  {'':>8}    {summary_of(found)}" for found in evidence[:1]]
     if more := len(groups) - shown.total():

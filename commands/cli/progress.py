@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -16,6 +17,7 @@ from commands.cli.terminal import guarded_streams, unguarded
 from harness.history.shown import printable
 
 PLAIN_LINE_INTERVAL_NS: Final = 5_000_000_000
+_TICK_S: Final = 2.0
 
 
 class Progress(Protocol):
@@ -43,12 +45,14 @@ class PlainProgress:
         self._now_ns = now_ns
         self._next_ns = 0
         self._interval_ns = PLAIN_LINE_INTERVAL_NS
-        self._phase = ""
+        self._phase, self._done = "", 0
 
     def at(self, done: int, note: str = "") -> None:
         now_ns = self._now_ns()
         before, self._phase = self._phase, re.sub(r"\d+", "", note)
-        if now_ns < self._next_ns and done != self._total and self._phase == before:
+        is_first_or_last = done != self._done and (not self._done or done == self._total)
+        self._done = done
+        if now_ns < self._next_ns and not is_first_or_last and self._phase == before:
             return
         self._next_ns = now_ns + self._interval_ns
         self._interval_ns = min(2 * self._interval_ns, 12 * PLAIN_LINE_INTERVAL_NS)
@@ -82,6 +86,33 @@ def progress(what: str, total: int, *, quiet: bool) -> Iterator[Progress]:
     else:
         with _rich(what, total) as bar:
             yield bar
+
+
+@contextmanager
+def ticking(bar: Progress, budget_s: float | None) -> Iterator[Callable[[int, str], None]]:
+    """Yield a function like `Progress.at`; between its calls `bar` shows that time passes."""
+    began_s, over, turn = time.monotonic(), threading.Event(), threading.Lock()
+    last = (0, "")
+
+    def at(done: int, note: str) -> None:
+        nonlocal last
+        of_budget = f" of {budget_s:g} s" if budget_s else ""
+        spent = f"{time.monotonic() - began_s:.0f} s{of_budget}"
+        with turn:
+            last = max(last, (done, note))
+            bar.at(last[0], ", ".join(filter(None, [last[1], spent])))
+
+    def tick() -> None:
+        while not over.wait(_TICK_S):
+            at(*last)
+
+    thread = threading.Thread(target=tick, name="progress", daemon=True)
+    thread.start()
+    try:
+        yield at
+    finally:
+        over.set()
+        thread.join()
 
 
 @contextmanager

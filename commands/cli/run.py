@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import os
-from threading import Timer
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from typing import Any
 
 import click
 from click.core import ParameterSource
 
+from commands.campaign.run.stages import Stage, listening
 from commands.cli.exit_codes import Exit, exit_for
 from commands.cli.isolation import prepare_worlds
 from commands.cli.options import (
@@ -22,7 +25,7 @@ from commands.cli.options import (
 )
 from commands.cli.output import finish, print_json, print_worlds
 from commands.cli.parameter_types import LIST
-from commands.cli.progress import progress
+from commands.cli.progress import Progress, progress
 from commands.cli.timestamps import start_time_now
 from commands.cli.workload_list import WorkloadCommand
 from harness.checkers.checker import merge_valid
@@ -33,6 +36,8 @@ from harness.store import Store
 from reports.wording import counted
 
 SEEDS = 100
+QUICK_S = 1.0
+"""A simulated run of the reference cluster shows progress only when it takes longer."""
 
 
 @click.command(name="run", cls=WorkloadCommand)
@@ -129,24 +134,10 @@ def _in_one_world(scenario: Scenario, request: Request, store: Store, start_time
     from commands.campaign.run.jobs import run_seed, run_seeds
 
     what = f"{scenario.workload} on {request.subject.describe_nodes(scenario)}"
-    if not scenario.simulated:
-        with progress(what, 1, quiet=request.quiet) as bar:
-            load_s = scenario.time_limit_s
-            ending = Timer(load_s, bar.at, (0, "waiting for recovery, last reads and checkers"))
-
-            def begin() -> None:
-                bar.at(0, f"{load_s:g} s of load and faults")
-                ending.start()
-
-            bar.at(0, "waiting for the nodes to start")
-            try:
-                summary = run_seed(scenario, store, start_time, request.reach, begin)
-            finally:
-                ending.cancel()
-            bar.at(1, "checked")
-            return summary
-    if request.seed is not None or not request.subject.quick_seeds:
-        return run_seed(scenario, store, start_time)
+    is_quick = scenario.simulated and request.subject.quick_seeds
+    if not is_quick or request.seed is not None:
+        with _showing_stages(what, QUICK_S if is_quick else 0.0, quiet=request.quiet):
+            return run_seed(scenario, store, start_time, request.reach)
     with progress(what, SEEDS, quiet=request.quiet) as bar:
         return run_seeds(
             scenario,
@@ -156,3 +147,21 @@ def _in_one_world(scenario: Scenario, request: Request, store: Store, start_time
             jobs=os.cpu_count() or 1,
             progress=lambda done, failed: bar.at(done, f"{failed} not valid" if failed else ""),
         )
+
+
+@contextmanager
+def _showing_stages(what: str, after_s: float, *, quiet: bool) -> Iterator[None]:
+    """Show the stages of one run, from `after_s` seconds on."""
+    from_s = time.monotonic() + after_s
+    bars: list[Progress] = []
+
+    def show(stage: Stage) -> None:
+        if not bars and time.monotonic() >= from_s:
+            bars.append(stack.enter_context(progress(what, 1, quiet=quiet)))
+        for bar in bars:
+            bar.at(0, stage.note)
+
+    with ExitStack() as stack, listening(show):
+        yield
+        for bar in bars:
+            bar.at(1, "checked")

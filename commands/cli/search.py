@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import secrets
+import time
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 import msgspec
@@ -26,13 +27,17 @@ from commands.cli.options import (
 )
 from commands.cli.output import finish, print_json, print_notice
 from commands.cli.parameter_types import DURATION
-from commands.cli.progress import progress
+from commands.cli.progress import progress, ticking
 from commands.cli.timestamps import start_time_now
 from commands.cli.workload_list import WorkloadCommand
 from harness.errors import UserMistake
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import Store, open_run
+
+if TYPE_CHECKING:
+    from commands.campaign.search.many_seeds import SearchMode
+    from commands.campaign.systems.supported_workloads import Probe
 
 USUAL_SEEDS = 1000
 REAL_TIME_SEEDS = 20
@@ -46,7 +51,7 @@ FRESH_SEEDS = 1_000_000
     "--seeds",
     type=click.IntRange(1),
     metavar="N",
-    help="Number of seeds to run (default: 1000, or 20 with --system).",
+    help="Number of seeds to run (default without --budget: 1000, or 20 with --system).",
 )
 @system_option
 @click.option(
@@ -105,38 +110,38 @@ def command(
     scheduler: str,
     **values: Any,
 ) -> int:
-    """Run seeds of WORKLOAD in simulation until one fails or the budget is used up.
+    """Run seeds of WORKLOAD until one fails, or --seeds or --budget is used up.
+
+    A system (--system) runs in real time, several seeds side by side, unless you give --world sim.
+    Without WORKLOAD its seeds take turns at all that the client supports. The reference cluster
+    runs in simulation.
 
     Failures are grouped by cause, and the first run of each cause is kept.
-
-    With --system, WORKLOAD may be left out: seeds take turns at all that the client supports. In
-    real time they run side by side, from a fresh seed on, and those that do not pass are kept.
     """
     from commands.campaign.run.jobs import run_seeds
-    from commands.campaign.search.many_seeds import SearchMode
+    from commands.campaign.run.places import ignore
+    from commands.campaign.search.budget import budget_from
+    from commands.campaign.search.many_seeds import SearchState
+    from commands.campaign.systems.supported_workloads import Probe, ProbeTooSlow
 
-    typed = click.get_current_context().get_parameter_source("seeds") is ParameterSource.COMMANDLINE
-    if typed and budget_s is not None:  # `reprise.search` may give both
-        raise UserMistake("give --seeds or --budget, not both")
+    began_s, start_time = time.monotonic(), start_time_now()
     request = request_from({"worlds": (values["world"],) if values["world"] else (), **values})
     varied = steered or wide or mixed
     if like is not None:
         altered = varied or keep_going or bool(scheduler)
         return _search_like(like, request, seeds=seeds, budget_s=budget_s, altered=altered)
-    scenario, workloads = _scenario(request, scheduler, wide=wide, mixed=mixed)
-    mode = SearchMode(
-        steered=steered,
-        wide=wide,
-        profiles=not wide and request.file is None,
-        chosen=frozenset([*request.changes, *(["concurrency"] if request.concurrency else [])]),
-        self_check=self_check_percent / 100,
-        workloads=workloads,
-    )
+    store, until = Store(request.store), budget_from(time.time(), budget_s).first_end_s
+    prepare = partial(prepare_first_start, scheduler)
+    probe = Probe(prepare=prepare, store=store, start_time=start_time, until=until)
+    try:
+        scenario, workloads = _scenario(request, probe, wide=wide, mixed=mixed)
+    except ProbeTooSlow as late:
+        return _conclude(late.summary, request)
+    mode = _mode(request, workloads, self_check_percent, steered=steered, wide=wide)
     if varied and not request.subject.quick_seeds:
         raise UserMistake("--wide and --mixed work in simulation, and not with --system")
     if scheduler in ("", "local"):  # other workers have worlds of their own
         prepare_worlds(scenario)
-    store, start_time = Store(request.store), start_time_now()
     what = f"searching {', '.join(workloads) or scenario.workload}"
     quick = scenario.simulated and request.subject.quick_seeds
     scenario = scenario if quick else _with_first_seed(scenario, request, what)
@@ -144,7 +149,7 @@ def command(
         jobs = 0
     if seeds is None and budget_s is None:
         seeds = USUAL_SEEDS if quick else REAL_TIME_SEEDS
-    with progress(what, seeds or 0, quiet=request.quiet) as bar:
+    with progress(what, seeds or 0, quiet=request.quiet) as bar, ticking(bar, budget_s) as count:
         summary = run_seeds(
             scenario,
             store,
@@ -154,11 +159,27 @@ def command(
             jobs=jobs,
             stop_at_first=not keep_going,
             mode=mode,
-            progress=lambda done, failed: bar.at(done, f"{failed} not valid" if failed else ""),
+            progress=lambda done, failed: count(done, f"{failed} not valid" if failed else ""),
+            memory=SearchState((), time.monotonic() - began_s, ignore),
             scheduler=scheduler,
             say=bar.say,
         )
     return _conclude(summary, request)
+
+
+def _mode(
+    request: Request, workloads: tuple[str, ...], check_percent: float, *, steered: bool, wide: bool
+) -> SearchMode:
+    from commands.campaign.search.many_seeds import SearchMode
+
+    return SearchMode(
+        steered=steered,
+        wide=wide,
+        profiles=not wide and request.file is None,
+        chosen=frozenset([*request.changes, *(["concurrency"] if request.concurrency else [])]),
+        self_check=check_percent / 100,
+        workloads=workloads,
+    )
 
 
 def _conclude(summary: Summary, request: Request) -> int:
@@ -177,7 +198,7 @@ def _with_first_seed(scenario: Scenario, request: Request, what: str) -> Scenari
 
 
 def _scenario(
-    request: Request, scheduler: str, *, wide: bool, mixed: bool
+    request: Request, probe: Probe, *, wide: bool, mixed: bool
 ) -> tuple[Scenario, tuple[str, ...]]:
     """Return the scenario to search, and its workloads if the request names none. Raise UserMistake
     if the options exclude each other.
@@ -190,7 +211,9 @@ def _scenario(
         flag = "--wide" if wide else "--mixed"
         raise UserMistake(f"{flag} has nothing to draw: a --scenario file sets every value")
     if not all(map(request.subject.can_search, request.worlds)):
-        raise UserMistake("search works in simulation only; for other worlds use reprise run")
+        raise UserMistake(
+            "the reference cluster is searched in simulation only; for other worlds use reprise run"
+        )
     subject = request.subject
     worlds = request.worlds or (subject.default_world,)
     if request.workload is not None:
@@ -200,7 +223,7 @@ def _scenario(
         unnamed, **{**subject.usual_size(worlds[0]), **request.changes}
     )
     scenarios, mistakes = [], []
-    for workload in subject.workloads(unnamed, partial(prepare_first_start, scheduler)):
+    for workload in subject.workloads(unnamed, probe):
         try:
             named = msgspec.structs.replace(request, workload=workload)
             scenarios += scenarios_from(named, workload=None, worlds=worlds)

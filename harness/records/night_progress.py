@@ -149,6 +149,9 @@ def run_line(summary: dict[str, Any], latencies_ns: Sequence[int] = ()) -> RunLi
     summary = Summary.of(summary)
     evidence = summary.evidence
     count = len(latencies_ns)
+    words = f"{evidence[0]['checker']}: {summary_of(evidence[0])}" if evidence else ""
+    if summary.passed is not None:
+        words += f"; {summary.passed['seeds']:,} of {summary.seeds:,} seeds were valid"
     return RunLine(
         world=summary.world,
         workload=summary.workload,
@@ -156,7 +159,7 @@ def run_line(summary: dict[str, Any], latencies_ns: Sequence[int] = ()) -> RunLi
         seeds=summary.seeds,
         valid=summary.valid,
         wall_s=summary.wall_s if "wall_s" in summary else summary.duration_ns / 1e9,
-        words=f"{evidence[0]['checker']}: {summary_of(evidence[0])}" if evidence else "",
+        words=words,
         report=summary.report,
         command=summary.command,
         interrupted=summary.interrupted,

@@ -1,4 +1,4 @@
-"""A system that does not start, or goes to the background, is refused and leaves nothing."""
+"""A system that does not start, or goes to the background, is refused; only its logs stay."""
 
 from __future__ import annotations
 
@@ -52,6 +52,7 @@ def test_a_system_that_does_not_stay_is_refused(
     )
 
     assert (done.returncode, says in done.stderr) == (code, True), done.stderr
-    assert not (tmp_path / "store").exists()
+    assert [*tmp_path.glob("store/*/*/nodes/n1/node.log")]
+    assert not (tmp_path / "store" / "latest").exists()
     processes = subprocess.run(["ps", "axww"], capture_output=True, text=True, check=True).stdout
     assert str(tmp_path) not in processes

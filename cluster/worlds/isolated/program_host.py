@@ -32,6 +32,7 @@ from cluster.worlds.host.programs import LocalRunner
 from cluster.worlds.isolated.process import RunningProgram
 from cluster.worlds.isolated.program_clock import ProgramClock
 from cluster.worlds.isolated.unprivileged import exists_here
+from cluster.worlds.log_excerpt import log_excerpt
 from cluster.worlds.world import DiskCrash, DiskFault, Limits
 
 __all__ = ["DiskCrash", "Ended", "ProgramHost", "Struck"]
@@ -41,8 +42,6 @@ Ended = Callable[[int, int], None]
 
 Exit code (-9: killed by signal 9) and CLOCK_MONOTONIC.
 """
-
-_TAIL_BYTES = 4096
 
 
 class Struck(msgspec.Struct, frozen=True):
@@ -135,7 +134,8 @@ class ProgramHost(ABC):
             reason = f"still running after {timeout_s:g} s"
         self._steps.remove(program)
         if code != 0:
-            raise WorldFailed(f"{self.name}: {' '.join(command)}: {reason}\n{self._tail(begin)}")
+            output = log_excerpt(self.log, begin)
+            raise WorldFailed(f"{self.name}: {' '.join(command)}: {reason}\n{output}")
 
     def start(
         self,
@@ -379,9 +379,3 @@ class ProgramHost(ABC):
         for pid in [] if program is None else program.members():
             limit_open_files(pid, limits.open_files)
         self._limit_group(program, limits)
-
-    def _tail(self, begin: int) -> str:
-        """Return the end of what was logged from byte `begin` on."""
-        with self.log.open("rb") as log:
-            log.seek(max(begin, log.seek(0, os.SEEK_END) - _TAIL_BYTES))
-            return log.read().decode(errors="replace").strip()

@@ -14,6 +14,7 @@ import resource
 import select
 import signal
 import socket
+import struct
 import subprocess
 import traceback
 from collections.abc import Callable
@@ -32,10 +33,15 @@ from cluster.worlds.lockstep.debugging import hand_over
 from cluster.worlds.lockstep.fixed_world import RUN, FixedWorld
 from cluster.worlds.lockstep.linux import call, libc, stand_for
 from cluster.worlds.lockstep.scheduler import NOW
-from cluster.worlds.lockstep.supervisor import Simulation, Stopped, Supervisor
+from cluster.worlds.lockstep.supervisor import RunnerEnded, Simulation, Stopped, Supervisor
 from cluster.worlds.lockstep.system_calls import NotModelled
 from cluster.worlds.platforms import no_simulator
 
+POSITION = struct.Struct("=xqq")
+"""Sent during a simulation: `Ending.simulated_ns` and `Ending.load_ns` so far. Unlike a pickle it
+begins with a zero.
+"""
+_RUNNER_FAILED = 125
 _CHECK_S = 0.5
 _BLOCK_BYTES = 1 << 20
 _SET_DEATH_SIGNAL = 1
@@ -53,6 +59,8 @@ class Ending(msgspec.Struct, kw_only=True):
     """Why the run proves nothing."""
     error: Exception | None = None
     """Why this machine cannot simulate, or a defect of the simulator."""
+    crash: tuple[int, str] | None = None
+    """If the obstacle is that a client has ended its process: exit code and last output."""
     fingerprint: str = ""
     """A hash of the timed system calls and of the logs of the nodes."""
     executed: list[str] = []
@@ -157,7 +165,7 @@ def _be_runner(runner: Callable[[], None], *, logged: bool) -> NoReturn:
     except BaseException:  # noqa: BLE001 - this copy of the server must not go on
         traceback.print_exc()
     finally:
-        os._exit(1)
+        os._exit(_RUNNER_FAILED)
 
 
 def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner: int) -> Ending:
@@ -176,6 +184,8 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
             ending.result = stopped.args[0]
         except NotModelled as obstacle:
             ending.obstacle = str(obstacle)
+            if isinstance(obstacle, RunnerEnded) and obstacle.code != _RUNNER_FAILED:
+                ending.crash = (obstacle.code, obstacle.output)
         finally:
             signal.setitimer(signal.ITIMER_REAL, 0)
     if simulation.debugged and ending.result is None and not ending.obstacle:
@@ -209,6 +219,9 @@ def _check(supervisor: Supervisor) -> None:
     hung_up.register(0, select.POLLRDHUP)
     if hung_up.poll(0):
         os._exit(1)
+    now_ns, began_ns = supervisor.clock[NOW], supervisor.began_ns
+    with suppress(OSError):
+        os.write(0, POSITION.pack(now_ns - START_NS, now_ns - began_ns if began_ns else 0))
     supervisor.check_progress()
 
 

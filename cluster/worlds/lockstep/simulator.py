@@ -16,7 +16,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.worlds.errors import WorldFailed
-from cluster.worlds.lockstep.server import Ending
+from cluster.worlds.lockstep.server import POSITION, Ending
 from cluster.worlds.lockstep.supervisor import Simulation
 from cluster.worlds.platforms import no_simulator, require_simulator
 
@@ -71,11 +71,15 @@ class _Server:
 
 
 def simulate(
-    module: str, simulation: Simulation, interrupt: Callable[[], None] | None = None
+    module: str,
+    simulation: Simulation,
+    interrupt: Callable[[], None] | None = None,
+    progress: Callable[[int, int], None] | None = None,
 ) -> Ending:
     """Make a simulation whose runner is that of `module`. Raises WorldMissing and WorldFailed.
 
-    `interrupt` is called now and then, and may raise to end the simulation.
+    `interrupt` is called now and then, and may raise to end the simulation. So is `progress`, with
+    the nanoseconds since the simulation and since its load began (0: it has not).
     """
     require_simulator()
     server: _Server | None = vars(_own).pop("server", None)
@@ -84,7 +88,7 @@ def simulate(
         server = None
     server = server or _Server(module)
     try:
-        ending = _ask(server.socket, simulation, interrupt)
+        ending = _ask(server.socket, simulation, interrupt, progress)
         if ending.error is not None:
             raise ending.error  # noqa: TRY301 - the server may not be fit for another
     except BaseException:
@@ -108,12 +112,22 @@ def try_simulator() -> None:
 
 
 def _ask(
-    server: socket.socket, simulation: Simulation, interrupt: Callable[[], None] | None
+    server: socket.socket,
+    simulation: Simulation,
+    interrupt: Callable[[], None] | None,
+    progress: Callable[[int, int], None] | None,
 ) -> Ending:
     try:
         server.sendall(bytes([bool(simulation.calls)]) + pickle.dumps(simulation))
-        while interrupt is not None and not select.select([server], [], [], _INTERRUPT_S)[0]:
-            interrupt()
+        while True:
+            if select.select([server], [], [], _INTERRUPT_S)[0]:
+                if server.recv(1, socket.MSG_PEEK) != b"\0":
+                    break
+                position = POSITION.unpack(server.recv(POSITION.size, socket.MSG_WAITALL))
+                if progress is not None:
+                    progress(*position)
+            if interrupt is not None:
+                interrupt()
         with server.makefile("rb") as replies:
             ending: Ending = pickle.load(replies)  # noqa: S301 - from our server
     except (OSError, EOFError, pickle.UnpicklingError) as error:

@@ -78,6 +78,15 @@ class Stopped(Exception):
     """
 
 
+class RunnerEnded(NotModelled):
+    """The process of the clients has ended with `code`, negative for a signal."""
+
+    def __init__(self, code: int, output: str) -> None:
+        last = " ".join(output.splitlines()[-3:])
+        super().__init__(f"the process of the clients has ended with exit code {code}: {last}")
+        self.code, self.output = code, output
+
+
 class Supervisor:
     """The runner calls its public methods and those of its `disks`, `links`, `network` and
     `moment`.
@@ -300,5 +309,4 @@ class Supervisor:
 
 
 def _runner_ended(code: int) -> None:
-    output = " ".join(log_tail(Path(RUN, "runner.log")).splitlines()[-3:])
-    raise NotModelled(f"the process of the clients has ended with exit code {code}: {output}")
+    raise RunnerEnded(code, log_tail(Path(RUN, "runner.log")))

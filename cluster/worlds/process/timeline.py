@@ -102,6 +102,12 @@ class WallTimeline:
             self._errors += errors
             self._failed.set()
 
+    def fail(self, error: Exception) -> None:
+        """End `run` with `error`, unless it is ending with another."""
+        if self._failed is not None and not self._errors:
+            self._errors.append(error)
+            self._failed.set()
+
 
 def _errors_of(task: asyncio.Task[None]) -> list[BaseException]:
     error = None if task.cancelled() else task.exception()

@@ -30,8 +30,9 @@ from cluster.reference.node.process_config import LinkCuts, ProcessConfig
 from cluster.requests import CrashOrder, Reply, Request
 from cluster.trace import Armed, Event, Fault, HitPoint, Stopped
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.log_excerpt import log_excerpt
 from cluster.worlds.process.host import Host, ProcessHandle, Site
-from cluster.worlds.process.node import NodeRecord, exit_cause, log_tail
+from cluster.worlds.process.node import NodeRecord, exit_cause
 from cluster.worlds.process.timeline import WallTimeline
 from cluster.worlds.process.trace_reader import TraceReader
 from cluster.worlds.world import Connection
@@ -122,7 +123,7 @@ class ProcessWorld(WallTimeline):
         for name in self.members:
             node = self._nodes[name]
             if node.process is None:
-                raise WorldFailed(f"{name} did not come up:\n{log_tail(node.log)}")
+                raise WorldFailed(f"{name} did not come up:\n{log_excerpt(node.log)}")
 
     async def down(self) -> None:
         """See `World`. Asks every node to stop, and kills it after a timeout."""

@@ -12,6 +12,10 @@ from typing import Any
 from cluster.systems.missing_library import with_remedy
 
 
+class ProcessExit(Exception):
+    """A call raised something that ends a process, such as SystemExit."""
+
+
 class CallThread:
     """A thread that runs blocking calls one after the other.
 
@@ -63,8 +67,14 @@ def _finish(future: asyncio.Future[Any], result: Any, error: BaseException | Non
 
 async def call(thread: CallThread, function: Callable[..., Any], *arguments: Any) -> Any:
     """Call `function` and return its result; one that is no coroutine function runs in `thread`."""
-    with with_remedy():
-        if inspect.iscoroutinefunction(function):
-            return await function(*arguments)
-        result = await thread.run(lambda: function(*arguments))
-        return await result if inspect.isawaitable(result) else result
+    try:
+        with with_remedy():
+            if inspect.iscoroutinefunction(function):
+                return await function(*arguments)
+            result = await thread.run(lambda: function(*arguments))
+            return await result if inspect.isawaitable(result) else result
+    except (Exception, asyncio.CancelledError, KeyboardInterrupt, GeneratorExit):
+        raise
+    except BaseException as error:  # noqa: BLE001 - the event loop would end without a word
+        words = f"the client crashed the process with {error!r}; it must raise an Exception instead"
+        raise ProcessExit(words).with_traceback(error.__traceback__) from None

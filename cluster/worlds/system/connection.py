@@ -16,7 +16,8 @@ from typing import Any
 
 from cluster.requests import Reply, Request, ok, refused, unknown
 from cluster.systems.system import Fail, Node, System
-from cluster.worlds.system.calls import CallThread, call
+from cluster.systems.user_code import is_user_code
+from cluster.worlds.system.calls import CallThread, ProcessExit, call
 from cluster.worlds.system.client_programs import open_client
 
 _DEFECTS = (AttributeError, ImportError, NameError, NotImplementedError, TypeError)
@@ -32,14 +33,16 @@ class SystemConnection:
         node: Node,
         succeeded: Callable[[int], None],
         writes_go: asyncio.Event | None = None,
+        crashed: Callable[[ProcessExit], None] | None = None,
     ) -> None:
         """`succeeded` is called after each request that succeeded, with the CLOCK_MONOTONIC at
         which it began. A `Fail` may mean that the node could not be reached. Writes wait for
-        `writes_go`.
+        `writes_go`. `crashed` is called if the client tries to end the process.
         """
         self.writes_go = writes_go
         self.node = node.name
         self._succeeded = succeeded
+        self._crashed = crashed
         self._system = system
         self._node = node
         self._client: Any = None
@@ -98,15 +101,20 @@ class SystemConnection:
             thread.close()
 
     def _raise_defect(self, error: Exception) -> None:
-        """Raise `error` if the file of the system itself raised it and it says that code
+        """Raise `error` if the file of the system or one beside it raised it, and it says that code
         is wrong.
         """
+        if isinstance(error, ProcessExit):
+            if self._crashed is not None:
+                self._crashed(error)
+            raise error
         if not isinstance(error, _DEFECTS) or error.__traceback__ is None:
             return
         last = error.__traceback__
         while last.tb_next is not None:
             last = last.tb_next
-        if last.tb_frame.f_globals.get("__name__") == type(self._system).__module__:
+        frame = last.tb_frame
+        if is_user_code(frame) or frame.f_globals.get("__name__") == type(self._system).__module__:
             raise error
 
 

@@ -10,7 +10,7 @@ from cluster.systems.system import System
 from cluster.trace import Event, Fault
 from cluster.worlds.errors import SystemMistake, WorldFailed
 from cluster.worlds.isolated.first import LEFT_RUNNING
-from cluster.worlds.process.node import log_tail
+from cluster.worlds.log_excerpt import log_excerpt, quoted_log
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.node import NodeSlot
 
@@ -69,19 +69,20 @@ async def await_first_start(system: System, slots: Sequence[NodeSlot]) -> None:
     end_s = time.monotonic() + system.ready_timeout_s
     while missing := await not_ready(system, slots):
         waiting = [slot for slot in slots if slot.node.name in missing]
-        for slot in waiting:
+        # The node that ended first may have taken the others with it.
+        for slot in sorted(waiting, key=lambda one: one.incarnations[-1].ended_ns):
             if slot.exit_code == 0:
                 raise _not_in_foreground(slot)
             if slot.exit_code is not None:
                 raise WorldFailed(
                     f"{slot.node.name} ended with exit code {slot.exit_code} before it was ready. "
-                    f"Its log ends:\n{log_tail(slot.host.log)}"
+                    + quoted_log(slot.host.log)
                 )
         if time.monotonic() > end_s:
             name = waiting[0].node.name
             raise WorldFailed(
                 f"{name} was not ready after {system.ready_timeout_s:g} s ({missing[name]}). "
-                f"Its log ends:\n{log_tail(waiting[0].host.log)}"
+                + quoted_log(waiting[0].host.log)
             )
         await asyncio.sleep(READY_INTERVAL_S)
 
@@ -96,7 +97,7 @@ def require_foreground(system: System, slots: Iterable[NodeSlot]) -> None:
 
 
 def _not_in_foreground(slot: NodeSlot) -> SystemMistake:
-    log = log_tail(slot.host.log).replace(LEFT_RUNNING, "").strip()
+    log = log_excerpt(slot.host.log).replace(LEFT_RUNNING, "").strip()
     return SystemMistake(
         "the program must stay in the foreground, "
         f"but the command of {slot.node.name} ended with exit "

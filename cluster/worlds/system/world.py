@@ -171,7 +171,7 @@ class SystemWorld(HostFaults):
     def connect(self, node: str) -> SystemConnection:
         """See `World`. Calls the methods of the system's client."""
         slot = self._slots[node]
-        return SystemConnection(self.system, slot.node, slot.serve, self._writes_go)
+        return SystemConnection(self.system, slot.node, slot.serve, self._writes_go, self.fail)
 
     async def leader(self, among: Sequence[str]) -> str:
         """See `Programs`."""

@@ -25,6 +25,7 @@ from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.host.power_disk.power_disk import NameRule
 from cluster.worlds.isolated.host import IsolatedHost
 from cluster.worlds.isolated.hosts import IsolatedHosts
+from cluster.worlds.log_excerpt import log_excerpt
 from cluster.worlds.process.node import log_tail
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import end_clients, open_client
@@ -304,7 +305,7 @@ class _Trial:
         problem = await self._until_ready(self._system.ready_timeout_s)
         if problem:
             name = self._system.name or type(self._system).__name__
-            raise start_failure(name, self._system.nodes, problem, log_tail(self._host.log))
+            raise start_failure(name, self._system.nodes, problem, log_excerpt(self._host.log))
 
     async def _until_ready(self, limit_s: float) -> str:
         """Wait until the node serves, ends, or `limit_s` are over; return why it does not serve,

@@ -7,17 +7,22 @@ the folder of the most interesting run.
 from __future__ import annotations
 
 import os
+import time
 from collections import Counter
 from collections.abc import Callable
+from contextlib import closing
 from functools import partial
 from pathlib import Path
+from threading import Timer
+from typing import Any
 
 import msgspec
 
 from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.extras import fetch_compiler
-from commands.campaign.run.guarantees import GUARANTEES
+from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.places import Say, ignore, prepare_place
+from commands.campaign.run.stages import LOAD, RECOVERY, report_stage
 from commands.campaign.run.storing import command_of, store_finished
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.dask_pool import dask_pool
@@ -31,9 +36,11 @@ from commands.campaign.search.many_seeds import (
     fact_total,
     fresh_attempt,
     search,
+    sum_facts,
 )
 from commands.campaign.search.parallel_runs import RunBrief
 from commands.campaign.search.real_time_runs import RealTimeRuns
+from commands.campaign.search.simulated_runs import SimulatedRuns, most_replayed
 from commands.campaign.subjects.catalogue import subject_of
 from harness.records.coverage_files import Coverage, coverage_file, page_file
 from harness.run_result import Summary
@@ -105,8 +112,21 @@ def run_seed(
     if not scenario.simulated:
         _provide_compiler()  # the seeds of a search have processes of their own
     subject = subject_of(scenario.system)
-    with store.new_run(subject.run_name(scenario), start_time, on_begin) as folder:
-        return store_finished(subject.execute(scenario, folder, reach), folder, reach)
+    name = subject.run_name(scenario)
+    load_s = scenario.time_limit_s
+    after_load = Timer(load_s, report_stage, (RECOVERY, "waiting for recovery and last reads"))
+
+    def begin() -> None:
+        if not scenario.simulated:
+            report_stage(LOAD, f"{load_s:g} s of load and faults")
+            after_load.start()
+        on_begin()
+
+    try:
+        with store.new_run(name, start_time, begin) as folder, keeping_evidence(folder):
+            return store_finished(subject.execute(scenario, folder, reach), folder, reach)
+    finally:
+        after_load.cancel()
 
 
 def run_seeds(
@@ -132,41 +152,74 @@ def run_seeds(
     search. A valid search shows the fresh run that replayed most, or the last if runs cannot be
     repeated.
     """
-
-    def keep(attempt: Attempt) -> str:
-        subject = subject_of(scenario.system)
-        folder = store.create(subject.run_name(attempt.scenario), start_time)
-        finished = subject.simulate_into(attempt.scenario, attempt.recorded, folder)
-        return store_finished(finished, folder).run
-
     cores = jobs or os.cpu_count() or 1
-    runner = None
-    if not scenario.simulated:
-        runner = RealTimeRuns(partial(run_seed, start_time=start_time), store)
-    with dask_pool(scheduler, cores, say) as workers:
-        found = search(
-            scenario,
-            seeds=seeds,
-            budget_s=budget_s,
-            jobs=jobs if runner else cores,
-            stop_at_first=stop_at_first,
-            progress=progress,
-            keep=keep,
-            mode=mode,
-            memory=memory,
-            workers=workers,
-            runner=runner,
-        )
-    if runner is None:
-        _require_same_again(scenario, found, mode)
-        run = found.first.run if found.first else keep(_most_replayed(scenario, found, mode))
-        summary = _summed_summary(scenario, found, open_run(Path(run)))
-    else:
-        passed = [one for one in found.briefs if one.valid is True]
-        shown = open_run(Path((found.first or passed[-1]).run))
-        store.point_latest_at(shown.path)
-        summary = _summary(found, shown).replace(cut_off=runner.cut_off)
+    simulated = SimulatedRuns(
+        self_check=mode.self_check,
+        steered=mode.steered,
+        stop_at_first=stop_at_first,
+        store=store,
+        start_time=start_time,
+    )
+    real = RealTimeRuns(partial(run_seed, start_time=start_time), store, start_time)
+    began_s = time.monotonic()
+    with closing(simulated):
+        with dask_pool(scheduler, cores, say) as workers:
+            spent_s = memory.spent_s + time.monotonic() - began_s
+            found = search(
+                scenario,
+                seeds=seeds,
+                budget_s=budget_s,
+                jobs=cores if scenario.simulated else jobs,
+                stop_at_first=stop_at_first,
+                progress=progress,
+                keep=simulated.keep,
+                mode=mode,
+                memory=msgspec.structs.replace(memory, spent_s=spent_s),
+                workers=workers,
+                runner=simulated if scenario.simulated else real,
+            )
+        if scenario.simulated:
+            summary = _of_simulation(scenario, found, mode, simulated)
+        else:
+            summary = _of_real_time(found, store).replace(cut_off=real.cut_off)
+    if summary.valid == "unknown":
+        summary = _with_passed_seeds(scenario, summary, found)
     return _passed_summary(scenario, summary, found) if found.valid is True else summary
+
+
+def _of_simulation(
+    scenario: Scenario, found: Search, mode: SearchMode, runner: SimulatedRuns
+) -> Summary:
+    _require_same_again(scenario, found, mode)
+    if found.first is not None:
+        run = found.first.run
+    else:
+        run = runner.keep(_attempt_of(most_replayed(found.briefs), scenario, mode))
+    return _summed_summary(scenario, found, open_run(Path(run)))
+
+
+def _of_real_time(found: Search, store: Store) -> Summary:
+    passed = [one for one in found.briefs if one.valid is True]
+    shown = open_run(Path((found.first or passed[-1]).run))
+    store.point_latest_at(shown.path)
+    return _summary(found, shown)
+
+
+def _with_passed_seeds(scenario: Scenario, summary: Summary, found: Search) -> Summary:
+    """Return the `summary` of an unknown search with what its valid seeds showed, if any."""
+    passed = [one for one in found.briefs if one.valid is True]
+    facts: dict[str, Any] = {}
+    for brief in passed:
+        sum_facts(facts, brief.facts)
+    happened, never = subject_of(scenario.system).went_through(scenario, facts)
+    totals = Summary(valid=True, seeds=len(passed), facts=facts, happened=happened, never=never)
+    return summary.replace(passed=totals.replace(checkers=_checkers(found))) if passed else summary
+
+
+def _checkers(found: Search) -> dict[str, Any]:
+    """Return the checkers of all workloads that have passed."""
+    runs = found.passed.values()
+    return {name: one for run in runs for name, one in run.items() if "same_as" not in one}
 
 
 def _require_same_again(scenario: Scenario, found: Search, mode: SearchMode) -> None:
@@ -189,14 +242,8 @@ def _require_same_again(scenario: Scenario, found: Search, mode: SearchMode) -> 
 def _passed_summary(scenario: Scenario, summary: Summary, found: Search) -> Summary:
     """Return `summary` with what all seeds proved and went through."""
     if len(found.passed) > 1:
-        checkers = {
-            name: one
-            for run in found.passed.values()
-            for name, one in run.items()
-            if "same_as" not in one
-        }
         workloads = ", ".join(sorted(found.passed))
-        summary = summary.replace(workload=workloads, checkers=checkers, promise="")
+        summary = summary.replace(workload=workloads, checkers=_checkers(found), promise="")
     happened, never = subject_of(scenario.system).went_through(scenario, found.facts)
     if happened or never:
         summary = summary.replace(
@@ -215,20 +262,6 @@ def _store_totals(summary: Summary, *more: str) -> None:
     folder = open_run(Path(summary.run))
     totals = {name: summary[name] for name in (*_OF_ALL_SEEDS, *more)}
     folder.write_results(folder.read_results().replace(search=totals))
-
-
-def _most_replayed(scenario: Scenario, found: Search, mode: SearchMode) -> Attempt:
-    """Return a valid fresh attempt that exercised most guarantees, and of those replayed most."""
-    fresh = [brief for brief in found.briefs if brief.how == "fresh"]
-    best = max(
-        fresh,
-        key=lambda one: (
-            one.valid is True,
-            sum(bool(one.facts.get(fact)) for fact in GUARANTEES),
-            one.facts.get("replayed_registrations", 0),
-        ),
-    )
-    return _attempt_of(best, scenario, mode)
 
 
 def _attempt_of(brief: RunBrief, scenario: Scenario, mode: SearchMode) -> Attempt:

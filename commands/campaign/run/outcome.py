@@ -14,6 +14,7 @@ from cluster.worlds.world import World
 from commands.campaign.extensions import keep_files
 from commands.campaign.project.keeping import Used, keep_project
 from commands.campaign.run.shared_plan import Planned
+from commands.campaign.run.stages import CHECKERS, report_stage
 from harness.checkers.checker import Checker, Run
 from harness.code_version import environment
 from harness.history.journal import Journal
@@ -64,6 +65,7 @@ def judge_run(
 
     `ledgers` are records of disks that outlive their world.
     """
+    report_stage(CHECKERS, "checking the history")
     scenario = plan.scenario
     run = Run(
         nodes=plan.test.nodes,

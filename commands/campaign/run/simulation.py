@@ -17,6 +17,7 @@ from cluster.worlds.sim.world import SimWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished, final_state, judge_run
 from commands.campaign.run.plan import Plan, make_plan
+from commands.campaign.run.stages import report_simulated
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.raft.invariants import RaftInvariants
 from harness.checkers.run.livelock import LivelockFound
@@ -70,6 +71,12 @@ def simulate_plan(
     """
     seed_sqlite_randomness(tape.seed)
     invariants = RaftInvariants()
+
+    def report() -> None:
+        report_simulated(world.now_ns(), plan.scenario.time_limit_s)
+        if interrupt is not None:
+            interrupt()
+
     world = make_world(
         plan.test.nodes,
         tape=tape,
@@ -77,7 +84,7 @@ def simulate_plan(
         parts=plan.parts,
         options=plan.surroundings,
         observers=(*observers, invariants.observe),
-        interrupt=interrupt,
+        interrupt=report,
     )
     journal = Journal()
     state: dict[str, Any] = {}

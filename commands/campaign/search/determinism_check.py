@@ -77,11 +77,13 @@ def is_checked(share: float) -> Callable[[int], bool]:
     return checked
 
 
-def check_determinism(attempt: Attempt, first: Finished) -> None:
+def check_determinism(
+    attempt: Attempt, first: Finished, interrupt: Callable[[], None] | None = None
+) -> None:
     """Carry out `attempt` again. Raises NotDeterministic with the first difference if the run is
     not equal to `first`.
     """
-    before, now = (run.results.fingerprint for run in (first, finish(attempt)))
+    before, now = (run.results.fingerprint for run in (first, finish(attempt, interrupt)))
     if before == now:
         return
     problem = f"seed {attempt.scenario.seed} ran twice and gave {before} and {now}"

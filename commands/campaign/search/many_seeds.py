@@ -15,7 +15,6 @@ from collections.abc import Callable, Sequence
 from collections.abc import Set as AbstractSet
 from contextlib import closing
 from itertools import count
-from math import inf
 from typing import Any
 
 import msgspec
@@ -24,27 +23,23 @@ from cluster.reference.old_fields import OldFields
 from cluster.worlds.tape import Tape
 from commands.campaign.run.places import ignore
 from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.determinism_check import is_checked
+from commands.campaign.search.budget import budget_from
 from commands.campaign.search.parallel_runs import (
     AttemptResult,
-    OutOfTime,
     RunBrief,
     SeedRunner,
-    run_attempts,
 )
+from commands.campaign.search.simulated_runs import SimulatedRuns
 from commands.campaign.search.steering import Steering
 from commands.campaign.search.worker_process import Workers, noted_interrupts
 from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.checker import Valid
-from harness.errors import UserMistake
 from harness.records.cause_groups import CAUSES_KEPT_MAX, Group, grouped
 from harness.records.coverage import Cell
 from harness.scenario import Scenario
 
 SELF_CHECK_SHARE = 0.01
 """Fraction of the runs that are carried out twice."""
-FIRST_RUN_S = 30.0
-"""How long the first run of a search may last, however short the budget is."""
 UNKNOWN_SHARE_MAX = 0.01
 """Fraction of runs that may prove nothing in a valid search."""
 _NOT_SUMMED = ("latency_ns", "ok_fraction")
@@ -154,7 +149,9 @@ class _Progress:
         brief = msgspec.structs.replace(brief, opened=opened)
         if brief.cause:
             self.failed += 1
-            is_new = not brief.run and brief.cause not in self._causes
+            is_new = (
+                not brief.run and reached.unfinished is None and brief.cause not in self._causes
+            )
             if is_new and self._kept[brief.valid] < CAUSES_KEPT_MAX:
                 brief = msgspec.structs.replace(brief, run=keep(attempt))
                 self._kept[brief.valid] += 1
@@ -195,55 +192,35 @@ def search(
 ) -> Search:
     """Run until `seeds` runs are made, `budget_s` seconds have passed, or a run is invalid.
 
-    A run that is cut off when the time is up does not count.
+    A run that is cut off when the time is up does not count; but the first has more time, and is
+    unknown then.
 
     `progress(done, not_valid)` is called after each run, `keep(attempt)` for the first run of each
     cause; it returns the run's folder. With a `memory` an earlier search continues. `workers`
-    replace the `jobs` processes of this machine. A `runner` runs seeds that are not simulated.
-    Ctrl-C ends the search; the result covers the runs made so far, if there are any. Raises
-    NotDeterministic, WorkerDied, the errors of an invalid plan, and UserMistake if not even one run
-    ended in time.
+    replace the `jobs` processes of this machine. The `runner` runs the seeds, by default in
+    simulation. Ctrl-C ends the search; the result covers the runs made so far, if there are any.
+    Raises NotDeterministic, WorkerDied, and the errors of an invalid plan.
     """
     began_s = time.monotonic() - memory.spent_s
+    budget = budget_from(time.time(), budget_s, memory.spent_s)
     runs = _Progress(scenario, seeds, mode, memory)
+    runner = runner or SimulatedRuns(
+        self_check=mode.self_check, steered=mode.steered, stop_at_first=stop_at_first
+    )
     interrupted = False
-
-    def over() -> bool:
-        late = runner is None and time.time() >= end_s
-        return bool(runs.briefs) and (late or (runs.stops and stop_at_first))
-
-    end_s = inf if budget_s is None else time.time() + budget_s - memory.spent_s
-
-    def until(attempt: Attempt) -> float:
-        return end_s if attempt.number else max(end_s, time.time() + FIRST_RUN_S)
-
-    if runner is None:
-        checked = is_checked(mode.self_check)
-        results = run_attempts(
-            runs.decide, jobs, checked, until=until, steered=mode.steered, workers=workers
-        )
-    else:
-        results = runner.results(runs.decide, jobs, end_s, workers)
+    was_over = (runs.stops and stop_at_first) or (bool(runs.briefs) and time.time() >= budget.end_s)
+    results = runner.results(runs.decide, jobs, budget, workers)
     try:
         # Runs in real time need Python's own handler, which their event loops replace.
-        with noted_interrupts(wanted=runner is None) as noted, closing(results):
-            for reached in () if over() else results:
-                if runner is None and stop_at_first and reached.brief.valid is False:
-                    results.close()  # other seeds would slow down the run that stores this one
+        with noted_interrupts(wanted=runner.is_exact) as noted, closing(results):
+            for reached in () if was_over else results:
                 if not reached.failure:
                     memory.remember(runs.record(reached, keep), time.monotonic() - began_s)
                     progress(len(runs.briefs), runs.failed)
-                if runner is not None:
-                    runner.settle(reached, runs.briefs)
+                runner.settle(reached, runs.briefs)
                 interrupted = bool(noted)
-                if interrupted or over():
+                if interrupted or (runs.stops and stop_at_first):
                     break
-    except OutOfTime:
-        if not runs.briefs:
-            raise UserMistake(
-                "the time was up before a run was over: give more (--budget), or make the runs "
-                "shorter (--time-limit)"
-            ) from None
     except KeyboardInterrupt:
         if not runs.briefs:
             raise

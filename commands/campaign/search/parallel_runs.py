@@ -1,33 +1,48 @@
 """Carry out the runs of a search on all cores and yield their results in the order of their
 numbers.
 
-`decide` chooses each attempt and sees the results of earlier ones. Runs in real time have a
-`SeedRunner` instead (`commands.campaign.search.real_time_runs`).
+`decide` chooses each attempt and sees the results of earlier ones. These are simulated runs;
+`commands.campaign.search.real_time_runs` has the others.
 """
 
 from __future__ import annotations
 
+import shutil
 import time
 from collections import deque
 from collections.abc import Callable, Generator, Sequence
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from concurrent.futures.process import BrokenProcessPool
 from ctypes import c_bool
 from functools import partial
 from math import inf
 from multiprocessing.sharedctypes import RawValue
+from pathlib import Path
 from typing import Any, Protocol
 
 import msgspec
 
+from commands.campaign.run.outcome import Finished
+from commands.campaign.run.stages import CHECKERS, StageTimes, listening
+from commands.campaign.run.storing import store_finished
+from commands.campaign.run.unfinished import BUDGET, store_unfinished
 from commands.campaign.search.attempt import Attempt, How, finish
+from commands.campaign.search.budget import Budget
 from commands.campaign.search.determinism_check import check_determinism
 from commands.campaign.search.steering import LAG, PLAN_STREAMS
-from commands.campaign.search.worker_process import Workers, is_stopped, worker_pool
+from commands.campaign.search.worker_process import Workers, end_pool, is_stopped, worker_pool
+from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.checker import Valid
-from harness.errors import RunFailed
+from harness.errors import RunFailed, SystemFailed
 from harness.records.cause_groups import cause_of
 from harness.records.coverage import Cell, cells_of
+from harness.store import RunFolder, Store
+
+_QUICK_S = 1.0
+"""A run that takes less time is simulated again when it is to be stored."""
+_LATE_S = 1.0
+
+_Started = tuple[Attempt, "Future[AttemptResult] | None"]
 
 
 class WorkerDied(RunFailed):
@@ -66,41 +81,85 @@ class AttemptResult(msgspec.Struct, frozen=True):
     failure: str = ""
     """Why the run has no verdict, if its nodes did not start; then it does not count."""
     checkers: dict[str, Any] = {}
+    held: str = ""
+    """A temporary folder with the run, see `commands.campaign.search.simulated_runs`."""
+    took_s: float = 0.0
+    unfinished: str | None = None
+    """For a first run that the budget cut off: what it spent its time on, if that is known."""
+
+
+def unfinished_result(attempt: Attempt, times: str, folder: str = "") -> AttemptResult:
+    """Return the result of a first run that was cut off; `folder` has what it left."""
+    brief = RunBrief(
+        attempt.scenario.seed, "unknown", "", {}, 0.0, cause=f"{BUDGET}: unknown", run=folder
+    )
+    return AttemptResult(attempt, brief, [], {}, unfinished=times)
+
+
+def stored_unfinished(result: AttemptResult, store: Store, start_time: str) -> AttemptResult:
+    """Store an `unfinished_result`, in the folder that it has left or in a new one."""
+    scenario = result.attempt.scenario
+    folder = RunFolder(Path(result.brief.run))
+    if not result.brief.run:
+        folder = store.create(subject_of(scenario.system).run_name(scenario), start_time)
+    run = store_unfinished(scenario, folder, result.unfinished or "").run
+    return msgspec.structs.replace(result, brief=msgspec.structs.replace(result.brief, run=run))
 
 
 class OutOfTime(Exception):
-    """An attempt was not over when the time of its search was up."""
+    """An attempt was not over when the time of its search was up; the text says what it spent its
+    time on.
+    """
 
 
 class SeedRunner(Protocol):
-    """Runs the seeds of a search that cannot be simulated, and stores them."""
+    """Runs the seeds of a search, in simulation or in real time."""
+
+    is_exact: bool
+    """Whether a seed gives the same run again, and so can be stored afterwards."""
+    cut_off: int
+    """How many runs in real time were not over when the budget was, and do not count."""
 
     def results(
-        self, decide: Callable[[], Attempt | None], jobs: int, end_s: float, workers: Workers | None
+        self,
+        decide: Callable[[], Attempt | None],
+        jobs: int,
+        budget: Budget,
+        workers: Workers | None,
     ) -> Generator[AttemptResult, None, None]:
-        """Yield the results of attempts until `end_s` (`time.time`), in any order."""
+        """Yield the results of attempts until the budget is used up."""
 
     def settle(self, result: AttemptResult, recorded: Sequence[RunBrief]) -> None:
         """Act on `result`, the last of `recorded` if it counts."""
 
 
-def _simulate(attempt: Attempt, *, checked: bool, until: float) -> AttemptResult:
-    """Simulate `attempt` and store nothing: running it again gives exactly the same run. If it is
-    `checked`, check that. Raises OutOfTime at `until`.
+def _simulate(attempt: Attempt, *, checked: bool, until: float, holding: str = "") -> AttemptResult:
+    """Simulate `attempt`; if it is `checked`, twice if there is time. A slow run is stored in a new
+    folder in `holding`, if that is given. Raises OutOfTime at `until`.
     """
+    times = StageTimes()
 
     def interrupt() -> None:
         if time.time() >= until or is_stopped():
-            raise OutOfTime
+            raise OutOfTime(times.words(time.time()))
 
+    interrupt()
     began_s = time.process_time()
-    finished = finish(attempt, interrupt)
-    if longer := finished.results.valid == "unknown" and attempt.may_be_longer:
-        attempt = attempt.longer()
-        finished = finish(attempt, interrupt)
+    try:
+        with listening(times.add):
+            finished, held, took_s = _finish(attempt, interrupt, holding)
+            if longer := finished.results.valid == "unknown" and attempt.may_be_longer:
+                attempt = attempt.longer()
+                finished, held, took_s = _finish(attempt, interrupt, holding, instead_of=held)
+    except (RunFailed, SystemFailed) as failure:
+        lost = RunBrief(attempt.scenario.seed, "unknown", "", {}, 0.0)
+        return AttemptResult(attempt, lost, [], {}, failure=str(failure))
     results = finished.results
-    if checked:
-        check_determinism(attempt, finished)
+    try:
+        if checked:
+            check_determinism(attempt, finished, interrupt)
+    except OutOfTime:
+        checked = False
     plan = {name: drawn for name, drawn in finished.draws.items() if name in PLAN_STREAMS}
     cells = cells_of(finished.trace)
     brief = RunBrief(
@@ -114,7 +173,29 @@ def _simulate(attempt: Attempt, *, checked: bool, until: float) -> AttemptResult
         checked=checked,
         longer=longer,
     )
-    return AttemptResult(attempt, brief, cells, plan, checkers=results.checkers)
+    return AttemptResult(
+        attempt, brief, cells, plan, checkers=results.checkers, held=held, took_s=took_s
+    )
+
+
+def _finish(
+    attempt: Attempt, interrupt: Callable[[], None], holding: str, instead_of: str = ""
+) -> tuple[Finished, str, float]:
+    """Return the run of `attempt`, the folder that holds it or ``""``, and its seconds."""
+    if instead_of:
+        shutil.rmtree(instead_of, ignore_errors=True)
+    subject, began_s = subject_of(attempt.scenario.system), time.monotonic()
+    folder = RunFolder(Path(holding, str(attempt.number)))
+    if holding and not subject.quick_seeds:
+        folder.path.mkdir()
+        finished = subject.simulate_into(attempt.scenario, attempt.recorded, folder, interrupt)
+    else:
+        finished = finish(attempt, interrupt)
+    took_s = time.monotonic() - began_s
+    if not holding or (subject.quick_seeds and took_s < _QUICK_S):
+        return finished, "", took_s
+    folder.path.mkdir(exist_ok=True)
+    return finished, store_finished(finished, folder).run, took_s
 
 
 def run_attempts(
@@ -125,6 +206,7 @@ def run_attempts(
     until: Callable[[Attempt], float] = lambda _attempt: inf,
     steered: bool = False,
     workers: Workers | None = None,
+    holding: str = "",
 ) -> Generator[AttemptResult, None, None]:
     """Yield the results of attempts in order; `decide` returns the next attempt, None if there are
     no more.
@@ -132,15 +214,20 @@ def run_attempts(
     They run on `jobs` processes of this machine, or on `workers`, which stop with the last. The
     caller must have recorded a result when it asks for the next one. Attempts of a `steered` search
     depend on these records, so their number in progress is always the same. `until(attempt)` is the
-    time (`time.time`) at which to end it. Raises OutOfTime then, after yielding a later attempt
-    that has failed meanwhile; also WorkerDied and NotDeterministic.
+    time (`time.time`) at which to end it. Raises OutOfTime then, after yielding what `_last` says;
+    also WorkerDied and NotDeterministic. For `holding` see `_simulate`.
     """
-    stop = RawValue(c_bool) if jobs > 1 and not workers else None
-    pool = workers or (worker_pool(jobs, stop) if jobs > 1 else None)
-    started: deque[tuple[Attempt, Future[AttemptResult] | None]] = deque()
+    # Only a run in another process can be ended while its checkers work.
+    has_pool = not workers and (jobs > 1 or bool(holding))
+    stop = RawValue(c_bool) if has_pool else None
+    own = worker_pool(jobs, stop) if has_pool else None
+    pool = workers or own
+    started: deque[_Started] = deque()
+    is_first = True
 
     def call(attempt: Attempt) -> Callable[[], AttemptResult]:
-        return partial(_simulate, attempt, checked=is_checked(attempt.number), until=until(attempt))
+        checked = is_checked(attempt.number)
+        return partial(_simulate, attempt, checked=checked, until=until(attempt), holding=holding)
 
     try:
         while True:
@@ -150,21 +237,41 @@ def run_attempts(
                 started.append((attempt, pool.submit(call(attempt)) if pool else None))
             if not started:
                 return
-            attempt, future = started.popleft()
+            attempt, future = started[0]
             try:
-                reached = future.result() if future else call(attempt)()
-            except OutOfTime:
-                ended = [f.result() for _, f in started if f and f.done() and not f.exception()]
-                yield from [one for one in ended if one.brief.valid is False and not steered][:1]
+                reached = _result(attempt, future, until(attempt)) if future else call(attempt)()
+            except OutOfTime as late:
+                if is_first and not attempt.number:
+                    yield unfinished_result(attempt, str(late))
+                yield from () if steered else _last([*started][1:], is_first=is_first)
                 raise
-            except BrokenProcessPool as error:
-                raise WorkerDied(
-                    f"a worker process died while it ran seed {attempt.scenario.seed} or one of "
-                    "the next"
-                ) from error
+            started.popleft()
+            is_first = False
             yield reached
     finally:
-        if stop is not None:
+        if stop is not None and own is not None:
             stop.value = True
-        if pool is not None:
-            pool.shutdown(wait=True, cancel_futures=True)
+            end_pool(own, [future for _, future in started if future])
+        elif workers is not None:
+            workers.shutdown(wait=True, cancel_futures=True)
+
+
+def _result(attempt: Attempt, future: Future[AttemptResult], until: float) -> AttemptResult:
+    """Wait for a worker. Raises OutOfTime also if it is in a step that does not watch the time."""
+    if not wait([future], None if until == inf else max(0, until - time.time()) + _LATE_S).done:
+        raise OutOfTime(f"a step that cannot be interrupted, such as {CHECKERS}")
+    try:
+        return future.result()
+    except BrokenProcessPool as error:
+        raise WorkerDied(
+            f"a worker process died while it ran seed {attempt.scenario.seed} or one of the next"
+        ) from error
+
+
+def _last(started: Sequence[_Started], *, is_first: bool) -> list[AttemptResult]:
+    """Return the results that count although an attempt before them has run out of time: the first
+    failure, or all if the search would have none otherwise.
+    """
+    ended = [one.result() for _, one in started if one and one.done() and not one.exception()]
+    ended = [one for one in ended if not one.failure]
+    return ended if is_first else [one for one in ended if one.brief.valid is False][:1]

@@ -17,7 +17,13 @@ from typing import Final
 import msgspec
 
 from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.parallel_runs import AttemptResult, RunBrief
+from commands.campaign.search.budget import Budget
+from commands.campaign.search.parallel_runs import (
+    AttemptResult,
+    RunBrief,
+    stored_unfinished,
+    unfinished_result,
+)
 from commands.campaign.search.seed_hosts import seed_hosts
 from commands.campaign.search.worker_process import Workers
 from commands.campaign.systems.repeats import LOST_MAX
@@ -33,8 +39,6 @@ BESIDES_LOAD_S: Final = 6.0
 LOAD_MIN_S: Final = 2.0
 EPISODE_MAX_S: Final = 60.0
 """With more time than this after its load, the episodes of a run get no end."""
-GRACE: Final = 0.06
-"""The share of the budget after its end at which runs are cut off."""
 
 
 def fitted(scenario: Scenario, left_s: float) -> Scenario | None:
@@ -63,27 +67,36 @@ class RealTimeRuns:
     a store.
     """
 
-    def __init__(self, run: Callable[[Scenario, Store], Summary], store: Store) -> None:
+    is_exact = False
+
+    def __init__(
+        self, run: Callable[[Scenario, Store], Summary], store: Store, start_time: str = ""
+    ) -> None:
         self._run = run
-        self._store = store
+        self._store, self._start_time = store, start_time
         self._lost = self.cut_off = 0
         """How many runs did not start, and how many were not over when the budget was."""
 
     def results(
-        self, decide: Callable[[], Attempt | None], jobs: int, end_s: float, workers: Workers | None
+        self,
+        decide: Callable[[], Attempt | None],
+        jobs: int,
+        budget: Budget,
+        workers: Workers | None,
     ) -> Generator[AttemptResult, None, None]:
         """Yield the results of attempts as they end. They run `jobs` at a time (0: as many as this
         machine has room for), or on `workers`.
 
-        An attempt begins only if there is time for it until `end_s` (`time.time`), and is cut off
-        soon after that. Neither holds for the first of a search.
+        An attempt begins only if the budget has time for it, and is cut off soon after its end. The
+        first of a search always begins, and has until `Budget.first_end_s`.
         """
-        cut_s = end_s + GRACE * (end_s - time.time())
+        end_s = budget.end_s
         besides_s: list[float] = []
         began: dict[int, float] = {}
         attempt = decide()
-        has_result = attempt is not None and attempt.number > 0
-        with closing(seed_hosts(self._run, self._store, jobs, workers)) as hosts:
+        first_run: Attempt | None = None
+        """The first attempt of the search while it runs."""
+        with closing(seed_hosts(self._run, self._store, jobs, workers, budget)) as hosts:
             while attempt is not None or hosts.running:
                 if attempt is not None and hosts.has_room():
                     left_s = end_s - time.time() - _besides_load_s(besides_s)
@@ -93,6 +106,7 @@ class RealTimeRuns:
                     if scenario := fitted(attempt.scenario, left_s) or first:
                         began[attempt.number] = time.time()
                         timed = msgspec.structs.replace(attempt, scenario=scenario)
+                        first_run = first_run if attempt.number else timed
                         hosts.start(carry_out, timed, end_s)
                     attempt = None if scenario is None else decide()
                 for result in hosts.ended():
@@ -100,10 +114,13 @@ class RealTimeRuns:
                     took_s = time.time() - began[result.attempt.number]
                     if not result.failure and ran.nemesis != [NO_NEMESIS]:
                         besides_s.append(took_s - ran.time_limit_s)
-                    has_result = has_result or not result.failure
+                    first_run = first_run if result.attempt.number else None
                     yield result
-                if has_result and time.time() > cut_s:
-                    self.cut_off = hosts.running
+                if time.time() > max(budget.cut_s, budget.first_end_s if first_run else 0.0):
+                    self.cut_off = hosts.running - (first_run is not None)
+                    if first_run is not None:
+                        late = unfinished_result(first_run, *hosts.cut_off_first())
+                        yield stored_unfinished(late, self._store, self._start_time)
                     return
 
     def settle(self, result: AttemptResult, recorded: Sequence[RunBrief]) -> None:

@@ -15,21 +15,25 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from contextlib import contextmanager
+from contextlib import closing, contextmanager, suppress
 from functools import partial
+from math import inf
 from multiprocessing.connection import Connection
 from multiprocessing.connection import wait as wait_for_pipes
 from multiprocessing.process import BaseProcess
 from pathlib import Path
-from typing import Any, Final, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
 import msgspec
 
 from cluster.worlds.host.archives import unpack
 from commands.campaign.extensions import registered_files, reload
+from commands.campaign.run.process_note import ProcessNote, writing_note
 from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.budget import Budget
 from commands.campaign.search.parallel_runs import AttemptResult, WorkerDied
 from commands.campaign.search.worker_process import Workers
+from commands.campaign.systems.catalogue import is_python_file
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import RunFolder, Store
@@ -41,7 +45,11 @@ IDLE_MIN: Final = 0.3
 IDLE_LOOKS: Final = 4
 """So many looks after the last seed began tell that."""
 END_S: Final = 20.0
-"""How long a run that is cut off may take to undo its faults."""
+"""How long a run whose search is gone may take to undo its faults."""
+
+_KEEP: Final = signal.SIGUSR1
+"""Cuts a run off like SIGTERM, but its folder stays."""
+_is_kept: list[bool] = []
 
 Run = Callable[[Scenario, Store], Summary]
 Work = Callable[[Callable[[Scenario], Summary], Attempt, float], AttemptResult]
@@ -62,18 +70,27 @@ class SeedHosts(Protocol):
     def ended(self) -> Iterator[AttemptResult]:
         """Wait a moment, and yield the results that are there. Raises what their work raised."""
 
+    def cut_off_first(self) -> tuple[str, str]:
+        """Like `close`, but keep what attempt 0 has stored. Return what it spent its time on and
+        its folder; ``""`` for what is not known.
+        """
+
     def close(self) -> None:
         """Cut off all attempts, and remove what they have stored."""
 
 
-def seed_hosts(run: Run, store: Store, jobs: int, workers: Workers | None) -> SeedHosts:
+def seed_hosts(
+    run: Run, store: Store, jobs: int, workers: Workers | None, budget: Budget
+) -> SeedHosts:
     """Return `workers` or `jobs` processes (0: as many as there is room for) that `run` into
     `store`.
     """
     if workers is not None:
         return _OnWorkers(run, store, workers)
     store = _StoreOfWholeRuns(store.root)
-    return _Here(run, store) if jobs == 1 else _Processes(run, store, jobs)
+    if jobs == 1 and budget.end_s == inf:
+        return _Here(run, store)
+    return _Processes(run, store, jobs, budget.cleanup_s)
 
 
 def _run_into(run: Run, store: Store, scenario: Scenario) -> Summary:
@@ -81,7 +98,7 @@ def _run_into(run: Run, store: Store, scenario: Scenario) -> Summary:
 
 
 class _StoreOfWholeRuns(Store):
-    """Keeps no run that was cut off."""
+    """Keeps no run that was cut off, unless by `_KEEP`."""
 
     @contextmanager
     def new_run(
@@ -91,7 +108,7 @@ class _StoreOfWholeRuns(Store):
             try:
                 yield folder
             except KeyboardInterrupt:
-                folder.began = False
+                folder.began, folder.is_evidence = False, bool(_is_kept)
                 raise
 
 
@@ -114,6 +131,9 @@ class _Here:
         while self._results:
             yield self._results.pop()
 
+    def cut_off_first(self) -> tuple[str, str]:
+        return "", ""
+
     def close(self) -> None:
         pass
 
@@ -126,14 +146,20 @@ def idle_share(before: str, after: str) -> float:
     return ticks[3] / max(1, sum(ticks))
 
 
+class _Seed(NamedTuple):
+    process: BaseProcess
+    attempt: Attempt
+    note: ProcessNote
+
+
 class _Processes:
     """A new process for each attempt, which Ctrl-C does not reach: this one ends it."""
 
-    def __init__(self, run: Run, store: Store, jobs: int) -> None:
-        self._run, self._store, self._jobs = run, store, jobs
+    def __init__(self, run: Run, store: Store, jobs: int, cleanup_s: float) -> None:
+        self._run, self._store, self._jobs, self._cleanup_s = run, store, jobs, cleanup_s
         self._context = multiprocessing.get_context("forkserver")
         self._context.set_forkserver_preload(["commands.campaign.run.jobs"])
-        self._processes: dict[Any, tuple[BaseProcess, Attempt]] = {}
+        self._processes: dict[Any, _Seed] = {}
         self._looks: deque[str] = deque(maxlen=IDLE_LOOKS + 1)
 
     @property
@@ -150,47 +176,75 @@ class _Processes:
     def start(self, work: Work, attempt: Attempt, until: float) -> None:
         reader, writer = self._context.Pipe(duplex=False)
         call = partial(work, partial(_run_into, self._run, self._store), attempt, until)
-        arguments = (call, writer, registered_files(), dict(os.environ))
+        note = ProcessNote()
+        arguments = (call, writer, registered_files(), dict(os.environ), note.path)
         process = self._context.Process(target=_in_process, args=arguments)
         process.start()
-        self._processes[reader] = (process, attempt)
+        self._processes[reader] = _Seed(process, attempt, note)
         writer.close()
         self._looks.clear()
 
     def ended(self) -> Iterator[AttemptResult]:
         self._looks.append(Path("/proc/stat").read_text(encoding="ascii").partition("\n")[0])
         for reader in wait_for_pipes([*self._processes], LOOK_S):
-            seed = self._processes[reader][1].scenario.seed
-            outcome = self._take(reader)
+            seed = self._processes[reader]
+            with closing(seed.note):
+                outcome = self._take(reader, time.monotonic() + END_S) or _death_of(seed)
             if isinstance(outcome, BaseException):
                 raise outcome
-            if outcome is None:
-                raise WorkerDied(f"a worker process died while it ran seed {seed}")
             yield outcome
 
-    def close(self) -> None:
-        for process, _ in self._processes.values():
-            process.terminate()
-        for reader in [*self._processes]:
-            outcome = self._take(reader)
-            if isinstance(outcome, AttemptResult) and outcome.brief.run:
-                self._store.remove(RunFolder(Path(outcome.brief.run)))
+    def cut_off_first(self) -> tuple[str, str]:
+        first = next(seed for seed in self._processes.values() if not seed.attempt.number)
+        times, folder = first.note.times(), first.note.folder()
+        self._end_all(kept=first)
+        return times, str(folder.path) if folder and folder.path.exists() else ""
 
-    def _take(self, reader: Any) -> AttemptResult | BaseException | None:
-        """Return what a process has sent, None if nothing, and end it."""
-        process, _ = self._processes.pop(reader)
+    def close(self) -> None:
+        self._end_all(kept=None)
+
+    def _end_all(self, kept: _Seed | None) -> None:
+        for seed in self._processes.values():
+            if seed.process.pid and seed.process.is_alive():
+                with suppress(ProcessLookupError):
+                    os.kill(seed.process.pid, _KEEP if seed is kept else signal.SIGTERM)
+        end_s = time.monotonic() + self._cleanup_s
+        for reader, seed in [*self._processes.items()]:
+            outcome = self._take(reader, end_s)
+            with closing(seed.note):
+                left = seed.note.folder()  # by a process that had to be killed
+            if isinstance(outcome, AttemptResult) and outcome.brief.run:
+                left = RunFolder(Path(outcome.brief.run))
+            if left is not None and seed is not kept:
+                self._store.remove(left)
+
+    def _take(self, reader: Any, end_s: float) -> AttemptResult | BaseException | None:
+        """Return what a process has sent until `end_s`, None if nothing, and end it."""
+        process = self._processes.pop(reader).process
         with reader:
             try:
-                return reader.recv() if reader.poll(END_S) else None
+                return reader.recv() if reader.poll(max(0, end_s - time.monotonic())) else None
             except EOFError:
+                process.join(LOOK_S)  # its own exit code says why it ended
                 return None
             finally:
                 process.kill()
                 process.join()
 
 
+def _death_of(seed: _Seed) -> Exception:
+    scenario, code = seed.attempt.scenario, seed.process.exitcode or 0
+    if is_python_file(scenario.system):
+        return seed.note.crash(scenario.system, code)
+    return WorkerDied(f"a worker process died while it ran seed {scenario.seed}")
+
+
 def _in_process(
-    call: Callable[[], AttemptResult], writer: Connection, files: Any, environment: dict[str, str]
+    call: Callable[[], AttemptResult],
+    writer: Connection,
+    files: Any,
+    environment: dict[str, str],
+    note: str,
 ) -> None:
     """Send the result of `call`, or what it raised. SIGTERM and the end of the parent act like
     Ctrl-C.
@@ -200,11 +254,13 @@ def _in_process(
     os.environ.update(environment)
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
+    signal.signal(_KEEP, _interrupt_and_keep)
     threading.Thread(target=_end_with_parent, daemon=True).start()
     outcome: AttemptResult | BaseException
     try:
-        reload(*files)
-        outcome = call()
+        with writing_note(note):
+            reload(*files)
+            outcome = call()
     except BaseException as error:  # noqa: BLE001 - raised again in the parent
         outcome = error
     signal.signal(signal.SIGINT, signal.SIG_IGN)
@@ -212,6 +268,11 @@ def _in_process(
         writer.send(outcome)
     finally:
         os._exit(0)
+
+
+def _interrupt_and_keep(_number: int, _frame: object) -> None:
+    _is_kept.append(True)
+    signal.raise_signal(signal.SIGINT)
 
 
 def _end_with_parent() -> None:
@@ -243,6 +304,9 @@ class _OnWorkers:
         done, self._futures = wait(self._futures, LOOK_S, FIRST_COMPLETED)
         for result, archive in map(Future.result, done):
             yield self._stored(result, archive) if archive else result
+
+    def cut_off_first(self) -> tuple[str, str]:
+        return "", ""
 
     def close(self) -> None:
         self._workers.shutdown(wait=False, cancel_futures=True)

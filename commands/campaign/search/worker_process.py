@@ -7,15 +7,16 @@ import os
 import signal
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import Future, ProcessPoolExecutor
+from concurrent.futures import Future, ProcessPoolExecutor, wait
 from contextlib import contextmanager
 from ctypes import c_bool
 from types import FrameType, MappingProxyType
-from typing import Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
 from commands.campaign.extensions import registered_files, reload
 
 Returned = TypeVar("Returned")
+_STOP_S = 1.0
 _stop: list[c_bool] = []
 """In a worker: the flag that it shares with its parent, if it has one."""
 
@@ -44,6 +45,15 @@ def worker_pool(jobs: int, stop: c_bool | None = None) -> ProcessPoolExecutor:
     """
     context, given = multiprocessing.get_context("forkserver"), (*registered_files(), stop)
     return ProcessPoolExecutor(jobs, context, initialise_worker, given)
+
+
+def end_pool(pool: ProcessPoolExecutor, calls: Sequence[Future[Any]]) -> None:
+    """End the workers, whose flag is set; kill them if one of `calls` does not look at it."""
+    running = [call for call in calls if not call.cancel()]
+    if wait(running, _STOP_S).not_done:
+        for process in [*pool._processes.values()]:  # noqa: SLF001 - public from Python 3.14 on
+            process.kill()
+    pool.shutdown(wait=True, cancel_futures=True)
 
 
 def is_stopped() -> bool:

@@ -20,6 +20,7 @@ from cluster.worlds.tape import Tape
 from commands.campaign.project.copies import ProgramCopy
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import Needs, Say
+from commands.campaign.systems.supported_workloads import Probe
 from harness.errors import UserMistake
 from harness.run_result import RunResult
 from harness.scenario import Known, Scenario
@@ -165,10 +166,8 @@ class Subject(Protocol):
         """Return whether many seeds may be run in `world`."""
         return True
 
-    def workloads(self, scenario: Scenario, prepare: Callable[[Scenario], None]) -> list[str]:
-        """Return the workloads of a search that names none; `prepare` makes the world of a scenario
-        ready.
-        """
+    def workloads(self, scenario: Scenario, probe: Probe) -> list[str]:
+        """Return the workloads of a search that names none."""
         raise UserMistake("no workload: name one, or give --scenario")
 
     def went_through(
@@ -197,10 +196,14 @@ class Subject(Protocol):
         """Plan, simulate and judge one seed of a search, see `commands.campaign.run.simulation`."""
 
     def simulate_into(
-        self, scenario: Scenario, recorded: Mapping[str, Sequence[int]], folder: RunFolder
+        self,
+        scenario: Scenario,
+        recorded: Mapping[str, Sequence[int]],
+        folder: RunFolder,
+        interrupt: Callable[[], None] | None = None,
     ) -> Finished:
         """Like `simulate`, for a run that is stored in `folder`."""
-        return self.simulate(scenario, recorded=recorded)
+        return self.simulate(scenario, recorded=recorded, interrupt=interrupt)
 
     def first_different_call(self, scenario: Scenario) -> str:
         """Simulate twice and say at which system call the runs differ; ``""``: it makes no such

@@ -40,7 +40,7 @@ from commands.campaign.systems.repeats import (
     recorded_failure,
     repeat_failure,
 )
-from commands.campaign.systems.supported_workloads import supported_workloads
+from commands.campaign.systems.supported_workloads import Probe, supported_workloads
 from commands.campaign.systems.went_through import went_through
 from harness.errors import UserMistake
 from harness.scenario import Scenario, load_scenario
@@ -131,8 +131,8 @@ class SystemUnderTest(Subject):
 
         return simulate_system(scenario, **more)
 
-    def workloads(self, scenario: Scenario, prepare: Callable[[Scenario], None]) -> list[str]:
-        return supported_workloads(scenario, prepare)
+    def workloads(self, scenario: Scenario, probe: Probe) -> list[str]:
+        return supported_workloads(scenario, probe)
 
     def went_through(
         self, scenario: Scenario, facts: Mapping[str, Any]
@@ -145,9 +145,13 @@ class SystemUnderTest(Subject):
         return draw_kind(scenario, load_system(self._name), chosen, tape.stream("kind of run"))
 
     def simulate_into(
-        self, scenario: Scenario, recorded: Mapping[str, Sequence[int]], folder: RunFolder
+        self,
+        scenario: Scenario,
+        recorded: Mapping[str, Sequence[int]],
+        folder: RunFolder,
+        interrupt: Callable[[], None] | None = None,
     ) -> Finished:
-        return self.simulate(scenario, recorded=recorded, folder=folder)
+        return self.simulate(scenario, recorded=recorded, interrupt=interrupt, folder=folder)
 
     def first_different_call(self, scenario: Scenario) -> str:
         from commands.campaign.systems.simulation import first_difference

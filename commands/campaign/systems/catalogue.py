@@ -80,6 +80,11 @@ def is_file(name: str, folder: Path = Path()) -> bool:
     return os.path.isfile(folder / name) and name not in system_names()  # noqa: PTH113 - never raises
 
 
+def is_python_file(name: str) -> bool:
+    """Return whether `name` may be a file with a client in Python, which runs in our process."""
+    return is_file(name) and not name.lower().endswith(".toml")
+
+
 def load_system(name: str, instead: str = "name another system") -> type[System]:
     """Return the class of the system with this name or in this file. Raises UserMistake; for the
     reference cluster, which has no such class, with what to do `instead`.

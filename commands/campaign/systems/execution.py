@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import inspect
 import os
 import re
 import shutil
-import typing
 from difflib import get_close_matches
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 import msgspec
 
@@ -29,8 +26,9 @@ from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.catalogue import changed_options, is_file, load_system, name_of
 from commands.campaign.systems.faults import check_faults
+from commands.campaign.systems.known_client import known_methods
 from commands.campaign.systems.observation import Beside, Observed, observe
-from commands.campaign.systems.plan import NAME_RULE, SystemPlan, system_with_options
+from commands.campaign.systems.plan import NAME_RULE, SystemPlan, plan_system, system_with_options
 from commands.campaign.systems.versions import first_versions, running_versions
 from harness.errors import UserMistake
 from harness.runner.test import triggers_of
@@ -39,7 +37,7 @@ from harness.store import RunFolder
 from harness.triggers import chain_of
 from harness.user_files import missing_file
 from workloads.catalogue import WORKLOADS
-from workloads.on_systems import ON_SYSTEMS, variant_for
+from workloads.on_systems import ON_SYSTEMS
 
 
 def found_system(system: str, folder: Path) -> str:
@@ -84,9 +82,21 @@ def check_system(scenario: Scenario) -> None:
             raise UserMistake(f"{scenario.system}: {{{name}}} is none of n1 to n{scenario.nodes}")
     _refuse_misspelt_promise(system, scenario)
     check_faults(scenario, system.versions, system.faults)
-    client = client_class(kind)
-    if client is not None:
-        variant_for(scenario.workload, dir(client))
+    _check_plan(scenario, system)
+
+
+def _check_plan(scenario: Scenario, system: System) -> None:
+    """Make the plan that the run will make when its nodes are up. Raises UserMistake.
+
+    If the methods of the client are not known yet, it is taken to have all.
+    """
+    methods = known_methods(system)
+    if methods is None:
+        variants = ON_SYSTEMS.get(scenario.workload, ())
+        methods = frozenset(name for variant in variants for name in variant.methods)
+    elif missing := [name for name in system.maintenance if name not in methods]:
+        raise UserMistake(f"{scenario.system}: maintenance: the client has no method {missing[0]}")
+    plan_system(scenario, Tape(scenario.seed), system, methods)
 
 
 def _refuse_misspelt_promise(system: System, scenario: Scenario) -> None:
@@ -112,18 +122,6 @@ def _needs_leader(scenario: Scenario) -> bool:
     words = [word for fault in scenario.faults for word in fault.targets]
     words += [word for one in triggers for word in (one.event, one.on)]
     return not {"leader", "follower", "leader-changed"}.isdisjoint(words)
-
-
-def client_class(kind: type[System]) -> type | None:
-    """Return the class of a system's clients if its method `client` is annotated with it.
-
-    That is no promise: a run looks at the client itself.
-    """
-    try:
-        client = typing.get_type_hints(kind.client).get("return")
-    except (NameError, TypeError):
-        return None
-    return client if inspect.isclass(client) and client not in (Any, object) else None
 
 
 def execute_system(

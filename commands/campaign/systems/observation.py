@@ -18,7 +18,7 @@ from cluster.worlds.tape import Tape
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.plan import SystemPlan, plan_system
 from harness.checkers.run.unused_disks import FILES
-from harness.errors import UserMistake
+from harness.errors import SystemFailed
 from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret
 from harness.scenario import Scenario
@@ -84,7 +84,7 @@ def observe(
             world.run(main())
         except SystemMistake as mistake:
             folder.began = False  # a system that is refused has no run
-            raise UserMistake(f"{scenario.system}: {mistake}") from None
+            raise SystemFailed(f"{scenario.system}: {mistake}") from None
     kept = Journal()
     kept.operations, kept.notes = journal.operations, journal.notes
     kept.facts, kept.first_error = journal.facts, journal.first_error

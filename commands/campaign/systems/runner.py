@@ -7,6 +7,7 @@ loaded once for all runs.
 
 from __future__ import annotations
 
+import faulthandler
 import os
 import pickle
 import random
@@ -30,7 +31,7 @@ from commands.campaign.systems.catalogue import load_system
 from commands.campaign.systems.observation import Observed, observe
 from commands.campaign.systems.plan import SystemPlan, system_with_options
 from commands.campaign.systems.versions import first_versions
-from harness.errors import HarnessError, UserMistake
+from harness.errors import HarnessError, SystemFailed
 from harness.history.journal import Journal
 from harness.scenario import Scenario
 from harness.store import RunFolder
@@ -56,13 +57,14 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
 
 def _run() -> None:
     result: Observed | Exception
+    faulthandler.enable(all_threads=False)  # tells where a client has crashed
     try:
         result = _observe(pickle.loads(SUPERVISOR.task()))  # noqa: S301 - from the harness
     except HarnessError as error:
         result = type(error)(str(error))
     except Exception as error:  # noqa: BLE001 - raised again outside
         line = mistake_in_file(error)
-        result = UserMistake(line) if line else RuntimeError(traceback.format_exc())
+        result = SystemFailed(line) if line else RuntimeError(traceback.format_exc())
     SUPERVISOR.finish(pickle.dumps(result))
 
 

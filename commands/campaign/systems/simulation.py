@@ -8,7 +8,7 @@ import platform
 import sys
 import tempfile
 from collections.abc import Callable, Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 from hashlib import blake2b
 from pathlib import Path
 from typing import Any
@@ -27,7 +27,9 @@ from commands.campaign.extensions import project_folders, registered_files
 from commands.campaign.project.files import hash_of
 from commands.campaign.project.libraries import SYSTEM_FILE, library_hashes, program_hashes
 from commands.campaign.run.outcome import Finished
+from commands.campaign.run.process_note import client_crash
 from commands.campaign.run.shared_plan import node_names
+from commands.campaign.run.stages import START, report_simulated, report_stage
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems import runner
 from commands.campaign.systems.catalogue import is_file, load_system
@@ -107,7 +109,19 @@ def run_simulator(
     )
     loaded = " reprise" if is_file(scenario.system) else ""  # or each run would import it
     with world_errors():
-        return simulate(runner.__name__ + loaded, simulation, interrupt)
+        ending = simulate(
+            runner.__name__ + loaded, simulation, interrupt, partial(_report, scenario)
+        )
+    if ending.crash is not None:
+        raise client_crash(scenario.system, *ending.crash)
+    return ending
+
+
+def _report(scenario: Scenario, simulated_ns: int, load_ns: int) -> None:
+    if load_ns:
+        report_simulated(load_ns, scenario.time_limit_s)
+    else:
+        report_stage(START, f"{simulated_ns / 1e9:.1f} simulated seconds of waiting for the nodes")
 
 
 def simulate_system(
@@ -158,11 +172,13 @@ def simulate_system(
     return msgspec.structs.replace(finished, results=results, cpu_s=ending.cpu_s, used=used)
 
 
-def client_methods(scenario: Scenario) -> frozenset[str]:
+def client_methods(
+    scenario: Scenario, folder: RunFolder, interrupt: Callable[[], None]
+) -> frozenset[str]:
     """Start the system of `scenario` and return the names that its client has. Raises UserMistake
     and RunFailed.
     """
-    ending = run_simulator(scenario, load=False)
+    ending = run_simulator(scenario, None, interrupt, load=False, folder=str(folder.path))
     if ending.result is None:
         raise UserMistake(
             f"{scenario.system} cannot be simulated: {ending.obstacle}; use --world local"

@@ -2,30 +2,73 @@
 
 from __future__ import annotations
 
-import tempfile
-from collections.abc import Callable, Collection
+import asyncio
+import time
+from collections.abc import Callable
 from contextlib import suppress
+from math import inf
 from pathlib import Path
 
+import msgspec
+
+from cluster.systems.system import System
 from cluster.worlds.errors import SystemMistake
 from cluster.worlds.system.world import SystemWorld
+from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.places import make_hosts
 from commands.campaign.run.shared_plan import node_names
+from commands.campaign.run.stages import StageTimes, listening
+from commands.campaign.run.unfinished import store_unfinished
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.catalogue import load_system, with_options
-from commands.campaign.systems.execution import check_system, client_class
-from harness.errors import UserMistake
+from commands.campaign.systems.execution import check_system, store_scenario
+from commands.campaign.systems.known_client import known_methods
+from harness.errors import RunFailed, SystemFailed, UserMistake
+from harness.run_result import Summary
 from harness.scenario import Scenario
+from harness.store import RunFolder, Store, folder_name
 from workloads.on_systems import ON_SYSTEMS, variant_for
 
 
-def supported_workloads(scenario: Scenario, prepare: Callable[[Scenario], None]) -> list[str]:
+class Probe(msgspec.Struct, frozen=True, kw_only=True):
+    """How to start a system once, only to look at its client.
+
+    `prepare` makes the world ready; a start that fails stays in `store`; it is cut off at `until`
+    (`time.time`).
+    """
+
+    prepare: Callable[[Scenario], None]
+    store: Store
+    start_time: str
+    until: float = inf
+
+
+class ProbeTooSlow(RunFailed):
+    """The time was up before the nodes had started; `summary` is that of the stored run."""
+
+    def __init__(self, summary: Summary) -> None:
+        super().__init__(summary.evidence[0]["what"])
+        self.summary = summary
+
+
+def supported_workloads(scenario: Scenario, probe: Probe) -> list[str]:
     """Return the workloads for the system of `scenario`. Raises UserMistake if there is none.
 
-    Unless its method `client` names the class, the system is started once, after `prepare`.
+    If only a real client can tell, the system is started once. Raises RunFailed and ProbeTooSlow.
     """
-    client = client_class(load_system(scenario.system))
-    methods = _methods(scenario, prepare) if client is None else dir(client)
+    kind = load_system(scenario.system)
+    own = {name: value for name, value in scenario.options.items() if name in kind.options}
+    system = with_options(kind, own)
+    methods = known_methods(system)
+    if methods is None:
+        plain = Scenario(
+            workload="set",
+            system=scenario.system,
+            world=scenario.world,
+            nodes=scenario.nodes,
+            options=own,
+        )
+        methods = _probed(plain, system, probe)
     workloads = []
     for workload in ON_SYSTEMS:
         with suppress(UserMistake):
@@ -40,44 +83,67 @@ def supported_workloads(scenario: Scenario, prepare: Callable[[Scenario], None])
     return workloads
 
 
-def _methods(scenario: Scenario, prepare: Callable[[Scenario], None]) -> Collection[str]:
-    kind = load_system(scenario.system)
-    own = {name: value for name, value in scenario.options.items() if name in kind.options}
-    system = with_options(kind, own)
-    plain = Scenario(
-        workload="set",
-        system=scenario.system,
-        world=scenario.world,
-        nodes=scenario.nodes,
-        options=own,
-    )
-    if plain.simulated:
-        check_system(plain)
-        from commands.campaign.systems.simulation import client_methods  # noqa: PLC0415 - needs Linux
+def _probed(scenario: Scenario, system: System, probe: Probe) -> frozenset[str]:
+    (check_system if scenario.simulated else probe.prepare)(scenario)
+    name, times = folder_name(f"start-{Path(scenario.system).stem}"), StageTimes()
+    ask = _in_simulation if scenario.simulated else _in_real_time
+    with (
+        listening(times.add),
+        probe.store.new_run(name, probe.start_time) as folder,
+        keeping_evidence(folder),
+    ):
+        try:
+            methods = ask(store_scenario(scenario, folder), system, folder, probe.until)
+        except _TimeUp:
+            folder.begin()
+            late = store_unfinished(scenario, folder, times.words(time.time()))
+        else:
+            probe.store.remove(folder)
+            return methods
+    raise ProbeTooSlow(late)
 
-        return client_methods(plain)
-    prepare(plain)
-    methods: list[str] = []
+
+class _TimeUp(Exception):
+    pass
+
+
+def _in_simulation(
+    scenario: Scenario, _system: System, folder: RunFolder, until: float
+) -> frozenset[str]:
+    from commands.campaign.systems.simulation import client_methods  # noqa: PLC0415 - needs Linux
+
+    def interrupt() -> None:
+        if time.time() > until:
+            raise _TimeUp
+
+    return client_methods(scenario, folder, interrupt)
+
+
+def _in_real_time(
+    scenario: Scenario, system: System, folder: RunFolder, until: float
+) -> frozenset[str]:
+    methods: set[str] = set()
 
     async def ask() -> None:
+        limit = asyncio.timeout(None if until == inf else until - time.time())
         try:
-            await world.up()
-            methods.extend(await world.client_methods())
+            async with limit:
+                await world.up()
+                methods.update(await world.client_methods())
+        except TimeoutError:
+            if limit.expired():
+                raise _TimeUp from None
+            raise
         finally:
             await world.down()
 
-    with (
-        tempfile.TemporaryDirectory(prefix="reprise-") as name,
-        world_errors(f"{scenario.system} cannot run here: "),
-    ):
-        folder = Path(name)
-        folder.chmod(0o755)  # programs of other users have their disks in it
-        hosts = make_hosts(scenario, system, folder, None)
+    with world_errors(f"{scenario.system} cannot run here: "):
+        hosts = make_hosts(scenario, system, folder.path, None)
         world = SystemWorld(
-            system, node_names(scenario.nodes), hosts=hosts, folder=folder, name=scenario.world
+            system, node_names(scenario.nodes), hosts=hosts, folder=folder.path, name=scenario.world
         )
         try:
             world.run(ask())
         except SystemMistake as mistake:
-            raise UserMistake(f"{scenario.system}: {mistake}") from None
-    return methods
+            raise SystemFailed(f"{scenario.system}: {mistake}") from None
+    return frozenset(methods)

@@ -188,7 +188,7 @@ def test_a_run_that_was_cut_short_is_not_counted_as_finished(
         nightly.multiprocessing, "get_context", lambda _: SimpleNamespace(Process=Entry)
     )
     cut = msgspec.structs.replace(run(True), interrupted=True)
-    monkeypatch.setattr(nightly, "_stop", lambda _: write_run(tmp_path, 0, cut))
+    monkeypatch.setattr(nightly, "_stop", lambda *_: write_run(tmp_path, 0, cut))
     entry = msgspec.structs.replace(step("valid"), scenarios=(Scenario(workload="set"),))
 
     outcome = nightly._run_entry(entry, 1, tmp_path, tmp_path, "")
@@ -241,7 +241,7 @@ def test_a_search_that_was_interrupted_continues_at_the_next_start(
     monkeypatch.setattr(nightly_entry, "write_report", lambda _: None)
     monkeypatch.setattr(nightly_entry, "_latencies_ns", lambda _: [])
     monkeypatch.setattr(
-        nightly_entry, "_run_scenario", lambda *_: Summary(**summary, interrupted=ends.pop(0))
+        nightly_entry, "_run_scenario", lambda *_, **__: Summary(**summary, interrupted=ends.pop(0))
     )
     entry = msgspec.structs.replace(step("valid"), scenarios=(Scenario(workload="set"),))
 

@@ -13,7 +13,7 @@ import pytest
 from commands.campaign.run.jobs import run_seeds
 from commands.campaign.run.replay import replay
 from commands.campaign.run.simulation import simulate
-from commands.campaign.search import many_seeds
+from commands.campaign.search import budget
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.many_seeds import (
     PLAIN,
@@ -25,7 +25,6 @@ from commands.campaign.search.many_seeds import (
     verdict_of,
 )
 from commands.cli.options import known
-from harness.errors import UserMistake
 from harness.records.coverage_files import read_coverage
 from harness.scenario import Scenario
 from harness.store import Store, open_run
@@ -167,12 +166,17 @@ def test_the_budget_ends_a_run_that_lasts_too_long() -> None:
 
 
 @pytest.mark.slow
-def test_a_search_without_one_run_in_time_says_so(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nothing was tested, so there is no verdict."""
-    monkeypatch.setattr(many_seeds, "FIRST_RUN_S", 0.1)
+def test_a_search_without_one_run_in_time_says_so(monkeypatch, tmp_path) -> None:
+    """Nothing was tested, so it is unknown, and its run says what took the time."""
+    monkeypatch.setattr(budget, "FIRST_RUN_S", 0.5)
 
-    with pytest.raises(UserMistake, match="give more"):
-        searched(LONG, PLAIN, seeds=None, budget_s=0.1)
+    summary = run_seeds(
+        LONG, Store(tmp_path), "now", seeds=None, budget_s=0.1, jobs=1, progress=lambda *_: None
+    )
+
+    assert (summary.valid, summary.seeds, summary.seeds_unknown) == ("unknown", 1, 1)
+    assert "the time was up before the first run had a result" in summary.evidence[0]["what"]
+    assert open_run(Path(summary.run)).read_results().valid == "unknown"
 
 
 @pytest.mark.parametrize(("chosen", "valid"), [((), True), (("time_limit_s",), "unknown")])

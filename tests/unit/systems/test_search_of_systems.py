@@ -12,12 +12,13 @@ import pytest
 from commands.campaign.run import jobs
 from commands.campaign.search import real_time_runs
 from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.budget import budget_from
 from commands.campaign.search.many_seeds import SearchState
 from commands.campaign.search.parallel_runs import RunBrief
 from commands.campaign.search.real_time_runs import carry_out, fitted
 from commands.campaign.search.seed_hosts import idle_share
 from commands.cli import main
-from commands.cli.output import cause_lines
+from commands.cli.output import cause_lines, print_summary
 from harness.errors import RunFailed
 from harness.run_result import Summary
 from harness.scenario import Scenario
@@ -244,7 +245,26 @@ def test_runs_that_outlast_the_budget_are_cut_off_and_counted(
     monkeypatch.setattr(real_time_runs, "time", SimpleNamespace(time=lambda: next(clock)))
     runner = real_time_runs.RealTimeRuns(jobs.run_seed, Store(tmp_path))
 
-    results = [*runner.results(lambda: Attempt(1, SCENARIO), 0, 200.0, None)]
+    results = [*runner.results(lambda: Attempt(1, SCENARIO), 0, budget_from(100.0, 100.0), None)]
 
     assert (results, runner.cut_off, closed) == ([], 1, [True])
     assert 200 < next(clock) < 210
+
+
+def test_an_unknown_search_says_what_its_other_seeds_showed(found: Any, capsys) -> None:
+    """Only the valid seeds count for that."""
+    summary, _ = found(True, "unknown", "unknown", True, seeds=3)
+
+    print_summary(summary)
+
+    assert (summary["valid"], summary["passed"]["seeds"]) == ("unknown", 2)
+    assert "what the 2 valid seeds showed:" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(("budget_s", "limit_s"), [(30, 35), (50, 55), (90, 99), (3600, 3960)])
+def test_runs_and_their_cleanup_end_within_a_tenth_or_five_seconds(budget_s, limit_s) -> None:
+    """At least a second stays for the report, and time that was spent before counts."""
+    budget = budget_from(10.0, budget_s, spent_s=10.0)
+
+    assert budget_s <= budget.cut_s + budget.cleanup_s <= limit_s - 1
+    assert budget.first_end_s == max(budget_s, 40)

@@ -1,0 +1,156 @@
+"""The seeds of a search in simulation. A run is stored by simulating it again.
+
+With a budget there may be no time for that, so slow runs are *held*: their worker stores them in a
+temporary folder, from which the few that are wanted move to the store.
+"""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+import time
+from collections.abc import Callable, Generator, Sequence
+from contextlib import closing
+from math import inf
+from pathlib import Path
+
+from commands.campaign.run.evidence import keeping_evidence
+from commands.campaign.run.guarantees import GUARANTEES
+from commands.campaign.run.storing import command_of, store_finished
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.budget import Budget
+from commands.campaign.search.determinism_check import is_checked
+from commands.campaign.search.parallel_runs import (
+    AttemptResult,
+    OutOfTime,
+    RunBrief,
+    run_attempts,
+    stored_unfinished,
+)
+from commands.campaign.search.worker_process import Workers
+from commands.campaign.subjects.catalogue import subject_of
+from harness.errors import RunFailed
+from harness.store import Store
+
+_AGAIN_FACTOR = 1.5
+"""A second run of a seed is expected to take at most so many times as long as the first."""
+
+
+class SimulatedRuns:
+    """A `commands.campaign.search.parallel_runs.SeedRunner`. Without a `store` it only runs."""
+
+    is_exact = True
+    cut_off = 0
+
+    def __init__(
+        self,
+        *,
+        self_check: float,
+        steered: bool,
+        stop_at_first: bool,
+        store: Store | None = None,
+        start_time: str = "",
+    ) -> None:
+        self._checked, self._steered = is_checked(self_check), steered
+        self._stop_at_first = stop_at_first
+        self._store, self._start_time = store, start_time
+        self._budget = Budget(inf, inf)
+        self._holding = ""
+        self._held: dict[int, AttemptResult] = {}
+        """By the number of the attempt."""
+
+    def results(
+        self,
+        decide: Callable[[], Attempt | None],
+        jobs: int,
+        budget: Budget,
+        workers: Workers | None,
+    ) -> Generator[AttemptResult, None, None]:
+        """Yield the results of attempts in the order of their numbers."""
+        self._budget = budget
+        if self._store is not None and workers is None and budget.end_s < inf:
+            self._holding = tempfile.mkdtemp(prefix="reprise-search-")
+        results = run_attempts(
+            decide,
+            jobs,
+            self._checked,
+            until=lambda attempt: budget.end_s if attempt.number else budget.first_end_s,
+            steered=self._steered,
+            workers=workers,
+            holding=self._holding,
+        )
+        with closing(results):
+            try:
+                for result in results:
+                    if result.unfinished is not None and self._store is not None:
+                        result = stored_unfinished(result, self._store, self._start_time)  # noqa: PLW2901
+                    if result.held:
+                        self._held[result.attempt.number] = result
+                    if self._stop_at_first and result.brief.valid is False:
+                        results.close()  # other seeds would slow down the run that stores this one
+                    yield result
+            except OutOfTime:
+                return
+
+    def settle(self, result: AttemptResult, recorded: Sequence[RunBrief]) -> None:
+        """Drop held runs that nobody will ask for. Raises the error of a run that did not start."""
+        if result.failure:
+            self._fail_again(result)
+        if self._held:
+            shown = most_replayed(recorded).seed
+            for number, held in [*self._held.items()]:
+                if held.brief.seed != shown or held.brief.valid is not True:
+                    shutil.rmtree(self._held.pop(number).held, ignore_errors=True)
+
+    def keep(self, attempt: Attempt) -> str:
+        """Store the run of `attempt` and return its folder. A failure runs a second time if there
+        is time, so that its caller can compare the two.
+        """
+        assert self._store is not None
+        subject, held = subject_of(attempt.scenario.system), self._held.pop(attempt.number, None)
+        folder = self._store.create(subject.run_name(attempt.scenario), self._start_time)
+        if held is None or (held.brief.valid is not True and self._has_time_for(held)):
+            finished = subject.simulate_into(attempt.scenario, attempt.recorded, folder)
+            return store_finished(finished, folder).run
+        for file in Path(held.held).iterdir():
+            shutil.move(file, folder.path)
+        command = command_of(attempt.scenario, folder)
+        folder.write_results(
+            folder.read_results().replace(command=command, started=folder.start_time)
+        )
+        return str(folder.path)
+
+    def close(self) -> None:
+        """Remove the runs that are still held."""
+        if self._holding:
+            shutil.rmtree(self._holding, ignore_errors=True)
+
+    def _has_time_for(self, result: AttemptResult) -> bool:
+        return time.time() + _AGAIN_FACTOR * result.took_s < self._budget.cut_s
+
+    def _fail_again(self, result: AttemptResult) -> None:
+        """Raise the error of a run without a verdict; in the store it leaves its logs."""
+        scenario, until = result.attempt.scenario, self._budget.first_end_s
+
+        def interrupt() -> None:
+            if time.time() > until:
+                raise RunFailed(result.failure)
+
+        if self._store is not None:
+            subject = subject_of(scenario.system)
+            name = subject.run_name(scenario)
+            with self._store.new_run(name, self._start_time) as folder, keeping_evidence(folder):
+                subject.simulate_into(scenario, result.attempt.recorded, folder, interrupt)
+        raise RunFailed(result.failure)
+
+
+def most_replayed(briefs: Sequence[RunBrief]) -> RunBrief:
+    """Return a valid fresh run that exercised most guarantees, and of those replayed most."""
+    return max(
+        (brief for brief in briefs if brief.how == "fresh"),
+        key=lambda one: (
+            one.valid is True,
+            sum(bool(one.facts.get(fact)) for fact in GUARANTEES),
+            one.facts.get("replayed_registrations", 0),
+        ),
+    )
