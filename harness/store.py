@@ -24,6 +24,7 @@ import msgspec
 
 from cluster.trace import Event
 from cluster.worlds.host.sparse_files import dig_holes
+from cluster.worlds.log_cutting import cut_logs
 from harness.errors import UserMistake
 from harness.history.journal import History, load_history
 from harness.run_result import RunResult
@@ -104,10 +105,12 @@ class RunFolder:
 
     def settle_disks(self, *, keep: bool) -> None:
         """Remove the disks of the nodes, or `keep` them with holes for the space that they only
-        reserved.
+        reserved. Long logs are whole only beside their disks.
         """
         for disk in (path for name in _DISKS for path in self.path.glob(f"nodes/*/{name}")):
             (dig_holes if keep else _remove_tree)(disk)
+        if not keep:
+            cut_logs(self.path)
 
     def read_scenario(self) -> str:
         """Read ``scenario.toml``. Raises NotARunFolder if it is not UTF-8 text."""

@@ -2,8 +2,8 @@
 `cluster.worlds.system.hosts`.
 
 Each node has one container that holds its address and does nothing, and one for each program that
-runs (`system_program`). A node's folder has the same path in the container as here, and its disk is
-mounted in it. Programs reach the other nodes and this machine, and nothing else.
+runs (`system_program`). A node's folder has the same short path in the container as here, and its
+disk is mounted in it. Programs reach the other nodes and this machine, and nothing else.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ from cluster.worlds.host.limits import GroupLimits, group_of
 from cluster.worlds.host.network import HostNetwork, NodeInterface
 from cluster.worlds.host.power_disk.power_disk import NameRule, require_fuse
 from cluster.worlds.host.repair_journal import ChangeLog, changes_directory, repair
+from cluster.worlds.host.short_path import short_path
 from cluster.worlds.isolated.process import RunningProgram
 from cluster.worlds.isolated.program_host import ProgramHost
 from cluster.worlds.system.programs import portable
@@ -162,14 +163,18 @@ class ContainerHosts:
         )
         self._undo.callback(self._network.close)
         owners = _Owners(client, self._image, self._run)
+        short = short_path(self._directory / "nodes", changes)
         self.hosts = {
             node: ContainerHost(
                 node,
                 addresses[node],
                 folder=self._directory / "nodes" / node,
+                seen_as=short / node,
                 name_rule=self._name_rule,
                 changes=changes,
-                start=self._starter(client, str(holder.id), self._directory / "nodes" / node),
+                start=self._starter(
+                    client, str(holder.id), self._directory / "nodes" / node, short / node
+                ),
                 owner=owners.of,
             )
             for node, holder in holders.items()
@@ -189,12 +194,12 @@ class ContainerHosts:
         return [given]
 
     def _starter(
-        self, client: DockerClient, holder: str, folder: Path
+        self, client: DockerClient, holder: str, folder: Path, seen_as: Path
     ) -> Callable[..., ContainerProgram]:
         """Return what starts a program on the host with the container `holder`."""
         from docker.types import LogConfig, Mount  # noqa: PLC0415 - an extra
 
-        mounts = [*self._readable(), Mount(str(folder), str(folder), type="bind")]
+        mounts = [*self._readable(), Mount(str(seen_as), str(folder), type="bind")]
 
         def start(command: Sequence[str], **options: Any) -> ContainerProgram:
             return ContainerProgram(
@@ -206,7 +211,7 @@ class ContainerHosts:
                 network_mode=f"container:{holder}",
                 userns_mode="host",
                 mounts=mounts,
-                working_dir=str(folder / "data"),
+                working_dir=str(seen_as / "data"),
                 security_opt=["no-new-privileges"],
                 shm_size=_SHARED_MEMORY,
                 log_config=LogConfig(type="none"),
@@ -225,13 +230,14 @@ class ContainerHost(ProgramHost):
         address: str,
         *,
         folder: Path,
+        seen_as: Path | None = None,
         name_rule: NameRule,
         changes: ChangeLog,
         start: Callable[..., ContainerProgram],
         owner: Callable[[str], tuple[int, int]],
     ) -> None:
         """`start` starts a program in a container; `owner` returns a user's ids there."""
-        super().__init__(name, address, folder=folder, name_rule=name_rule)
+        super().__init__(name, address, folder=folder, name_rule=name_rule, seen_as=seen_as)
         self._changes = changes
         self._start = start
         self._owner = owner

@@ -36,6 +36,8 @@ if TYPE_CHECKING:
         """(file, path where programs see it)"""
         shared_memory: bool
         """Whether /dev/shm is replaced by an empty one."""
+        short: str
+        """A link to a folder, which becomes that folder; ``""``: there is none."""
         user: tuple[int, int, list[int]] | None
         """User, group and further groups; None: those of the harness."""
         alias: bool
@@ -137,15 +139,21 @@ def _mount_all(order: Order) -> None:
     for file, path in order["binds"]:
         if os.path.exists(path):
             _mount(file, path, "", _MS_BIND)
-    needed = [(os.open(path, os.O_PATH | os.O_DIRECTORY), path) for _, path in order["passages"]]
-    for closed in {closed for closed, _ in order["passages"]}:
+    if order["short"]:
+        _make_passages([(os.path.dirname(order["short"]), order["short"])])
+    _make_passages(order["passages"])
+    host = order["host"].encode()
+    _call("sethostname", host, len(host))
+
+
+def _make_passages(passages: list[tuple[str, str]]) -> None:
+    needed = [(os.open(path, os.O_PATH | os.O_DIRECTORY), path) for _, path in passages]
+    for closed in {closed for closed, _ in passages}:
         _mount("way", closed, "tmpfs", _MS_NOSUID | _MS_NODEV)
     for directory, path in needed:
         os.makedirs(path, exist_ok=True)
-        _mount(f"/proc/self/fd/{directory}", path, "", _MS_BIND)
+        _mount(f"/proc/self/fd/{directory}", path, "", _MS_BIND | _MS_REC)
         os.close(directory)
-    host = order["host"].encode()
-    _call("sethostname", host, len(host))
 
 
 def _become(order: Order) -> NoReturn:

@@ -33,15 +33,17 @@ class IsolatedHost(ProgramHost):
         names: Path,
         name_rule: NameRule,
         changes: ChangeLog,
+        short: Path | None = None,
     ) -> None:
         """`network` None is that of this machine. `names` is the file for /etc/hosts; `changes`
-        records the control group for limits.
+        records the control group for limits. `short` is a link to the parent of `folder`.
         """
-        super().__init__(name, address, folder=folder, name_rule=name_rule)
+        seen_as = short and short / folder.name
+        super().__init__(name, address, folder=folder, name_rule=name_rule, seen_as=seen_as)
         self._network = network
         self._group = ControlGroup(f"reprise_{os.getpid()}_{id(self):x}_{name}", changes)
         self._surroundings = Surroundings(
-            host=name, data=self.data, names=names, groups=self._group.folders
+            host=name, data=self.data, names=names, groups=self._group.folders, short=short
         )
 
     def _launch(self, command: Sequence[str], user: str, environment: Mapping[str, str]) -> Program:

@@ -22,6 +22,7 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.network import HostNetwork, NodeInterface
 from cluster.worlds.host.power_disk.power_disk import NameRule
 from cluster.worlds.host.repair_journal import ChangeLog, changes_directory, repair
+from cluster.worlds.host.short_path import short_path
 from cluster.worlds.isolated.host import IsolatedHost
 from cluster.worlds.isolated.namespaces import NetworkNamespace, addresses, join
 from cluster.worlds.isolated.unprivileged import require_isolation
@@ -119,6 +120,7 @@ class IsolatedHosts:
         names = self._directory / "hosts"
         lines = ["127.0.0.1 localhost", *(f"{ip} {name}" for name, (_, ip) in places.items())]
         names.write_text("\n".join([*lines, ""]))
+        short = short_path(self._directory / "nodes", changes)
         self.hosts = {
             name: IsolatedHost(
                 name,
@@ -128,6 +130,7 @@ class IsolatedHosts:
                 names=names,
                 name_rule=self._name_rule,
                 changes=changes,
+                short=short if short.is_symlink() else None,
             )
             for name, (namespace, address) in places.items()
         }

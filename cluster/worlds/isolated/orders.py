@@ -37,6 +37,8 @@ class Surroundings(msgspec.Struct, frozen=True, kw_only=True):
     """The file for /etc/hosts."""
     groups: list[str]
     """Folders of the control group for limits."""
+    short: Path | None = None
+    """A link on the way to `data`, which programs see as a folder."""
 
 
 def make_order(
@@ -71,7 +73,8 @@ def make_order(
     return {
         "host": surroundings.host,
         "binds": [(str(surroundings.names), "/etc/hosts"), (os.devnull, "/etc/resolv.conf")],
-        "shared_memory": not data.is_relative_to(_SHARED_MEMORY),
+        "shared_memory": not data.resolve().is_relative_to(_SHARED_MEMORY),
+        "short": str(surroundings.short or ""),
         "user": owner,
         "alias": alias,
         "groups": surroundings.groups,

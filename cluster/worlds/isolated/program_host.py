@@ -57,14 +57,24 @@ class Struck(msgspec.Struct, frozen=True):
 class ProgramHost(ABC):
     """One host. After `start`, the event loop must run for `wait`, `kill` and ``ended``."""
 
-    def __init__(self, name: str, address: str, *, folder: Path, name_rule: NameRule) -> None:
-        """`folder` gets the folder ``data`` and the file ``node.log``."""
+    def __init__(
+        self,
+        name: str,
+        address: str,
+        *,
+        folder: Path,
+        name_rule: NameRule,
+        seen_as: Path | None = None,
+    ) -> None:
+        """`folder` gets the folder ``data`` and the file ``node.log``. Until `close`, programs
+        and the system know it as `seen_as`, see `cluster.worlds.host.short_path`.
+        """
         self.name = name
         self.address = address
-        self.folder = folder
-        self.data = folder / "data"
+        self.folder = seen_as or folder
+        self.data = self.folder / "data"
         self.log = folder / "node.log"
-        self.disk = PowerDisk(folder / "disk", self.data, name_rule=name_rule)
+        self.disk = PowerDisk(folder / "disk", folder / "data", name_rule=name_rule)
         self.struck: list[Struck] = []
         """The armed crashes that have killed a program here."""
         self.killed_by: Struck | None = None
@@ -317,6 +327,8 @@ class ProgramHost(ABC):
             self._gone.set()
         self._limit_group(None, Limits())
         self.disk.close()
+        self.folder = self.log.parent
+        self.data = self.folder / "data"
         files = self.disk.source / "files"
         if files.exists():
             self.data.rmdir()

@@ -35,7 +35,7 @@ class _ProcessFile(msgspec.Struct, frozen=True):
 
 def lists_directory() -> Path:
     """Return the directory of this user's process lists; create it if missing."""
-    directory = Path(tempfile.gettempdir()) / f"reprise-{_outer_user()}"
+    directory = Path(tempfile.gettempdir()) / f"reprise-{outer_user()}"
     directory.mkdir(mode=0o700, exist_ok=True)
     if directory.stat().st_uid != os.getuid():
         raise WorldFailed(
@@ -44,7 +44,7 @@ def lists_directory() -> Path:
     return directory
 
 
-def _outer_user() -> int:
+def outer_user() -> int:
     """The id of this user outside of its user namespace, where it may be called root."""
     user = os.getuid()
     for line in Path("/proc/self/uid_map").read_text().splitlines():

@@ -20,6 +20,7 @@ import traceback
 from collections.abc import Callable
 from contextlib import suppress
 from hashlib import blake2b
+from itertools import chain
 from pathlib import Path
 from typing import NoReturn
 
@@ -32,6 +33,7 @@ from cluster.worlds.lockstep.clocks import START_NS
 from cluster.worlds.lockstep.debugging import hand_over
 from cluster.worlds.lockstep.fixed_world import RUN, FixedWorld
 from cluster.worlds.lockstep.linux import call, libc, stand_for
+from cluster.worlds.lockstep.logs import Logs
 from cluster.worlds.lockstep.scheduler import NOW
 from cluster.worlds.lockstep.supervisor import RunnerEnded, Simulation, Stopped, Supervisor
 from cluster.worlds.lockstep.system_calls import NotModelled
@@ -172,9 +174,9 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
     """Run the simulation, end its guests and copy its files. `outside` leads to the real root
     folder.
     """
-    ending = Ending()
+    ending, logs = Ending(), Logs(simulation.nodes, outside, simulation.folder)
     with open(outside + (simulation.calls or os.devnull), "w", encoding="utf-8") as calls:
-        supervisor = Supervisor(simulation, world, calls if simulation.calls else None)
+        supervisor = Supervisor(simulation, world, calls if simulation.calls else None, logs)
         signal.signal(signal.SIGALRM, lambda *_: _check(supervisor))
         signal.setitimer(signal.ITIMER_REAL, _CHECK_S, _CHECK_S)
         gc.set_threshold(100_000)
@@ -197,10 +199,8 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
         supervisor.tracer.kill_all()
     tracer, now_ns = supervisor.tracer, supervisor.clock[NOW]
     digest = blake2b(str(supervisor.fingerprint or tracer.fingerprint).encode(), digest_size=16)
-    for log in sorted(Path(RUN).glob("nodes/*/node.log")):
-        with log.open("rb") as file:  # blocks end with lines, so that none cuts a path in two
-            while block := file.read(_BLOCK_BYTES) + file.readline(_BLOCK_BYTES):
-                digest.update(block.replace(os.fsencode(simulation.project), b""))
+    for block in chain.from_iterable(map(logs.blocks, logs.of_nodes)):
+        digest.update(block)
     ending.fingerprint, ending.executed = digest.hexdigest(), [*tracer.executed]
     ending.load_ns = now_ns - supervisor.began_ns if supervisor.began_ns else 0
     ending.simulated_ns, ending.calls = now_ns - START_NS, tracer.calls
@@ -211,6 +211,7 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
     if simulation.folder:
         ending.opened = [*supervisor.names.opened]
         _copy_files(os.open(outside + simulation.folder, os.O_PATH))
+        logs.fill_holes(outside + simulation.folder)
     return ending
 
 

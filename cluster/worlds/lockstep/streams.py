@@ -16,6 +16,7 @@ from termios import FIONREAD
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.files import Files
 from cluster.worlds.lockstep.guests import PAIR, Thread
+from cluster.worlds.lockstep.logs import Logs
 from cluster.worlds.lockstep.recording import Recording
 from cluster.worlds.lockstep.scheduler import NOW, Scheduler
 from cluster.worlds.lockstep.sockets import Sockets
@@ -35,9 +36,14 @@ class Streams:
     """The handlers."""
 
     def __init__(
-        self, scheduler: Scheduler, sockets: Sockets, files: Files, recording: Recording | None
+        self,
+        scheduler: Scheduler,
+        sockets: Sockets,
+        files: Files,
+        logs: Logs,
+        recording: Recording | None,
     ) -> None:
-        self._recording = recording
+        self._logs, self._recording = logs, recording
         self._scheduler, self._sockets, self._files = scheduler, sockets, files
         self._step = scheduler.step
 
@@ -90,6 +96,7 @@ class Streams:
             elif thread.node.watcher:
                 self._watch(thread, descriptor, "send")
         elif not self._files.on_disk(found):
+            self._logs.writes(found)
             if self._recording:
                 self._recording.writes(thread.node.name, found)
         elif flags & os.O_ACCMODE and self._step(thread):

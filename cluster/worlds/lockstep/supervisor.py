@@ -29,6 +29,7 @@ from cluster.worlds.lockstep.fixed_world import RUN, Facts, FixedWorld
 from cluster.worlds.lockstep.guests import Node, Program, Thread
 from cluster.worlds.lockstep.links import CLIENTS, Links
 from cluster.worlds.lockstep.linux import read_file
+from cluster.worlds.lockstep.logs import Logs
 from cluster.worlds.lockstep.moments import ArmedMoment
 from cluster.worlds.lockstep.names import Names
 from cluster.worlds.lockstep.network import Network
@@ -88,12 +89,15 @@ class RunnerEnded(NotModelled):
 
 
 class Supervisor:
-    """The runner calls its public methods and those of its `disks`, `links`, `network` and
+    """The runner calls its public methods and those of its `disks`, `links`, `logs`, `network` and
     `moment`.
     """
 
-    def __init__(self, simulation: Simulation, world: FixedWorld, calls: TextIO | None) -> None:
+    def __init__(
+        self, simulation: Simulation, world: FixedWorld, calls: TextIO | None, logs: Logs
+    ) -> None:
         self._simulation, self._world = simulation, world
+        self.logs = logs
         self._page = page = ClockPage()
         self.clock = page.clock
         self._scheduler = scheduler = Scheduler(page.clock, self._draws("schedule"))
@@ -112,7 +116,7 @@ class Supervisor:
         waits, files = Waits(scheduler), Files(scheduler, [*self.disks.values()])
         sockets = Sockets(self.network, waits)
         self.recording = self._record() if simulation.folder else None
-        streams = Streams(scheduler, sockets, files, self.recording)
+        streams = Streams(scheduler, sockets, files, logs, self.recording)
         self.names = Names(files, world, page)
         parts = [streams, self.names, Facts(page.clock)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])

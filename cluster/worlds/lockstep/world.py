@@ -5,17 +5,42 @@ has.
 from __future__ import annotations
 
 import asyncio
+import io
 import os
+import time
 from collections.abc import Sequence
 from contextlib import suppress
+from typing import Any, BinaryIO
 
 from cluster.worlds.lockstep.clocks import SECOND_NS
+from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.hosts import SUPERVISOR
+from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.preparation import PREPARE_TIMEOUT_S
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.world import Moment
 
 _GRACE_NS = 60 * SECOND_NS
+
+
+class _WholeLog(io.RawIOBase):
+    """Reads a log with the part that has left the memory, see `cluster.worlds.lockstep.logs`."""
+
+    def __init__(self, name: str) -> None:
+        self._name, self._offset = name, 0
+
+    def readable(self) -> bool:
+        return True
+
+    def tell(self) -> int:
+        return self._offset
+
+    def readinto(self, buffer: Any) -> int:
+        time.sleep(1e-6)  # with a clock that stands still, a long search would count as spinning
+        data = SUPERVISOR.logs.read(self._name, self._offset, len(buffer))
+        buffer[: len(data)] = data
+        self._offset += len(data)
+        return len(data)
 
 
 class SimulatedWorld(SystemWorld):
@@ -31,6 +56,12 @@ class SimulatedWorld(SystemWorld):
         """See `World`."""
         await super().down()
         SUPERVISOR.end()
+
+    def _open_log(self, slot: NodeSlot) -> BinaryIO:
+        name = str(slot.host.log.relative_to(RUN))
+        if SUPERVISOR.logs.has_hole(name):
+            return io.BufferedReader(_WholeLog(name))
+        return super()._open_log(slot)
 
     def expect_end(self, duration_ns: int) -> None:
         """Let the simulation end as unknown if it lasts much longer than this from now on."""

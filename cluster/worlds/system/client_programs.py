@@ -23,23 +23,21 @@ import re
 import shutil
 import signal
 import subprocess
-import tempfile
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from threading import Lock
 from typing import Any
 from weakref import WeakKeyDictionary
 
 from cluster.systems.system import Fail, Node, System
 from cluster.worlds.system.calls import CallThread, call
+from cluster.worlds.system.error_output import ErrorOutput
 from cluster.worlds.system.programs import note_command
 
 _SHOWN_BYTES = 2000
 _SHOWN_LINES = 3
-_READ_BYTES = 1 << 16
-"""How much of the end of standard error is searched for the reason."""
+_ANSWER_BYTES_MAX = 64 << 20
 _REASON = re.compile(r"error|(?<!above )exception(?! occurred)|fatal|panic", re.IGNORECASE)
 """Names an error. Python writes "another exception occurred" between two of them."""
 
@@ -58,8 +56,8 @@ async def open_client(thread: CallThread, system: System, node: Node) -> Any:
 
 
 def keep_errors(system: System, file: Path) -> None:
-    """Append to `file` what the client programs of `system` write to standard error, when they end,
-    and what asyncio says about tasks of client libraries that a timeout left behind.
+    """Append to `file` what the client programs of `system` write to standard error, and what
+    asyncio says about tasks of client libraries that a timeout left behind.
     """
 
     def note(_loop: object, context: dict[str, Any]) -> None:
@@ -86,21 +84,20 @@ class _ClientProgram:
         """Start the program; call `begin` next. Raises OSError."""
         self._name = command[0]
         self._idle = idle
-        self._log = log
         self._owes = True
         """Whether an answer is missing."""
         # The kernel ends the program with this thread, also after `kill -9`.
         guard = ["setpriv", "--pdeathsig", "KILL"] if shutil.which("setpriv") else []
-        self._reading = Lock()
-        """Held while `_errors` is read: threads end a program, and ask why it ended."""
-        self._errors = tempfile.TemporaryFile()  # noqa: SIM115 - closed in `end`
         self._process = subprocess.Popen(
             [*guard, *command],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
-            stderr=self._errors,
+            stderr=subprocess.PIPE,
             start_new_session=True,
         )
+        assert self._process.stderr is not None
+        self._errors = ErrorOutput(self._process.stderr, log)
+        self._is_dismissed = False
 
     def begin(self) -> None:
         """Wait until the program has named its operations. Raises ConnectionError."""
@@ -128,14 +125,10 @@ class _ClientProgram:
     def end(self) -> None:
         """End the program and its children."""
         if self._process.poll() is None:
+            self._is_dismissed = True
             os.killpg(self._process.pid, signal.SIGKILL)
         self._process.wait()
-        with self._reading:
-            if self._log is not None and not self._errors.closed and self._errors.seek(0, 2):
-                self._errors.seek(0)
-                with self._log.open("ab") as log:
-                    shutil.copyfileobj(self._errors, log)
-            self._errors.close()
+        self._errors.finish()
         for file in (self._process.stdin, self._process.stdout):
             assert file is not None
             with suppress(OSError):  # what was never sent
@@ -162,7 +155,9 @@ class _ClientProgram:
         in it.
         """
         assert self._process.stdout is not None
-        line = self._process.stdout.readline()
+        line = self._process.stdout.readline(_SHOWN_BYTES)
+        if line.lstrip().startswith(b"{") and not line.endswith(b"\n"):
+            line += self._process.stdout.readline(_ANSWER_BYTES_MAX)
         if not line:
             raise ConnectionError(f"{self._name} ended: {self._reason()}")
         try:
@@ -181,11 +176,9 @@ class _ClientProgram:
 
         Many languages write a stack, a hint or their version after it.
         """
-        with self._reading:
-            if self._errors.closed:
-                return "the run needed it no more"
-            self._errors.seek(max(0, self._errors.seek(0, 2) - _READ_BYTES))
-            text = self._errors.read().decode(errors="replace")
+        if self._is_dismissed:
+            return "the run needed it no more"
+        text = self._errors.finish()
         # Lines of a stack are indented.
         lines = re.findall(r"^\S.*\w.*", text, re.MULTILINE) or text.strip().split("\n")
         named = [number for number, line in enumerate(lines) if _REASON.search(line)]

@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import shlex
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import islice
+from typing import BinaryIO
 
 import msgspec
 
@@ -114,14 +115,16 @@ class NodeSlot:
         (self.host.log.parent / "command.txt").write_text(line + "\n", encoding="utf-8")
 
 
-def matches(slot: NodeSlot, patterns: Sequence[str]) -> Iterator[Logged]:
+def matches(
+    slot: NodeSlot, patterns: Sequence[str], open_log: Callable[[], BinaryIO]
+) -> Iterator[Logged]:
     """Yield the first lines of a node's log that match one of `patterns`, with
     their incarnation.
     """
     if not patterns or not slot.incarnations or not slot.host.log.exists():
         return
     ends = [*(one.log_start for one in slot.incarnations[1:]), slot.host.log.stat().st_size]
-    with slot.host.log.open("rb") as log:
+    with open_log() as log:
         found = (
             Logged(at_ns=one.ended_ns, node=slot.node.name, incarnation=one.number, line=line)
             for one, end in zip(slot.incarnations, ends, strict=True)

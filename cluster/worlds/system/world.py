@@ -11,8 +11,9 @@ import asyncio
 import os
 import time
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import Any, BinaryIO
 
 import msgspec
 
@@ -27,7 +28,7 @@ from cluster.worlds.system.client_programs import end_clients, keep_errors, open
 from cluster.worlds.system.connection import SystemConnection
 from cluster.worlds.system.faults import HostFaults
 from cluster.worlds.system.hosts import SystemHosts
-from cluster.worlds.system.node import matches
+from cluster.worlds.system.node import NodeSlot, matches
 from cluster.worlds.system.preparation import make_slots, prepare
 from cluster.worlds.system.programs import program_versions
 
@@ -110,8 +111,11 @@ class SystemWorld(HostFaults):
         self._thread.close()
         self._hosts.close()
         for slot in self._slots.values():
-            self._trace += matches(slot, self.system.log_errors)
+            self._trace += matches(slot, self.system.log_errors, partial(self._open_log, slot))
         readiness.require_foreground(self.system, self._slots.values())
+
+    def _open_log(self, slot: NodeSlot) -> BinaryIO:
+        return slot.host.log.open("rb")
 
     def _make_nodes(self) -> None:
         self._slots.update(make_slots(self.system, self.nodes, self._hosts))

@@ -204,14 +204,13 @@ class _Trial:
         self._host = host
         self._thread = CallThread()
         self._prepared = folder / "prepared" / host.name
-        node_folder = folder / "nodes" / host.name
         self._node = Node(
             "n1",
             number=1,
             address=host.address,
             port=system.port,
             data=host.data,
-            folder=node_folder,
+            folder=host.folder,
             runs=self._run,
         )
         self._node.version = next(iter(system.versions), "")

@@ -175,3 +175,14 @@ def test_a_program_ends_with_its_run(tmp_path: Path) -> None:
 
     with pytest.raises(ProcessLookupError):
         os.kill(found[0], 0)
+
+
+@pytest.mark.slow
+def test_a_program_that_floods_its_output_without_a_newline_is_not_read_to_the_end(tmp_path):
+    """It would never end the line."""
+
+    async def use(connection: SystemConnection) -> None:
+        reply = await connection.invoke("read", ["k"], 60 * SECOND_NS)
+        assert "wrote a line that is no JSON object: xxx" in reply.message
+
+    connected(tmp_path, "import os, time\nos.write(1, b'x' * 2**22)\ntime.sleep(100)", use)
