@@ -105,6 +105,12 @@ def _cut_off(run: RunFolder) -> Place:
     return [node], cut.at_ns, heal.at_ns
 
 
+def _from_cut_to_stale_read(run: RunFolder) -> Place:
+    """A node stays cut off after the heal, until TCP sends again."""
+    nodes, cut_ns, heal_ns = _cut_off(run)
+    return nodes, cut_ns, max(heal_ns, run.read_results().evidence[0]["time_ns"])
+
+
 BUGS = (
     Bug(
         "Redis",
@@ -117,7 +123,7 @@ BUGS = (
         "etcd",
         "etcd-stale-reads",
         "local",
-        _cut_off,
+        _from_cut_to_stale_read,
         "Cut off from the others, it answered reads from its own old state, without a quorum.",
     ),
     Bug(
