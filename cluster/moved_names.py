@@ -383,9 +383,11 @@ NAMES: Final = {
     "harness.campaign.outcome:keep": "store_run",
     "harness.campaign.places:prepare": "commands.campaign.run.jobs:prepare",
     "harness.campaign.places:reach_of": "reach_from_environment",
-    "harness.campaign.run.jobs:MANY_SEEDS": "commands.campaign.subjects.reference:MANY_SEEDS",
+    "harness.campaign.run.jobs:MANY_SEEDS": (
+        "commands.campaign.subjects.reference_searching:MANY_SEEDS"
+    ),
     "harness.campaign.run.world_factory:prepare": "commands.campaign.run.jobs:prepare",
-    "harness.campaign.runs:MANY_SEEDS": "commands.campaign.subjects.reference:MANY_SEEDS",
+    "harness.campaign.runs:MANY_SEEDS": "commands.campaign.subjects.reference_searching:MANY_SEEDS",
     "harness.campaign.runs:run_real": "run_seed",
     "harness.campaign.shrink:Ended": "commands.campaign.shrink.descent:Ended",
     "harness.campaign.score:look_for": "search_bug",
@@ -516,7 +518,9 @@ NAMES: Final = {
     "harness.cli.guard:told_defect": "save_traceback",
     "harness.cli.night_child:carry_out": "run_entry",
     "harness.cli.run:MAIN_JOB": "commands.campaign.subjects.reference:MAIN_WORKLOAD",
-    "harness.cli.shrink:USUAL_BUDGET_S": "commands.campaign.subjects.reference:SHRINK_BUDGET_S",
+    "harness.cli.shrink:USUAL_BUDGET_S": (
+        "commands.campaign.subjects.reference_repeating:SHRINK_BUDGET_S"
+    ),
     "harness.cli.telling:tell": "print_summary",
     "harness.cli.telling:tell_carried": "print_reproduction",
     "harness.cli.telling:tell_json": "print_json",

@@ -35,7 +35,7 @@ from commands.campaign.search.dask_pool import LOCAL
 from commands.campaign.search.many_seeds import PLAIN, SearchMode, SearchState
 from commands.campaign.search.worker_process import end_with_parent
 from commands.campaign.subjects.catalogue import subject_of, subject_of_run
-from commands.campaign.subjects.interface import Job
+from commands.campaign.subjects.repeating import Job
 from commands.cli.isolation import ensure_isolation
 from commands.cli.options import known_in
 from commands.cli.output import cause_lines
@@ -119,7 +119,7 @@ def shrink_run(run: Path, budget_s: float, log: Path) -> None:
         progress=partial(progress, quiet=True),
         prepare=ignore,
     )
-    conclusion = subject_of_run(folder).shrink(job, budget_s, os.cpu_count() or 1)
+    conclusion = subject_of_run(folder).repeating.shrink(job, budget_s, os.cpu_count() or 1)
     if conclusion.end == "interrupted":
         sys.exit("interrupted")  # without the page, which says that the run is shrunk
     conclusion.write_pages()

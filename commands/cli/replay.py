@@ -84,7 +84,7 @@ def command(
     """
     from commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
     from commands.campaign.subjects.catalogue import subject_of_run
-    from commands.campaign.subjects.interface import Look
+    from commands.campaign.subjects.repeating import Look
     from commands.cli.output import print_notice
     from commands.cli.stored_run import carry_out, conclude_reproduction, job_for
     from harness.store import Store, open_run
@@ -98,9 +98,11 @@ def command(
                 "--until, --calls and --debug replay once in simulation: "
                 "give neither --world nor --times"
             )
-        return carry_out(job, lambda: subject.look_into(job, look), json=json, quiet=quiet)
+        return carry_out(
+            job, lambda: subject.repeating.look_into(job, look), json=json, quiet=quiet
+        )
     if world is None:
-        return carry_out(job, lambda: subject.replay(job, times), json=json, quiet=quiet)
+        return carry_out(job, lambda: subject.repeating.replay(job, times), json=json, quiet=quiet)
     if times is not None:
         raise UserMistake("give --times or --world, not both")
     check_store(values["store"])

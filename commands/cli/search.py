@@ -210,7 +210,7 @@ def _scenario(
     if (wide or mixed) and request.file is not None:
         flag = "--wide" if wide else "--mixed"
         raise UserMistake(f"{flag} has nothing to draw: a --scenario file sets every value")
-    if not all(map(request.subject.can_search, request.worlds)):
+    if not all(map(request.subject.searching.can_search, request.worlds)):
         raise UserMistake(
             "the reference cluster is searched in simulation only; for other worlds use reprise run"
         )
@@ -223,7 +223,7 @@ def _scenario(
         unnamed, **{**subject.usual_size(worlds[0]), **request.changes}
     )
     scenarios, mistakes = [], []
-    for workload in subject.workloads(unnamed, probe):
+    for workload in subject.searching.workloads(unnamed, probe):
         try:
             named = msgspec.structs.replace(request, workload=workload)
             scenarios += scenarios_from(named, workload=None, worlds=worlds)

@@ -50,4 +50,6 @@ def command(
 
     job = job_for(open_run(run), values, quiet=quiet)
     subject = subject_of_run(job.run)
-    return carry_out(job, lambda: subject.shrink(job, budget_s, jobs), json=json, quiet=quiet)
+    return carry_out(
+        job, lambda: subject.repeating.shrink(job, budget_s, jobs), json=json, quiet=quiet
+    )

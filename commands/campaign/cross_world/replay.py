@@ -60,7 +60,7 @@ def failure_for_world(
     scenario = load_scenario(folder.read_scenario(), known)
     scenario = (copy or choose_copy(folder)).in_place(scenario, folder)
     subject = subject_of(scenario.system)
-    converted = subject.in_world(folder, scenario, world)
+    converted = subject.repeating.in_world(folder, scenario, world)
     subject.check(converted)
     history, trace = folder.read_history().operations, folder.read_trace()
     return FailureToReproduce(

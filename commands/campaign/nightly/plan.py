@@ -143,7 +143,9 @@ def _step(entry: Entry, about: PlanContext) -> Step:
     what = entry.search or entry.run
     about = _with_files(what, entry.scenario, about)
     scenarios = [_scenario(what, world, entry.scenario, about) for world in entry.worlds or [""]]
-    if entry.search and not subject_of(scenarios[0].system).can_search(scenarios[0].world):
+    if entry.search and not subject_of(scenarios[0].system).searching.can_search(
+        scenarios[0].world
+    ):
         raise UserMistake(
             f"search: {what} runs on {scenarios[0].world}; a search runs in simulation"
         )

@@ -211,7 +211,7 @@ def _with_passed_seeds(scenario: Scenario, summary: Summary, found: Search) -> S
     facts: dict[str, Any] = {}
     for brief in passed:
         sum_facts(facts, brief.facts)
-    happened, never = subject_of(scenario.system).went_through(scenario, facts)
+    happened, never = subject_of(scenario.system).searching.went_through(scenario, facts)
     totals = Summary(valid=True, seeds=len(passed), facts=facts, happened=happened, never=never)
     return summary.replace(passed=totals.replace(checkers=_checkers(found))) if passed else summary
 
@@ -231,7 +231,7 @@ def _require_same_again(scenario: Scenario, found: Search, mode: SearchMode) -> 
         again = open_run(Path(first.run)).read_results().fingerprint
         if again != first.fingerprint:
             failed = _attempt_of(first, scenario, mode).scenario
-            call = subject_of(scenario.system).first_different_call(failed)
+            call = subject_of(scenario.system).searching.first_different_call(failed)
             problem = (
                 f"seed {first.seed} was not valid ({first.cause}), but its second run differs: "
                 f"{first.run}"
@@ -244,7 +244,7 @@ def _passed_summary(scenario: Scenario, summary: Summary, found: Search) -> Summ
     if len(found.passed) > 1:
         workloads = ", ".join(sorted(found.passed))
         summary = summary.replace(workload=workloads, checkers=_checkers(found), promise="")
-    happened, never = subject_of(scenario.system).went_through(scenario, found.facts)
+    happened, never = subject_of(scenario.system).searching.went_through(scenario, found.facts)
     if happened or never:
         summary = summary.replace(
             facts=found.facts, seeds_with=found.seeds_with, happened=happened, never=never
@@ -296,7 +296,9 @@ def _summed_summary(scenario: Scenario, found: Search, folder: RunFolder) -> Sum
             "what": f"too little happened for a pass: over all seeds ({seeds}), {fact} must be at "
             f"least {least}",
         }
-        for fact, least in subject_of(scenario.system).needed_facts(scenario, seeds).items()
+        for fact, least in subject_of(scenario.system)
+        .searching.needed_facts(scenario, seeds)
+        .items()
         if fact_total(found.facts.get(fact, 0)) < least
     ]
     summary = Summary.of({name: shown[name] for name in _SHOWN if name in shown}).replace(

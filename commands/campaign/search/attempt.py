@@ -41,5 +41,5 @@ class Attempt(msgspec.Struct, frozen=True):
 
 def finish(attempt: Attempt, interrupt: Callable[[], None] | None = None) -> Finished:
     """Simulate an attempt. The result is the same each time, unless `interrupt` raises."""
-    simulate = subject_of(attempt.scenario.system).simulate
+    simulate = subject_of(attempt.scenario.system).searching.simulate
     return simulate(attempt.scenario, recorded=attempt.recorded, interrupt=interrupt)

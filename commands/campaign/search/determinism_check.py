@@ -87,7 +87,7 @@ def check_determinism(
     if before == now:
         return
     problem = f"seed {attempt.scenario.seed} ran twice and gave {before} and {now}"
-    if call := subject_of(attempt.scenario.system).first_different_call(attempt.scenario):
+    if call := subject_of(attempt.scenario.system).searching.first_different_call(attempt.scenario):
         raise NotDeterministic(f"{problem}; {call}")
     for _ in range(WATCHED_MAX):
         difference = first_difference(attempt, first)

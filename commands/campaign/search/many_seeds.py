@@ -170,7 +170,9 @@ def fresh_attempt(scenario: Scenario, number: int, mode: SearchMode) -> Attempt:
     scenario = msgspec.structs.replace(scenario, seed=seed, workload=workload)
     if mode.wide or mode.profiles:
         subject = subject_of(scenario.system)
-        scenario = subject.draw_settings(scenario, mode.chosen, Tape(seed), wide=mode.wide)
+        scenario = subject.searching.draw_settings(
+            scenario, mode.chosen, Tape(seed), wide=mode.wide
+        )
     return Attempt(
         number, scenario, may_be_longer=mode.profiles and "time_limit_s" not in mode.chosen
     )

@@ -188,7 +188,9 @@ def _finish(
     folder = RunFolder(Path(holding, str(attempt.number)))
     if holding and not subject.quick_seeds:
         folder.path.mkdir()
-        finished = subject.simulate_into(attempt.scenario, attempt.recorded, folder, interrupt)
+        finished = subject.searching.simulate_into(
+            attempt.scenario, attempt.recorded, folder, interrupt
+        )
     else:
         finished = finish(attempt, interrupt)
     took_s = time.monotonic() - began_s

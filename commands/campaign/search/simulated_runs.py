@@ -110,7 +110,7 @@ class SimulatedRuns:
         subject, held = subject_of(attempt.scenario.system), self._held.pop(attempt.number, None)
         folder = self._store.create(subject.run_name(attempt.scenario), self._start_time)
         if held is None or (held.brief.valid is not True and self._has_time_for(held)):
-            finished = subject.simulate_into(attempt.scenario, attempt.recorded, folder)
+            finished = subject.searching.simulate_into(attempt.scenario, attempt.recorded, folder)
             return store_finished(finished, folder).run
         for file in Path(held.held).iterdir():
             shutil.move(file, folder.path)
@@ -140,7 +140,9 @@ class SimulatedRuns:
             subject = subject_of(scenario.system)
             name = subject.run_name(scenario)
             with self._store.new_run(name, self._start_time) as folder, keeping_evidence(folder):
-                subject.simulate_into(scenario, result.attempt.recorded, folder, interrupt)
+                subject.searching.simulate_into(
+                    scenario, result.attempt.recorded, folder, interrupt
+                )
         raise RunFailed(result.failure)
 
 

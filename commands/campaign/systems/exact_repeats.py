@@ -18,7 +18,7 @@ from commands.campaign.run.storing import store_finished
 from commands.campaign.shrink.exact import describe_shrunk
 from commands.campaign.shrink.result_folder import ShrunkFolder
 from commands.campaign.shrink.simulated import shrink_simulated
-from commands.campaign.subjects.interface import Conclusion, Job
+from commands.campaign.subjects.repeating import Conclusion, Job
 from commands.campaign.systems.further_seeds import Outcomes, further_seeds, outcome_of
 from commands.campaign.systems.repeats import (
     CHANGED_BUDGET_S,

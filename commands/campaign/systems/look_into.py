@@ -8,7 +8,7 @@ from typing import Any
 import msgspec
 
 from cluster.worlds.lockstep.server import Ending
-from commands.campaign.subjects.interface import Conclusion, Job, Look
+from commands.campaign.subjects.repeating import Conclusion, Job, Look
 from commands.campaign.systems.debuggers import debugger_lines, stopped_processes
 from commands.campaign.systems.exact_repeats import stored_scenario
 from commands.campaign.systems.simulation import run_simulator

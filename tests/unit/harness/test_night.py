@@ -10,7 +10,7 @@ import pytest
 
 from commands.campaign.nightly.search_progress import search_progress
 from commands.campaign.search.many_seeds import RunBrief
-from commands.campaign.subjects.interface import Conclusion
+from commands.campaign.subjects.repeating import Conclusion
 from commands.cli import nightly, nightly_entry
 from harness.checkers.checker import Valid
 from harness.errors import UserMistake
@@ -259,7 +259,8 @@ def test_an_interrupted_shrink_has_no_page(tmp_path: Path, monkeypatch: pytest.M
         monkeypatch.setattr(nightly_entry, name, lambda *_: None)
     run = SimpleNamespace(read_results=lambda: SimpleNamespace(world="sim"))
     monkeypatch.setattr(nightly_entry, "open_run", lambda _: run)
-    subject = SimpleNamespace(shrink=lambda *_: ended, needs_namespaces=lambda _: False)
+    repeating = SimpleNamespace(shrink=lambda *_: ended)
+    subject = SimpleNamespace(repeating=repeating, needs_namespaces=lambda _: False)
     monkeypatch.setattr(nightly_entry, "subject_of_run", lambda _: subject)
 
     with pytest.raises(SystemExit, match="interrupted"):

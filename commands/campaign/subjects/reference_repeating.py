@@ -1,0 +1,58 @@
+"""How a run of the reference cluster is replayed and shrunk: in simulation."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any, Final
+
+from commands.campaign.cross_world.event_order import scenario_by_events
+from commands.campaign.run.outcome import Finished
+from commands.campaign.run.replay import recorded_plan, replay
+from commands.campaign.run.simulation import simulate
+from commands.campaign.shrink.exact import describe_shrunk, shrink
+from commands.campaign.shrink.result_folder import ShrunkFolder
+from commands.campaign.subjects.repeating import Conclusion, Job, Repeating
+from harness.errors import UserMistake
+from harness.scenario import Scenario
+from harness.store import RunFolder, open_run
+
+SHRINK_BUDGET_S: Final = 60.0
+
+
+class ReferenceRepeating(Repeating):
+    """See `Repeating`."""
+
+    def replay(self, job: Job, times: int | None) -> Conclusion:
+        if times is not None:
+            raise UserMistake(
+                "--times is for runs of systems: the reference cluster repeats exactly"
+            )
+        runs: list[Finished] = []
+
+        def simulate_and_keep(scenario: Scenario, **more: Any) -> Finished:
+            runs.append(simulate(scenario, **more))
+            return runs[-1]
+
+        again = replay(job.run, job.known, simulate_and_keep, job.copy)
+        return Conclusion.of_replay(again, runs[-1].results)
+
+    def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
+        plan = recorded_plan(run, scenario)
+        return scenario_by_events(plan, run.read_history().operations, run.read_trace(), world)
+
+    def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:
+        from reports.loading import write_report  # noqa: PLC0415 - workers need no pages
+        from reports.shrink_page import write_shrink_page  # noqa: PLC0415 - workers need no pages
+
+        with job.progress("shrinking", 0) as bar:
+            budget_s = budget_s or SHRINK_BUDGET_S
+            summary = shrink(job.run, job.known, budget_s=budget_s, jobs=jobs, progress=bar.at)
+
+        def write_pages() -> None:
+            shrunk = ShrunkFolder(job.run)
+            write_report(shrunk.run)
+            if summary["passing"]:
+                write_report(open_run(Path(summary["passing"])))
+            write_shrink_page(shrunk)
+
+        return Conclusion.of_shrinking(summary, describe_shrunk(summary), write_pages)

@@ -1,0 +1,73 @@
+"""`Searching`: what a search of many seeds needs of a subject."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from typing import Any, Protocol
+
+from cluster.worlds.tape import Tape
+from commands.campaign.run.outcome import Finished
+from commands.campaign.systems.supported_workloads import Probe
+from harness.errors import UserMistake
+from harness.scenario import Scenario
+from harness.store import RunFolder
+
+
+class Searching(Protocol):
+    """Methods with a body are right for a subject that has nothing to add."""
+
+    def can_search(self, world: str) -> bool:
+        """Return whether many seeds may be run in `world`."""
+        return True
+
+    def workloads(self, scenario: Scenario, probe: Probe) -> list[str]:
+        """Return the workloads of a search that names none."""
+        raise UserMistake("no workload: name one, or give --scenario")
+
+    def went_through(
+        self, scenario: Scenario, facts: Mapping[str, Any]
+    ) -> tuple[dict[str, int], list[str]]:
+        """Return what a search with these summed facts went through, and what never happened
+        in it.
+        """
+        return {}, []
+
+    def draw_settings(
+        self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool
+    ) -> Scenario:
+        """Return `scenario` with what one seed of a search draws; the fields `chosen` by the user
+        stay.
+        """
+        return scenario
+
+    def simulate(
+        self,
+        scenario: Scenario,
+        *,
+        recorded: Mapping[str, Sequence[int]] | None = None,
+        interrupt: Callable[[], None] | None = None,
+    ) -> Finished:
+        """Plan, simulate and judge one seed of a search, see `commands.campaign.run.simulation`."""
+
+    def simulate_into(
+        self,
+        scenario: Scenario,
+        recorded: Mapping[str, Sequence[int]],
+        folder: RunFolder,
+        interrupt: Callable[[], None] | None = None,
+    ) -> Finished:
+        """Like `simulate`, for a run that is stored in `folder`."""
+        return self.simulate(scenario, recorded=recorded, interrupt=interrupt)
+
+    def first_different_call(self, scenario: Scenario) -> str:
+        """Simulate twice and say at which system call the runs differ; ``""``: it makes no such
+        calls.
+        """
+        return ""
+
+    def needed_facts(self, scenario: Scenario, seeds: int) -> Mapping[str, int]:
+        """Return the smallest sums of facts with which a simulated search of so many
+        seeds passes.
+        """
+        return {}

@@ -1,0 +1,100 @@
+"""How the run of a system is replayed and shrunk: in real time by repeats, in
+simulation exactly.
+"""
+
+# ruff: noqa: PLC0415 - the simulator can be imported on Linux only, and workers need no pages
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from cluster.worlds.platforms import require_simulator
+from commands.campaign.run.world_errors import world_errors
+from commands.campaign.shrink.statistical import describe_shrunk, shrink_system
+from commands.campaign.subjects.repeating import Conclusion, Job, Look, Repeating
+from commands.campaign.systems.recorded_faults import written_down
+from commands.campaign.systems.repeats import (
+    TIMES,
+    Failure,
+    describe_repeats,
+    recorded_failure,
+    repeat_failure,
+)
+from harness.scenario import Scenario, load_scenario
+from harness.store import RunFolder, open_run
+
+SHRINK_BUDGET_S: Final = 300.0
+
+
+class SystemRepeating(Repeating):
+    """See `Repeating`."""
+
+    def replay(self, job: Job, times: int | None) -> Conclusion:
+        if _is_simulated(job):
+            from commands.campaign.systems.exact_repeats import replay_exactly
+
+            return replay_exactly(job, times)
+        failure = _prepared_failure(job)
+        with job.progress("repeating the run", times or TIMES) as bar:
+            summary = repeat_failure(
+                failure,
+                times=times,
+                progress=lambda runs, failed: bar.at(runs, f"{failed} failed again"),
+            )
+        conclusion = _concluded(summary, describe_repeats(summary), confirmed=summary["again"])
+        kept = open_run(Path(summary["run"]))
+        return msgspec.structs.replace(conclusion, results=kept.read_results())
+
+    def look_into(self, job: Job, look: Look) -> Conclusion:
+        if not _is_simulated(job):
+            return super().look_into(job, look)
+        from commands.campaign.systems.look_into import look_into
+
+        return look_into(job, look)
+
+    def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
+        history, trace = run.read_history().operations, run.read_trace()
+        written = written_down(scenario, run.read_results().plan, history, trace)
+        return msgspec.structs.replace(written, world=world)
+
+    def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:
+        if _is_simulated(job):
+            from commands.campaign.systems.exact_repeats import shrink_exactly
+
+            return shrink_exactly(job, budget_s or SHRINK_BUDGET_S, jobs)
+        failure = _prepared_failure(job)
+        with job.progress("shrinking", 0) as bar:
+            budget_s = budget_s or SHRINK_BUDGET_S
+            summary = shrink_system(failure, job.known, budget_s=budget_s, progress=bar.at)
+        return _concluded(summary, describe_shrunk(summary), confirmed=summary["proved"])
+
+
+def _is_simulated(job: Job) -> bool:
+    """Return whether the run was simulated. Raises UserMistake if this machine cannot do that."""
+    simulated = load_scenario(job.run.read_scenario(), job.known).simulated
+    if simulated:
+        with world_errors():
+            require_simulator()
+    return simulated
+
+
+def _prepared_failure(job: Job) -> Failure:
+    failure = recorded_failure(job.run, job.known, job.reach, job.copy)
+    job.prepare(failure.scenario)
+    return failure
+
+
+def _concluded(summary: dict[str, Any], text: str, *, confirmed: bool) -> Conclusion:
+    """Return the conclusion of repeats; their `summary` names the scenario of the one that was
+    kept.
+    """
+    from reports.loading import write_report
+
+    return Conclusion(
+        summary=summary,
+        text=text,
+        end="confirmed" if confirmed else "unconfirmed",
+        write_pages=lambda: write_report(open_run(Path(summary["scenario"]).parent)),
+    )

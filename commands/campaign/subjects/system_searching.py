@@ -1,0 +1,57 @@
+"""How a system is searched."""
+
+# ruff: noqa: PLC0415 - the simulator can be imported on Linux only
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from typing import Any
+
+from cluster.worlds.tape import Tape
+from commands.campaign.run.outcome import Finished
+from commands.campaign.subjects.searching import Searching
+from commands.campaign.systems.catalogue import load_system
+from commands.campaign.systems.kinds_of_run import draw_kind
+from commands.campaign.systems.supported_workloads import Probe, supported_workloads
+from commands.campaign.systems.went_through import went_through
+from harness.scenario import Scenario
+from harness.store import RunFolder
+
+
+class SystemSearching(Searching):
+    """See `Searching`. `name` is a name of the catalogue or a file."""
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+
+    def workloads(self, scenario: Scenario, probe: Probe) -> list[str]:
+        return supported_workloads(scenario, probe)
+
+    def went_through(
+        self, scenario: Scenario, facts: Mapping[str, Any]
+    ) -> tuple[dict[str, int], list[str]]:
+        return went_through(facts, load_system(self._name), scenario.nodes)
+
+    def draw_settings(
+        self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool
+    ) -> Scenario:
+        return draw_kind(scenario, load_system(self._name), chosen, tape.stream("kind of run"))
+
+    def simulate(self, scenario: Scenario, **more: Any) -> Finished:
+        from commands.campaign.systems.simulation import simulate_system
+
+        return simulate_system(scenario, **more)
+
+    def simulate_into(
+        self,
+        scenario: Scenario,
+        recorded: Mapping[str, Sequence[int]],
+        folder: RunFolder,
+        interrupt: Callable[[], None] | None = None,
+    ) -> Finished:
+        return self.simulate(scenario, recorded=recorded, interrupt=interrupt, folder=folder)
+
+    def first_different_call(self, scenario: Scenario) -> str:
+        from commands.campaign.systems.simulation import first_difference
+
+        return first_difference(scenario)
