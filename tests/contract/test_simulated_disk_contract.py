@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from lockstep_lab import output, python, simulated
 
+from cluster.worlds.host.power_disk.device import DeviceFault
 from cluster.worlds.host.power_disk.power_disk import PowerDisk
 from cluster.worlds.world import DiskCrash, DiskFault
 
@@ -65,6 +66,19 @@ libc = ctypes.CDLL(None)
 libc.mmap.restype = ctypes.c_void_p
 address = ctypes.c_void_p(libc.mmap(None, 4096, mmap.PROT_READ, mmap.MAP_SHARED, opened("b"), 0))
 libc.mprotect(address, 4096, 3), ctypes.memmove(address, b"absent", 6)
+""",
+    "rewritten files": """
+for name in ("a", "b", "c"):
+    with open(name, "w") as file:
+        file.write("new")
+os.write(opened("b", os.O_APPEND), b"appended"), os.write(opened("c", os.O_TRUNC), b"still open")
+file = opened("d/e")
+os.ftruncate(file, 0), os.write(file, b"new"), os.close(file)
+os.truncate("mapped", 0), os.write(file := opened("mapped"), b"new"), os.close(file)
+os.write(opened("other", os.O_CREAT), b"synced"), os.fsync(opened("other"))
+""",
+    "both flags of a sync": """
+os.pwritev(opened("a"), [b"synced"], 0, os.RWF_DSYNC | os.RWF_SYNC), os.write(opened("b"), b"not")
 """,
     "copies": """
 import shutil
@@ -127,6 +141,59 @@ def test_both_disks_lose_the_same(rule: str, tmp_path: Path, require) -> None:
             disk.power_loss(seed, in_order=True)
             assert tree(disk.mount) == left, (name, seed)
             assert seed is not None or left != written, name
+
+
+DURING_A_SYNC = """
+import os, sys, threading, time
+file = os.open("log", os.O_RDWR | os.O_APPEND)
+os.write(file, b"before"), os.mkdir("before")
+sync = threading.Thread(target=os.fsync, args=[os.open(sys.argv[1], os.O_RDONLY)])
+sync.start()
+if sys.argv[2] == "simulated":
+    time.sleep(0.5)
+else:
+    while open(f"/proc/self/task/{sync.native_id}/stat").read().split()[2] != "t":
+        time.sleep(0.001)
+os.write(file, b" during"), os.mkdir("during")
+print("written", flush=True)
+sync.join()
+"""
+SYNCED = [("log", {"log": b"before", "before": False}), (".", {"log": b"", "before": False})]
+
+
+async def written_during_a_sync(hosts, synced):
+    host = hosts.hosts["n1"]
+    host.write("data/log", "")
+    await host.settle()
+    await host.disk_fault(DiskFault(kind="slow", extra_ns=10**9))
+    host.run(python(DURING_A_SYNC, synced, "simulated"))
+    host.disk.power_loss(None)
+    return tree(host.data)
+
+
+@pytest.mark.parametrize(("synced", "left"), SYNCED)
+def test_a_simulated_sync_stores_nothing_from_after_its_beginning(synced: str, left: dict) -> None:
+    """Neither bytes nor names."""
+    assert simulated(written_during_a_sync, synced) == left
+
+
+@pytest.mark.parametrize(("synced", "left"), [*SYNCED, ("log", None)])
+def test_a_slow_mounted_sync_stores_nothing_from_after_its_beginning(
+    require, tmp_path: Path, synced: str, left: dict | None
+) -> None:
+    """If the program is killed in it (None), it stores nothing at all."""
+    require("fuse", "mounts the disk")
+    with PowerDisk(tmp_path / "source", tmp_path / "mount", name_rule="ext4") as disk:
+        (disk.mount / "log").touch()
+        disk.settle()
+        disk.fault(DeviceFault("slow", amount=10**12))
+        command = python(DURING_A_SYNC, synced, "mounted")
+        with subprocess.Popen(command, cwd=disk.mount, stdout=subprocess.PIPE) as program:
+            assert program.stdout.readline() == b"written\n"
+            disk.heal() if left else program.kill()
+        disk.power_loss()
+
+        assert tree(disk.mount) == (left or {"log": b""})
 
 
 async def under_faults(hosts):

@@ -14,12 +14,14 @@ import mmap
 import os
 import platform
 import struct
-from contextlib import ExitStack
+import threading
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
 
 from cluster.worlds.host.loop_disk import LoopDisk
+from cluster.worlds.host.power_disk.device import DeviceFault
 from cluster.worlds.host.power_disk.power_disk import PowerDisk
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -31,6 +33,7 @@ SIZE = FAR + PAGE
 LIBC = ctypes.CDLL(None, use_errno=True)
 AIO = {"x86_64": (206, 209, 208, 207), "aarch64": (0, 2, 4, 1)}
 """Numbers of io_setup, io_submit, io_getevents and io_destroy."""
+FSYNC = {"x86_64": "74", "aarch64": "82"}
 LIMITS = Path(__file__).parents[2] / "docs" / "power-loss.md"
 
 
@@ -155,6 +158,24 @@ def append(files: Files) -> None:
     put(files.data, SIZE)
 
 
+def written_and_closed(flags: int, offset: int = 0, name: str = "data", *, empty: bool = False):
+    """Open a file, `empty` it with ftruncate if asked, write a page, and close it."""
+
+    def step(files: Files) -> None:
+        file = os.open(files.folder / name, os.O_RDWR | flags)
+        if empty:
+            os.ftruncate(file, 0)
+        os.close(put(file, offset))
+
+    return step
+
+
+def writeback_ends(files: Files) -> None:
+    """Wait for what ext4 has begun to write by itself, and begin nothing."""
+    LIBC.sync_file_range(files.open("data"), ctypes.c_long(0), ctypes.c_long(0), 1)
+
+
+REWRITE = written_and_closed(os.O_TRUNC)
 DIRECT = os.O_DIRECT
 CASES = {
     # name: (calls, the name that is left, the first byte of each of the pages 0, FAR and SIZE of
@@ -183,6 +204,43 @@ CASES = {
         "new",
         b"",
     ),
+    "a rewritten file": (REWRITE, "old", b"--"),
+    "a commit after a rewritten file": (in_turn(REWRITE, writeback_ends, commit), "new", b"x"),
+    "a commit after a file rewritten by ftruncate": (
+        in_turn(written_and_closed(0, empty=True), writeback_ends, commit),
+        "new",
+        b"x",
+    ),
+    "a commit after a rewritten file has grown": (
+        in_turn(REWRITE, writeback_ends, written_and_closed(0, FAR), commit),
+        "new",
+        b"x",
+    ),
+    "a commit after a rewritten file is emptied": (
+        in_turn(REWRITE, writeback_ends, lambda f: put(f.open("data", os.O_TRUNC)), commit),
+        "new",
+        b"",
+    ),
+    "a commit after a new file with O_TRUNC": (
+        in_turn(
+            lambda f: (f.folder / "data").unlink(),
+            written_and_closed(os.O_CREAT | os.O_TRUNC),
+            commit,
+        ),
+        "new",
+        b"",
+    ),
+    "a commit after a replacing file has grown": (
+        in_turn(
+            written_and_closed(os.O_CREAT, name="other"),
+            lambda f: rename(f, "other", "data"),
+            writeback_ends,
+            written_and_closed(0, FAR),
+            commit,
+        ),
+        "new",
+        b"x",
+    ),
     "a commit after growth": (
         in_turn(lambda f: os.ftruncate(f.data, SIZE + 1), commit),
         "new",
@@ -192,6 +250,7 @@ CASES = {
     "O_DSYNC overwrite": (lambda f: put(f.open("data", os.O_DSYNC)), "old", b"x-"),
     "O_DSYNC append": (lambda f: put(f.open("data", os.O_DSYNC), SIZE), "new", b"--x"),
     "RWF_DSYNC": (lambda f: put(f.data, 0, os.RWF_DSYNC), "old", b"x-"),
+    "RWF_DSYNC and RWF_SYNC": (lambda f: put(f.data, 0, os.RWF_DSYNC | os.RWF_SYNC), "new", b"x-"),
     "libaio RWF_DSYNC": (
         lambda f: put_with_aio(f.open("data", DIRECT), os.RWF_DSYNC),
         "old",
@@ -260,6 +319,37 @@ def test_both_disks_keep_the_same(disk, case):
     calls, name, data = CASES[case]
 
     assert left_by(calls, disk, disk.mount / case) == (name, data)
+
+
+def appended_during_a_sync(disk, path: Path) -> tuple[int, int, int]:
+    """Return the length of a file before a sync, last during it, and after a power loss."""
+    file = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+    before = during = os.write(file, bytes(1 << 20))
+    if isinstance(disk, PowerDisk):
+        disk.fault(DeviceFault("slow", amount=200_000_000))
+    sync = threading.Thread(target=os.fsync, args=[file])
+    sync.start()
+    with suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
+        call = Path(f"/proc/self/task/{sync.native_id}/syscall")
+        while True:
+            os.write(file, b"x")
+            if call.read_text().split()[0] == FSYNC[platform.machine()]:
+                during = os.fstat(file).st_size
+    sync.join()
+    disk.cut() if isinstance(disk, LoopDisk) else disk.heal()
+    os.close(file)
+    disk.power_loss()
+    return before, during, path.stat().st_size
+
+
+def test_what_is_appended_during_a_sync_can_be_lost(disk):
+    """What was there before it never is. Whether a write falls into a real sync is chance."""
+    for attempt in range(50):
+        before, during, left = appended_during_a_sync(disk, disk.mount / f"log{attempt}")
+        assert left >= before
+        if left < during:
+            return
+    pytest.fail("each sync has stored all that was appended while it ran")
 
 
 def test_syncfs_is_a_stated_limit(disk):

@@ -22,6 +22,7 @@ wait. The first guest is the *runner*, which has the clients and gives orders (`
 `streams`        reads and writes
 `sockets`        the system calls of sockets; `network` carries their bytes
 `files`, `names` the system calls of open files and of paths; `disk` and `mapped_files` keep a disk
+`closes`         which files a node has closed
 `moments`        faults that strike right after a system call; `world` has their side in the runner
 `fixed_world`    folders, /proc and randomness, as guests see them
 `call_log`       the system calls of a run as text, and the first that differs between two runs

@@ -7,12 +7,13 @@ Guests read the files directly. The supervisor carries out whatever changes them
 from __future__ import annotations
 
 import os
+import stat
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from random import Random
-from typing import Any
+from typing import Any, NamedTuple
 
 from cluster.ledger import LedgerRecord, legible
 from cluster.worlds.host.power_disk.backing import Backing
@@ -21,7 +22,9 @@ from cluster.worlds.host.power_disk.device import Device, DeviceFault
 from cluster.worlds.host.power_disk.messages import StatusReply, Strike, lost_work
 from cluster.worlds.host.power_disk.recorder import Recorder
 from cluster.worlds.host.power_disk.spans import Span
+from cluster.worlds.host.power_disk.syncs import Sync
 from cluster.worlds.host.power_disk.volume import Handle, Volume
+from cluster.worlds.lockstep.closes import Closes
 from cluster.worlds.lockstep.fixed_world import HIDDEN, RUN, memory_folder
 from cluster.worlds.lockstep.guests import Node, Thread
 from cluster.worlds.lockstep.linux import BIND, mount
@@ -55,6 +58,19 @@ class _Volume(Volume):
         """Take over a descriptor of a real file that can read and write; return the handle."""
         return self._open(Handle(descriptor, 0))
 
+    def release(self, handle: int) -> None:
+        """Close a handle of the supervisor; what a guest closes is told to `closed`."""
+        os.close(self._handles.pop(handle).descriptor)
+
+    @property
+    def emptied(self) -> set[int]:
+        """The files whose close matters."""
+        return self._syncs.emptied
+
+    def closed(self, inode: int) -> None:
+        """Record that a guest has closed a file."""
+        self._syncs.closed(inode)
+
     def resize(self, path: str, handle: int, size: int) -> None:
         """Set the length of an open file."""
         self._truncate(path, self._handle(handle), size)
@@ -71,8 +87,17 @@ class _Volume(Volume):
         """Record that `span` was changed in the real file, where it had the content `old`."""
         file, (first, end) = self._handle(handle), span
         self._journal.touched(file.inode)
-        self._bytes.changing(file.inode, (first, end, os.fstat(file.descriptor).st_size, old))
+        undo = (first, end, os.fstat(file.descriptor).st_size, old)
+        self._syncs.timeline.now(file.inode, partial(self._bytes.changing, file.inode, undo))
         self.recorder.record("write", path, inode=file.inode, offset=first, length=end - first)
+
+
+class _Syncing(NamedTuple):
+    """The sync in which a thread waits. Linux does not break off one that `ends_a_write`."""
+
+    sync: Sync
+    path: str
+    ends_a_write: bool
 
 
 class Disk:
@@ -93,17 +118,12 @@ class Disk:
         self.mapped: dict[int, MappedFile] = {}
         self.modified_ns: dict[int, int] = {}
         """Both by inode."""
-        self.writing: dict[Thread, Callable[[], object]] = {}
-        """Threads in a write with O_SYNC or O_DSYNC -> what makes their bytes durable."""
+        self.syncing: dict[Thread, _Syncing] = {}
+        self.closes = Closes(node, self.number)
 
     def watch(self, watcher: Callable[..., None]) -> None:
         """Give `watcher` each record of the ledger with its data, and the beginnings of syncs."""
         self._ledger.watcher = watcher
-
-    def sync_begins(self, descriptor: int) -> None:
-        """Tell the watcher: what is written from now on may not be part of this sync."""
-        if self._ledger.watcher:
-            self._ledger.watcher("sync_begins", self.path_of(descriptor))
 
     def path_of(self, descriptor: int) -> str:
         """Return the path of an open file, relative to `data`; ``""`` if it has none."""
@@ -145,21 +165,53 @@ class Disk:
                 file.compare(partial(self.volume.overwritten, path, handle), *span)
         return file
 
-    def sync(self, file: int | str, path: str, flags: int, span: Span | None) -> None:
-        """Sync the `file` that has this `path` on the disk, as for the `flags` of open. Raises
-        OSError.
-        """
-        self.catch_up(os.stat(file).st_ino, *([span] if span else []))
-        with self.opened(file) as handle:
-            self.volume.fsync(path, handle, data_only=flags != os.O_SYNC, span=span)
+    def notice_open(self, thread: Thread, descriptor: int, inode: int) -> None:
+        """Note by which descriptor a thread has truncated a file."""
+        if inode in self.volume.emptied:
+            self.closes.seen_at[inode] = f"/proc/{thread.process.pid}/fd/{descriptor}"
 
-    def finish_writes(self) -> None:
-        """End the synchronous writes of killed threads: Linux does not break one off before its
-        sync.
+    def notice_closes(self, written: int = 0) -> None:
+        """Record the closes that matter. Call it before a file is opened, changed or synced.
+
+        A file that was emptied by its path is looked for only once it is `written`.
         """
-        for thread in [one for one in self.writing if one.tid not in one.process.threads]:
-            with suppress(OSError):
-                self.writing.pop(thread)()
+        for inode in sorted(self.volume.emptied):
+            watched = inode in self.closes.seen_at or inode == written
+            if watched and self.closes.has_happened(inode):
+                self.catch_up(inode)
+                self.volume.closed(inode)
+                del self.closes.seen_at[inode]
+
+    def begin_sync(
+        self, thread: Thread, copy: int, flags: int, span: Span | None, *, write: bool = False
+    ) -> None:
+        """Begin to sync an open file or directory, as for the `flags` of open."""
+        self.end_syncs_of_killed()
+        self.notice_closes()
+        found, path = os.fstat(copy), self.path_of(copy)
+        if stat.S_ISDIR(found.st_mode):
+            sync = self.volume.begin_directory_sync(path)
+        else:
+            self.catch_up(found.st_ino, *([span] if span else []))
+            with self.opened(copy) as handle:
+                sync = self.volume.begin_sync(handle, data_only=flags != os.O_SYNC, span=span)
+        self.syncing[thread] = _Syncing(sync, path, write)
+        if self._ledger.watcher:
+            self._ledger.watcher("sync_begins", path)
+
+    def end_sync(self, thread: Thread, path: str) -> None:
+        """End the sync of a thread, whose file has this `path` now. Raises OSError."""
+        self.volume.end_sync(path, self.syncing.pop(thread).sync)
+
+    def end_syncs_of_killed(self) -> None:
+        """Let the syncs of killed threads store nothing, except for those of writes."""
+        for thread in [one for one in self.syncing if one.tid not in one.process.threads]:
+            sync, path, ends_a_write = self.syncing.pop(thread)
+            if ends_a_write:
+                with suppress(OSError):
+                    self.volume.end_sync(path, sync)
+            else:
+                self.volume.cancel_sync(sync)
 
     def forget_mappings(self, *, deleted_only: bool = False) -> None:
         """Stop watching files that were deleted, or all: then the processes that mapped them have
@@ -179,7 +231,9 @@ class Disk:
     def power_loss(self, seed: int | None, *, in_order: bool = True) -> None:
         """Drop what was not synced, but for a part drawn from `seed`; the node must be down."""
         self.forget_mappings()
-        self.writing.clear()
+        self.syncing.clear()
+        self.closes.seen_at.clear()
+        self.node.boots += 1
         below = None if seed is None else Random(seed).randrange  # noqa: S311 - it must repeat
         self.volume.power_loss(below, in_order=in_order)
 

@@ -9,14 +9,13 @@ import os
 import stat
 from collections.abc import Callable
 from fcntl import F_GETFL, fcntl
-from functools import partial
 from mmap import MAP_ANONYMOUS, PROT_WRITE
 
-from cluster.worlds.host.power_disk.spans import Span
+from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.disk import Disk
-from cluster.worlds.lockstep.guests import CALL, Thread
-from cluster.worlds.lockstep.linux import read_file
+from cluster.worlds.lockstep.guests import Thread
+from cluster.worlds.lockstep.linux import int32, read_file
 from cluster.worlds.lockstep.mapped_files import MappedFile
 from cluster.worlds.lockstep.scheduler import NOW, WALL, Scheduler
 from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled, handles
@@ -24,7 +23,7 @@ from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled, handles
 _SYNC_MIN_NS, _SYNC_SPREAD_NS = 500_000, 2 * MILLISECOND_NS
 _SLOW_CHECK_NS = 20 * MILLISECOND_NS
 """How soon a sync on a slow disk notices that this was healed."""
-_MS_SYNC = 4
+_MS_INVALIDATE, _MS_SYNC = 2, 4
 
 
 class Files:
@@ -68,6 +67,7 @@ class Files:
         path, span = disk.path_of(copy), (offset, offset + len(data))
 
         def write() -> int:
+            disk.notice_closes(found.st_ino)
             mapped = disk.catch_up(found.st_ino, span)
             with disk.opened(copy) as handle:
                 count = disk.volume.write(path, handle, data, offset)
@@ -76,14 +76,14 @@ class Files:
             if moves:
                 os.lseek(copy, offset + count, os.SEEK_SET)
             if flags & os.O_DSYNC and count:
-                how = (path, flags & os.O_SYNC, (offset, offset + count))
-                disk.writing[thread] = partial(disk.sync, f"{disk.data}/{path}", *how)
+                written = (offset, offset + count)
+                disk.begin_sync(thread, copy, flags & os.O_SYNC, written, write=True)
             self.touch(disk, found.st_ino)
             return count
 
         self.carry_out(thread, disk.begin(thread.node, "write", path), write)
-        if flags & os.O_DSYNC and (count := thread.result) > 0:
-            self._sync(thread, copy, flags & os.O_SYNC, (offset, offset + count))
+        if thread in disk.syncing:
+            self._await_sync(thread, copy, thread.result)
 
     @handles("ftruncate", "fallocate")
     def _resize(self, thread: Thread, descriptor: int, *arguments: int) -> None:
@@ -97,12 +97,14 @@ class Files:
         if min(change) >= 0:
             end = disk.begin(thread.node, "truncate", disk.path_of(copy))
             self.carry_out(thread, end, lambda: self.resize(disk, copy, *change))
+            disk.notice_open(thread, int32(descriptor), found.st_ino)
 
     def resize(self, disk: Disk, descriptor: int, *change: int) -> None:
         """Give a file a length, or with the three arguments of fallocate other blocks. Raises
         OSError.
         """
         inode, path = os.fstat(descriptor).st_ino, disk.path_of(descriptor)
+        disk.notice_closes()
         mapped = disk.catch_up(inode)
         with disk.opened(descriptor) as handle:
             if len(change) == 1:
@@ -122,7 +124,9 @@ class Files:
         if stat.S_IFMT(found.st_mode) not in (stat.S_IFREG, stat.S_IFDIR):
             return
         if self.on_disk(found):
-            self._sync(thread, copy, os.O_SYNC if thread.number == NUMBERS["fsync"] else os.O_DSYNC)
+            flags = os.O_SYNC if thread.number == NUMBERS["fsync"] else os.O_DSYNC
+            self.disks[found.st_dev].begin_sync(thread, copy, flags, None)
+            self._await_sync(thread, copy, 0)
         else:
             thread.answer(0)
 
@@ -134,18 +138,14 @@ class Files:
                 disk.settle()
         thread.answer(0)
 
-    def _sync(self, thread: Thread, copy: int, flags: int, span: Span | None = None) -> None:
-        """Park the thread for as long as the device takes, then sync as for the `flags` of open."""
-        found, result = os.fstat(copy), thread.result if thread.registers[CALL] == -1 else 0
+    def _await_sync(self, thread: Thread, copy: int, result: int) -> None:
+        """Park a thread that has begun a sync for as long as the device takes; then end that."""
+        found = os.fstat(copy)
         disk, is_folder = self.disks[found.st_dev], stat.S_ISDIR(found.st_mode)
         usual_ns = thread.began_ns + _SYNC_MIN_NS + thread.began_ns**2 // 7919 % _SYNC_SPREAD_NS
 
         def sync(path: str) -> int:
-            disk.writing.pop(thread, None)
-            if is_folder:
-                disk.volume.fsync_directory(path)
-            else:
-                disk.sync(copy, path, flags, span)
+            disk.end_sync(thread, path)
             return result
 
         def go_on(*_: object) -> None:
@@ -159,7 +159,6 @@ class Files:
             if thread.node.watcher:
                 thread.node.watcher(thread, "sync")
 
-        disk.sync_begins(copy)
         thread.handler, thread.streak = go_on, 0
         self._scheduler.park(thread, usual_ns)
         if thread.node.watcher:
@@ -181,27 +180,37 @@ class Files:
     def _protect(self, thread: Thread, address: int, length: int, *_: int) -> None:
         for disk in self.disks.values():
             if disk.node is thread.node and not all(one.writable for one in disk.mapped.values()):
-                for _disk, inode, _span in self._mappings(thread, address, length):
+                for _disk, inode, _span in self._mappings(_maps(thread), address, length):
                     _make_writable(disk, inode)
 
     @handles("msync")
     def _msync(self, thread: Thread, address: int, length: int, flags: int, *_: int) -> None:
+        if address % PAGE_BYTES or int32(flags) not in (_MS_SYNC, _MS_SYNC | _MS_INVALIDATE):
+            return  # the kernel refuses it, or has nothing to do
+        length += -length % PAGE_BYTES
         spans: dict[tuple[Disk, int], Span] = {}
-        for disk, inode, (first, end) in self._mappings(thread, address, length):
+        maps = _maps(thread)
+        for disk, inode, (first, end) in self._mappings(maps, address, length):
             file = disk.mapped.get(inode)
-            if flags & _MS_SYNC and file is not None and os.fstat(file.descriptor).st_nlink:
+            if file is not None and os.fstat(file.descriptor).st_nlink:
                 before = spans.get((disk, inode), (first, end))
                 spans[disk, inode] = min(first, before[0]), max(end, before[1])
         if len(spans) > 1:
             raise NotModelled(f"{thread}, over several files, is not modelled")
         for (disk, inode), span in spans.items():
             thread.copies[-1] = copy = os.dup(disk.mapped[inode].descriptor)
-            self._sync(thread, copy, os.O_DSYNC, span)
+            disk.begin_sync(thread, copy, os.O_DSYNC, span)
+            # Linux syncs what is mapped, and then fails if a part of the range is not.
+            self._await_sync(
+                thread, copy, 0 if _is_mapped(maps, address, length) else -errno.ENOMEM
+            )
 
-    def _mappings(self, thread: Thread, address: int, length: int) -> list[tuple[Disk, int, Span]]:
+    def _mappings(
+        self, maps: list[bytes], address: int, length: int
+    ) -> list[tuple[Disk, int, Span]]:
         """Return disk, inode and bytes of the files that are shared at these addresses."""
         found = []
-        for line in read_file(f"/proc/{thread.tid}/maps").splitlines():
+        for line in maps:
             where, access, offset, device, inode = line.split(maxsplit=5)[:5]
             if not access.endswith(b"s"):
                 continue
@@ -212,6 +221,22 @@ class Files:
                 shift = int(offset, 16) - start
                 found.append((disk, int(inode), (first + shift, end + shift)))
         return found
+
+
+def _maps(thread: Thread) -> list[bytes]:
+    return read_file(f"/proc/{thread.tid}/maps").split(b"\n")[:-1]
+
+
+def _is_mapped(maps: list[bytes], address: int, length: int) -> bool:
+    """Return whether all of these addresses are mapped."""
+    end = address + length
+    for line in maps:
+        start, stop = (int(word, 16) for word in line.partition(b" ")[0].split(b"-"))
+        if start <= address < stop:
+            address = stop
+        if address >= end:
+            return True
+    return False
 
 
 def _make_writable(disk: Disk, inode: int) -> None:

@@ -9,10 +9,12 @@ from __future__ import annotations
 import os
 import re
 from pathlib import Path
+from random import Random
 from struct import pack
+from uuid import UUID
 
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS, SECOND_NS
-from cluster.worlds.lockstep.guests import PAIR, Thread
+from cluster.worlds.lockstep.guests import PAIR, Node, Thread
 from cluster.worlds.lockstep.linux import AT_CWD, BIND, PRIVATE, RECURSIVE, call, int32, mount
 from cluster.worlds.lockstep.scheduler import MONOTONIC, NOW, WALL
 from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, handles
@@ -27,6 +29,7 @@ _NAME_MAY_END = re.compile(r"[\s:;,=\"']|\Z")
 _NOT_INSTALLED = (*_TEMPORARY, "/dev", "/proc", "/sys", "/etc/hosts", "/etc/resolv.conf")
 _READ_ONLY, _AT_RECURSIVE = 1, 0x8000
 _MEMORY_BYTES = 8 << 30
+_UUID_FILES_MAX = 1024
 
 _REAL_IN_PROC = re.compile(
     r"/proc/(sys/(?!kernel/random/)|filesystems$"
@@ -90,6 +93,8 @@ class FixedWorld:
         self._real = {path: os.open(path, os.O_PATH) for path in folders}
         self.devices = {os.stat("/proc").st_dev: 2}
         """Number of a device of the simulation -> the number that guests see."""
+        self.uuid_files: dict[int, int] = {}
+        """Inode -> device, of the files that guests got in place of the kernel's file of UUIDs."""
         for path in (*folders, "/sys", _ROOT):
             self.add_device(memory_folder(path))
         os.makedirs(f"{RUN}/nodes")
@@ -130,18 +135,37 @@ class FixedWorld:
         """Return whether a path is outside the folders of the simulation."""
         return path.startswith("/") and not path.startswith(_NOT_INSTALLED)
 
-    def in_place_of(self, path: str) -> str:
-        """Return the file that a guest gets for one in /proc; ``""``: that one."""
+    def in_place_of(self, path: str, node: Node) -> str:
+        """Return the file that a guest of `node` gets for one in /proc; ``""``: that one."""
         if _REAL_IN_PROC.match(path) or not os.path.isfile(path):
             return ""
         parts = path.split("/")[2:]
         text = _PROC.get(f"{{}}/{parts[-1]}" if len(parts) > 1 else parts[0], "")
         if parts[-2:-1] == ["random"]:
-            text = "00000000-0000-4000-8000-000000000000\n"
+            text = _in_random(parts[-1], node)
         fixed = Path(HIDDEN, "proc", "file")
         fixed.unlink(missing_ok=True)
         fixed.write_text(text.format(parts[0]))
+        if parts[-2:] == ["random", "uuid"]:
+            found = fixed.stat()
+            self.uuid_files[found.st_ino] = found.st_dev
+            if len(self.uuid_files) > _UUID_FILES_MAX:
+                del self.uuid_files[next(iter(self.uuid_files))]
         return str(fixed)
+
+    def renew_uuid(self, descriptor: int, found: os.stat_result, node: Node) -> None:
+        """Before a guest reads an open file: if that is one of `uuid_files`, draw another UUID."""
+        if self.uuid_files[found.st_ino] == found.st_dev:
+            Path(f"/proc/self/fd/{descriptor}").write_text(_in_random("uuid", node))
+
+
+def _in_random(name: str, node: Node) -> str:
+    """Return the content of a file in /proc/sys/kernel/random."""
+    if name not in ("uuid", "boot_id"):
+        return "256\n"  # bits of entropy, and limits of them
+    boot = Random(f"{node.seed}/boot/{node.name}/{node.boots}")  # noqa: S311 - it must repeat
+    draws = node.entropy if name == "uuid" else boot
+    return f"{UUID(bytes=draws.randbytes(16), version=4)}\n"
 
 
 class Facts:

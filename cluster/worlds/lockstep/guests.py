@@ -33,6 +33,8 @@ class Node:
         self.name, self.address = name, address
         self.clock = NodeClock()
         self.entropy = Random(f"{seed}/entropy/{name}")  # noqa: S311 - it must repeat
+        self.seed, self.boots = seed, 0
+        """It boots again after each power loss."""
         self.network = -1
         """The descriptor of its network namespace."""
         self.processes: dict[int, Process] = {}

@@ -14,15 +14,17 @@ from cluster.worlds.lockstep.clocks import EPOCH_NS, SECOND_NS, START_NS
 from cluster.worlds.lockstep.disk import Disk
 from cluster.worlds.lockstep.files import Files
 from cluster.worlds.lockstep.fixed_world import RUN, FixedWorld
-from cluster.worlds.lockstep.guests import PAIR, Thread
-from cluster.worlds.lockstep.linux import AT_CWD
-from cluster.worlds.lockstep.system_calls import NAMES, handles
+from cluster.worlds.lockstep.guests import CALL, PAIR, Thread
+from cluster.worlds.lockstep.linux import AT_CWD, read_file
+from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, handles
 
 _NO_REPLACE, _REMOVE_FOLDER, _FOLLOW, _EMPTY_PATH = 1, 0x200, 0x400, 0x1000
 _UTIME_NOW, _UTIME_OMIT = (1 << 30) - 1, (1 << 30) - 2
 _NAMELESS = os.O_TMPFILE & ~os.O_DIRECTORY
 _CREATING = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 _OPENED_MAX = 50_000
+_OVERRIDES_MODES = 1 << 1
+"""CAP_DAC_OVERRIDE."""
 
 Place = tuple[Disk, str]
 """A disk, and a path relative to its root."""
@@ -41,12 +43,15 @@ class Names:
         folder, address, flags = _with_folder(thread)[:3]
         flags = _CREATING if NAMES[thread.number] == "creat" else flags
         path = thread.path(folder, address)
-        if path.startswith("/proc/") and (fixed := self._world.in_place_of(path)):
+        if path.startswith("/proc/") and (fixed := self._world.in_place_of(path, thread.node)):
             shown = self._page.show(f"{fixed}\0".encode())
             thread.rewrite({int(NAMES[thread.number] == "openat"): shown})
             return
         if len(self.opened) < _OPENED_MAX and not path.startswith((RUN, "/proc/")):
             self.opened[path] = None
+        for disk in self._files.disks.values():
+            if disk.node is thread.node and not self._world.is_installed(path):
+                disk.notice_closes()  # the new descriptor may get the number of a closed one
         if not flags & (os.O_CREAT | os.O_TRUNC | _NAMELESS) or flags & os.O_PATH:
             return
         place = self._place(path, follow=not flags & (os.O_EXCL | os.O_NOFOLLOW))
@@ -58,12 +63,33 @@ class Names:
             if flags & os.O_CREAT:
                 self._let_create(thread, place, "create")
         elif flags & os.O_TRUNC and not flags & os.O_EXCL and stat.S_ISREG(_mode(place)):
-            self._truncate(place, 0)
+            self._open_and_truncate(thread, place, flags)
+
+    def _open_and_truncate(self, thread: Thread, place: Place, flags: int) -> None:
+        """Let the kernel open a file without O_TRUNC, and empty the file only if that succeeds."""
+
+        def returned(descriptor: int) -> None:
+            if descriptor >= 0:
+                self._truncate(place, 0)
+                inode = place[0].volume.attributes(place[1]).st_ino
+                place[0].notice_open(thread, descriptor, inode)
+
+        name = NAMES[thread.number]
+        if not flags & os.O_ACCMODE and (error := _why_not_writable(thread, place)):
+            thread.answer(-error)
+            return
+        if name == "creat":
+            thread.set({CALL: NUMBERS["open"]})
+        thread.rewrite({2 if name == "openat" else 1: flags & ~(os.O_TRUNC | os.O_CREAT)}, returned)
 
     @handles("truncate")
     def _truncate_path(self, thread: Thread, address: int, size: int, *_: int) -> None:
         place = self._place(thread.path(AT_CWD, address), follow=True)
-        if place is not None and size >= 0 and stat.S_ISREG(_mode(place)):
+        if place is None or size < 0 or not stat.S_ISREG(_mode(place)):
+            return
+        if error := _why_not_writable(thread, place):
+            thread.answer(-error)
+        else:
             end = place[0].begin(thread.node, "truncate", place[1])
             self._files.carry_out(thread, end, lambda: self._truncate(place, size))
 
@@ -156,15 +182,19 @@ class Names:
             modified_ns = START_NS + EPOCH_NS
             if disk := self._files.disks.get(device):
                 modified_ns = disk.modified_ns.get(inode, modified_ns)
-                links -= disk.volume.hidden_links(inode)
+                hidden = disk.volume.hidden_links(inode)
+                links = 0 if hidden and stat.S_ISDIR(mode) else links - hidden
             elif not stat.S_ISREG(mode) and not stat.S_ISDIR(mode):
                 inode = inode if device in self._world.devices else 1
             elif device not in self._world.devices:
-                return
+                if links:
+                    return
+                inode = 1  # from memfd_create
             thread.poke(result, pack("QQQ", self._world.devices.get(device, 1), inode, links))
             thread.poke(result + 72, 3 * PAIR.pack(*divmod(modified_ns, SECOND_NS)))
 
-        if not self._world.is_installed(path):
+        # The path of an open file whose name was removed says nothing about where the file is.
+        if not self._world.is_installed(path) or path == "/" or path.endswith(" (deleted)"):
             thread.then = returned
 
     def _place(self, path: str, *, follow: bool = False) -> Place | None:
@@ -220,6 +250,22 @@ def _two_paths(thread: Thread) -> tuple[str, str]:
     if NAMES[thread.number] in ("rename", "link"):
         arguments = (AT_CWD, arguments[0], AT_CWD, arguments[1])
     return thread.path(*arguments[:2]), thread.path(*arguments[2:4])
+
+
+def _why_not_writable(thread: Thread, place: Place) -> int:
+    """Return the error that a thread would get if it opened a file for writing, or 0.
+
+    All files of a disk belong to the guest, so only the bits of the owner count.
+    """
+    if not _mode(place) & stat.S_IWUSR:
+        status = read_file(f"/proc/{thread.tid}/status")
+        if not int(status.partition(b"CapEff:")[2].split()[0], 16) & _OVERRIDES_MODES:
+            return errno.EACCES
+    try:
+        os.close(os.open(f"{place[0].data}/{place[1]}", os.O_WRONLY))
+    except OSError as error:  # it is being executed
+        return error.errno or errno.EIO
+    return 0
 
 
 def _mode(place: Place) -> int:

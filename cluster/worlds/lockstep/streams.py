@@ -15,6 +15,7 @@ from termios import FIONREAD
 
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.files import Files
+from cluster.worlds.lockstep.fixed_world import FixedWorld
 from cluster.worlds.lockstep.guests import PAIR, Thread
 from cluster.worlds.lockstep.logs import Logs
 from cluster.worlds.lockstep.recording import Recording
@@ -27,8 +28,14 @@ _RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
 _RECVFROM, _SENDTO, _SENDMSG = (NUMBERS[name] for name in ("recvfrom", "sendto", "sendmsg"))
 _VECTORED = frozenset(NUMBERS[name] for name in ("readv", "writev", "pwritev", "pwritev2"))
 _AT_OFFSET = frozenset(NUMBERS[name] for name in ("pwrite64", "pwritev", "pwritev2"))
-_WRITE_FLAGS = {os.RWF_DSYNC: os.O_DSYNC, os.RWF_SYNC: os.O_SYNC, 0x10: os.O_APPEND}
-"""Flag of pwritev2 -> the flag of open that means the same."""
+_APPEND, _NO_APPEND, _DONT_CACHE = 0x10, 0x20, 0x80
+_WRITE_FLAGS = {
+    os.RWF_DSYNC: os.O_DSYNC,
+    os.RWF_SYNC: os.O_SYNC,
+    _APPEND: os.O_APPEND,
+    **dict.fromkeys((os.RWF_HIPRI, os.RWF_NOWAIT, _NO_APPEND, _DONT_CACHE), 0),
+}
+"""Flag of pwritev2 that is accepted -> the flag of open that means the same."""
 _BYTES_MAX, _BUFFERED_BYTES = 1 << 28, 1 << 16
 
 
@@ -40,12 +47,14 @@ class Streams:
         scheduler: Scheduler,
         sockets: Sockets,
         files: Files,
+        world: FixedWorld,
+        *,
         logs: Logs,
         recording: Recording | None,
     ) -> None:
         self._logs, self._recording = logs, recording
         self._scheduler, self._sockets, self._files = scheduler, sockets, files
-        self._step = scheduler.step
+        self._step, self._world = scheduler.step, world
 
     @handles("read", "readv", timed=False)
     def _read(self, thread: Thread, descriptor: int, address: int, size: int, *_: int) -> None:
@@ -54,6 +63,8 @@ class Streams:
             return
         found = os.fstat(copy)
         kind = S_IFMT(found.st_mode)
+        if found.st_ino in self._world.uuid_files:
+            self._world.renew_uuid(copy, found, thread.node)
         if kind in (S_IFREG, S_IFDIR) or not self._step(thread):
             return
         if kind == S_IFCHR and found.st_rdev in _RANDOM_DEVICES:
@@ -100,10 +111,25 @@ class Streams:
             if self._recording:
                 self._recording.writes(thread.node.name, found)
         elif flags & os.O_ACCMODE and self._step(thread):
-            if thread.number == NUMBERS["pwritev2"]:
-                flags |= sum(same for flag, same in _WRITE_FLAGS.items() if more[2] & flag)
-            offset = more[0] if thread.number in _AT_OFFSET else -1
-            self._files.write(thread, copy, _gathered(thread, address, size), offset, flags)
+            self._write_file(thread, copy, flags, _gathered(thread, address, size))
+
+    def _write_file(self, thread: Thread, copy: int, flags: int, data: bytes) -> None:
+        """Write to a file on a disk, which was opened with `flags`."""
+        offset, has_flags = thread.arguments[3], thread.number == NUMBERS["pwritev2"]
+        if thread.number not in _AT_OFFSET:
+            offset = -1
+        elif offset < 0 and (offset, has_flags) != (-1, True):
+            return  # the kernel refuses it
+        asked = thread.arguments[5] & 0xFFFFFFFF if has_flags else 0
+        if asked & ~sum(_WRITE_FLAGS):
+            thread.answer(-errno.EOPNOTSUPP)
+        elif asked & _APPEND and asked & _NO_APPEND:
+            thread.answer(-errno.EINVAL)
+        else:
+            for flag, same in _WRITE_FLAGS.items():
+                flags |= same if asked & flag else 0
+            flags &= ~os.O_APPEND if asked & _NO_APPEND else -1
+            self._files.write(thread, copy, data, offset, flags)
 
     @handles("sendto", "sendmsg", "sendmmsg")
     def _send(self, thread: Thread, descriptor: int, address: int, *more: int) -> None:

@@ -116,7 +116,7 @@ class Supervisor:
         waits, files = Waits(scheduler), Files(scheduler, [*self.disks.values()])
         sockets = Sockets(self.network, waits)
         self.recording = self._record() if simulation.folder else None
-        streams = Streams(scheduler, sockets, files, logs, self.recording)
+        streams = Streams(scheduler, sockets, files, world, logs=logs, recording=self.recording)
         self.names = Names(files, world, page)
         parts = [streams, self.names, Facts(page.clock)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
@@ -277,7 +277,7 @@ class Supervisor:
                 shutil.rmtree(programs.shared_memory(node), ignore_errors=True)
             tell(pickle.dumps((code, self._struck)))
 
-        self.disks[name].finish_writes()
+        self.disks[name].end_syncs_of_killed()
         self._world.show_named(" ".join([*command.words, *command.environment.values()]))
         self.tracer.executed |= dict.fromkeys(command.words)
         program = Program(node, ended)

@@ -7,11 +7,13 @@ everything that is not yet synced. A power loss restores that, by the rules of
 =================  =================================================================================
 `unsynced_names`   pure: which changes of directories are not durable, and which of them survive
 `unsynced_bytes`   pure: the same for the content of files
+`syncs`            pure: what a sync stores; `journal` and `timeline` serve it
 `device`           pure: device faults (EIO, ENOSPC, short writes, slow fsyncs)
 `recorder`         pure: the ledger, an ordered list of all writes, syncs, renames and marks
 `backing`          the real files: visible ones, removed ones that may come back, and the rollback
 `volume`           the operations of the file system, without FUSE
 `operations`       the callbacks for FUSE
+`held_caller`      keeps a thread in a slow fsync, while others write
 `crash_gate`       holds a program at its n-th operation, to kill it there
 `messages`         requests and replies between harness and daemon
 `control`          the daemon's side of the control socket

@@ -20,7 +20,10 @@ _MSYNC, _WRITES = {
     "aarch64": ("227", ("64", "68", "66", "70", "287")),
 }.get(platform.machine(), ("", ()))
 """Numbers of msync, and of write, pwrite64, writev, pwritev and pwritev2."""
+_FSYNCS = {"x86_64": ("74", "75"), "aarch64": ("82", "83")}.get(platform.machine(), ())
 _ATTEMPTS = 200
+_EXITING = 4
+"""PF_EXITING, among the flags of a thread."""
 _RETRY_S = 0.0002
 _MAPS_TIMEOUT_S = 0.5
 
@@ -42,6 +45,15 @@ def span_to_sync(thread: int, inode: int) -> Span | None:
         address, length = (int(word, 16) for word in arguments[:2])
         return _mapped(_maps(thread), inode, (address, address + length))
     return None
+
+
+def is_in_fsync(thread: int) -> bool:
+    """Return whether `thread`, which waits for a sync, has called fsync or fdatasync."""
+    try:
+        words = _system_call(thread)
+    except OSError:
+        return False
+    return words[0] in _FSYNCS and words[-1] != "0x0"
 
 
 def _maps(thread: int) -> str:
@@ -92,3 +104,12 @@ def is_killed(thread: int) -> bool:
         return False
     pending = status.partition("\nSigPnd:")[2].split()[0]
     return bool(int(pending, 16) >> (signal.SIGKILL - 1) & 1)
+
+
+def is_over(thread: int) -> bool:
+    """Return whether `thread` has ended, or is being killed."""
+    try:
+        status = Path(f"/proc/{thread}/stat").read_bytes().rpartition(b")")[2].split()
+    except OSError:
+        return True
+    return status[0] in b"ZX" or bool(int(status[6]) & _EXITING) or is_killed(thread)

@@ -32,6 +32,12 @@ class CrashGate:
         self._count = 0
         self._crash = crash
 
+    @property
+    def awaits_end_of_sync(self) -> bool:
+        """Whether the armed crash strikes after a sync."""
+        crash = self._crash
+        return crash is not None and crash.after and crash.operation.startswith("fsync")
+
     def release(self) -> None:
         """Let the held operation fail."""
         self._released.set()

@@ -1,8 +1,8 @@
 """The callbacks for FUSE: each calls a method of `Volume`; errors are returned as errno.
 
 Requests are handled one at a time: libfuse's loop has one thread, and the control thread uses the
-same lock. A slow fsync therefore blocks the whole disk, like a device that is flushing; but power
-can be lost meanwhile, because the lock is released during the wait.
+same lock. During a slow fsync the disk goes on serving (`held_caller`). Where its caller cannot be
+held, it blocks the whole disk; power can be lost meanwhile, because the wait releases the lock.
 
 The kernel caches no attributes and names (timeouts 0) and drops pages at each open, so that
 programs see the state after a power loss. The kernel itself implements locks (flock, fcntl), for
@@ -21,8 +21,9 @@ import sys
 import threading
 import time
 import traceback
-from collections.abc import Callable
-from functools import wraps
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial, wraps
 from typing import Any, ParamSpec, TypeVar
 
 import mfusepy  # type: ignore[import-untyped]  # it has no types
@@ -32,7 +33,9 @@ from cluster.ledger import legible
 from cluster.mount_protocol import MARK, NO_DATA, POWER_OFF, UNSYNCED_FILE, UnsyncedWork
 from cluster.worlds.host.power_disk.caller import is_killed, span_to_sync
 from cluster.worlds.host.power_disk.crash_gate import CrashGate
+from cluster.worlds.host.power_disk.held_caller import hold
 from cluster.worlds.host.power_disk.messages import Strike
+from cluster.worlds.host.power_disk.syncs import Sync
 from cluster.worlds.host.power_disk.volume import Owner, Volume
 
 _HIDDEN = "/.fuse_hidden"
@@ -61,6 +64,8 @@ _EXTRA_HANDLE = 1 << 62
 
 P = ParamSpec("P")
 R = TypeVar("R")
+_Held = list[tuple[Sync, int]] | None
+"""Gets the sync whose caller is held, with the number of power losses before it."""
 
 
 def _operation(method: Callable[P, R]) -> Callable[P, R]:
@@ -169,8 +174,8 @@ class Operations:
         self.volume.allocate(path[1:], fh, mode, offset, size)
 
     def fsync(self, path: str, datasync: int, fh: int) -> None:
-        self._flush_slowly(path[1:])
-        self._fsync(path, fh, data_only=bool(datasync))
+        with self._slow_sync(path[1:]) as held:
+            self._fsync(path, fh, held, data_only=bool(datasync))
 
     def release(self, path: str, fh: int) -> None:
         with self.alone:
@@ -219,8 +224,8 @@ class Operations:
         return [".", "..", *rows]
 
     def fsyncdir(self, path: str, datasync: int, fh: int) -> None:
-        self._flush_slowly(path[1:])
-        self._fsync_directory(path)
+        with self._slow_sync(path[1:]) as held:
+            self._fsync_directory(path, held)
 
     # -- attributes --------------------------------------------------------------------------------
 
@@ -291,30 +296,63 @@ class Operations:
     # -- private -----------------------------------------------------------------------------------
 
     @_operation
-    def _fsync(self, path: str, fh: int, *, data_only: bool) -> None:
+    def _fsync(self, path: str, fh: int, held: _Held, *, data_only: bool) -> None:
         inode, changes = self.volume.unsynced_of(fh)
         span = None
         # Asking halves the speed of a log, whose one append no range divides.
         if changes > 1 or (changes and inode in self._ranged.values()):
             span = span_to_sync(mfusepy.fuse_get_context()[2], inode)
-        self.volume.fsync(path[1:], fh, data_only=data_only, span=span)
+        self._end_sync(path[1:], self.volume.begin_sync(fh, data_only=data_only, span=span), held)
 
     @_operation
-    def _fsync_directory(self, path: str) -> None:
-        self.volume.fsync_directory(path[1:])
+    def _fsync_directory(self, path: str, held: _Held) -> None:
+        self._end_sync(path[1:], self.volume.begin_directory_sync(path[1:]), held)
 
-    def _flush_slowly(self, path: str) -> None:
-        """Wait for the delay of a slow device, or until it is healed.
+    def _end_sync(self, path: str, sync: Sync, held: _Held) -> None:
+        """End a sync now, or if its caller is `held`, when that goes on."""
+        if held is None or self.volume.device.fsync_fails(path):
+            self.volume.end_sync(path, sync)
+        else:
+            held.append((sync, self.volume.losses))
+
+    @contextmanager
+    def _slow_sync(self, path: str) -> Iterator[_Held]:
+        """Let a sync take the delay of a slow device, or the time until that is healed.
 
         A sync whose caller is killed meanwhile stores nothing. The kill waits for it, so a power
         loss would otherwise never fall into a sync.
         """
         with self.alone:
             delay_ns = self.volume.device.fsync_delay_ns(path) if self.volume.device.faults else 0
-        if delay_ns:
-            self.healed.wait(delay_ns / 1e9)
-            if is_killed(mfusepy.fuse_get_context()[2]):
-                raise OSError(errno.EINTR, "its caller was killed")
+        if not delay_ns:
+            yield None
+            return
+        caller, answered = mfusepy.fuse_get_context()[2], threading.Event()
+        held: list[tuple[Sync, int]] = []
+        # A crash that is armed after an fsync must find that fsync stored.
+        may_hold = not self.gate.awaits_end_of_sync
+        end = partial(self._end_held_sync, path, held, answered)
+        if may_hold and hold(caller, delay_ns / 1e9, self.healed, end):
+            try:
+                yield held
+            finally:
+                answered.set()
+            return
+        self.healed.wait(delay_ns / 1e9)
+        if is_killed(caller):
+            raise OSError(errno.EINTR, "its caller was killed")
+        yield None
+
+    def _end_held_sync(
+        self, path: str, held: _Held, answered: threading.Event, *, caller_lives: bool
+    ) -> None:
+        answered.wait()
+        with self.alone:
+            for sync, losses in held or ():
+                if caller_lives and losses == self.volume.losses:
+                    self.volume.end_sync(path, sync, may_fail=False)  # it was answered so
+                else:
+                    self.volume.cancel_sync(sync)
 
     def _open_report(self) -> int:
         files, entries = self.volume.unsynced()

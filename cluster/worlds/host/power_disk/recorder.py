@@ -20,6 +20,8 @@ from __future__ import annotations
 
 from collections import deque
 
+import msgspec
+
 from cluster.ledger import LedgerRecord, legible
 
 _RECORDS_MAX = 200_000
@@ -75,8 +77,11 @@ class Recorder:
             self._data_bytes -= len(self._records.popleft().data)
 
     def take_back(self) -> None:
-        """Remove the newest record, a removal that turned out to be half of a rename."""
-        self._records.pop()
+        """Remove the newest removal, which turned out to be half of a rename."""
+        syncs = []  # that were under way, and have ended since
+        while (record := self._records.pop()).operation.startswith("fsync"):
+            syncs.append(msgspec.structs.replace(record, sequence=record.sequence - 1))
+        self._records += reversed(syncs)
         self._sequence -= 1
 
     def fresh(self, inode: int) -> None:

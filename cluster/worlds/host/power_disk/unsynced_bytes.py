@@ -17,6 +17,9 @@ from cluster.worlds.host.power_disk.spans import Span, outside, whole_pages
 _RECORDS_MAX = 1 << 16
 _REPLACED_BYTES_MAX = 256 << 20
 
+FileState = tuple[list[Undo], list[Undo], tuple[int, list[Undo]] | None]
+"""All that `UnsyncedBytes` knows about one file."""
+
 
 class UnsyncedBytes:
     """Un-synced writes by file. Call `changing` before every write, `resizing` before
@@ -70,6 +73,27 @@ class UnsyncedBytes:
             length, writes = self._resized.pop(file)
             if file not in self._dropped:
                 self._set(file, outside(writes, [], length))
+
+    def resized(self) -> list[int]:
+        """Return the files with a truncate that is not durable."""
+        return [*self._resized]
+
+    def state(self, file: int) -> FileState:
+        """Return a copy of what is known about `file`, for one `restore`."""
+        resized = self._resized.get(file)
+        copy = (resized[0], [*resized[1]]) if resized else None
+        return [*self._files.get(file, ())], [*self._dropped.get(file, ())], copy
+
+    def restore(self, file: int, state: FileState) -> None:
+        """Go back to an earlier `state` of `file`."""
+        records, dropped, resized = state
+        self._set(file, records)
+        self._dropped.pop(file, None)
+        self._resized.pop(file, None)
+        if dropped:
+            self._dropped[file] = dropped
+        if resized:
+            self._resized[file] = resized
 
     def needs_blocks(self, file: int, span: Span | None = None) -> bool:
         """Return whether un-synced writes, of those in `span`, have filled a hole or appended."""

@@ -70,6 +70,11 @@ class UnsyncedNames:
         """Return whether every name is durable."""
         return not self._changes
 
+    @property
+    def newest(self) -> int:
+        """A number that no change so far exceeds, and every later one does."""
+        return self._numbers
+
     def link(self, directory: int, name: str, inode: int) -> Link:
         """Return the link of `inode` that is called `name` in `directory` now."""
         names = self._links.setdefault(directory, {})
@@ -115,13 +120,13 @@ class UnsyncedNames:
         if any(directory in (c.source, c.target) for c in self._changes.values()):
             self._sync_failed[directory] = None
 
-    def synced(self, directory: int) -> list[Link]:
-        """Record a successful sync of the directory; return the links whose removal is
-        durable now.
+    def synced(self, directory: int, until: int | None = None) -> list[Link]:
+        """Record a successful sync of the directory, which began when the change `until` was the
+        `newest`, or just now. Return the links whose removal is durable now.
         """
         if directory in self._sync_failed:
             return []
-        return self._settle(self._reached(directory))
+        return self._settle(self._reached(directory, self._numbers if until is None else until))
 
     def directory_gone(self, directory: int) -> list[Link]:
         """Record that the directory's removal is durable; return the links removed with it.
@@ -181,9 +186,9 @@ class UnsyncedNames:
         self._changes[number] = Change(number, *old, *new, link, replaced)
         return number
 
-    def _reached(self, directory: int) -> list[Change]:
+    def _reached(self, directory: int, newest: int) -> list[Change]:
         """Return the changes that a sync of `directory` makes durable, by the rules at the top."""
-        until = {directory: self._numbers}
+        until = {directory: newest}
         between_until = 0
         while True:
             reached = [

@@ -18,14 +18,15 @@ import errno
 import os
 import stat
 from collections.abc import Callable
+from functools import partial
 
 from cluster.power_loss import Below
 from cluster.worlds.host.power_disk.backing import Backing
 from cluster.worlds.host.power_disk.device import Device
-from cluster.worlds.host.power_disk.journal import Journal
 from cluster.worlds.host.power_disk.recorder import Recorder
 from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span
 from cluster.worlds.host.power_disk.sparse_file import KEEP_SIZE, PUNCH_HOLE, punch, undo_of
+from cluster.worlds.host.power_disk.syncs import Sync, Syncs
 from cluster.worlds.host.power_disk.unsynced_bytes import UnsyncedBytes
 from cluster.worlds.host.power_disk.unsynced_names import Link, UnsyncedNames
 
@@ -62,7 +63,7 @@ class Volume:
         *,
         any_sync_stores_names: bool = False,
     ) -> None:
-        """`any_sync_stores_names`: as on ext4, by each sync that commits the `Journal`.
+        """`any_sync_stores_names`: as on ext4, by each sync that commits the journal.
 
         Then a disk also stores whole pages, as ext4 does.
         """
@@ -83,7 +84,8 @@ class Volume:
         self._last_names: dict[str, Link] = {}
         self._removed_open: dict[Link, None] = {}
         """Links of open files whose removal is durable: the file is deleted with its last name."""
-        self._journal = Journal()
+        self._syncs = Syncs(self._bytes, self._names, ext4=any_sync_stores_names)
+        self._journal = self._syncs.journal
         self._hidden: tuple[str, int] | None = None
         """Name and change number of the file that the previous operation has hidden."""
 
@@ -181,23 +183,31 @@ class Volume:
         self, path: str, handle: int, *, data_only: bool = False, span: Span | None = None
     ) -> None:
         """Make the file's bytes and length durable, or only `span`; `data_only` is fdatasync."""
+        self.end_sync(path, self.begin_sync(handle, data_only=data_only, span=span))
+
+    def begin_sync(self, handle: int, *, data_only: bool, span: Span | None) -> Sync:
+        """Begin an `fsync` that takes time. It covers nothing that is changed from now on."""
         file = self._handle(handle)
-        inode = file.inode
-        if self.device.faults and self.device.fsync_fails(path):
-            self._bytes.doom(inode)
-            self.recorder.record("fsync_failed", self._visible_name(path), inode=inode)
-            raise OSError(errno.EIO, "fsync failed", path)
-        commits = self._any_sync_stores_names and (
-            self._journal.has(inode, data_only=data_only) or self._bytes.needs_blocks(inode, span)
-        )
         size = os.fstat(file.descriptor).st_size
-        if span is None:
-            self._bytes.synced(inode, size=size)
-        else:
-            self._bytes.synced_span(inode, span, size)
-        if commits:
-            self._commit()
-        self.recorder.record("fsync", self._visible_name(path), inode=inode)
+        return self._syncs.begin_file(file.inode, size, span, data_only=data_only)
+
+    def begin_directory_sync(self, path: str) -> Sync:
+        """Do the same for `fsync_directory`."""
+        return self._syncs.begin_directory(os.stat(self._backing.at(path)).st_ino)
+
+    def end_sync(self, path: str, sync: Sync, *, may_fail: bool = True) -> None:
+        """Make durable what `sync` covers. The power must not have been lost since it began."""
+        kind, inode = ("fsync_dir", 0) if sync.is_directory else ("fsync", sync.inode)
+        if may_fail and self.device.faults and self.device.fsync_fails(path):
+            self._syncs.fail(sync)
+            self.recorder.record(f"{kind}_failed", self._visible_name(path), inode=inode)
+            raise OSError(errno.EIO, "fsync failed", path)
+        self._store(sync)
+        self.recorder.record(kind, self._visible_name(path), inode=inode)
+
+    def cancel_sync(self, sync: Sync) -> None:
+        """Let a sync store nothing, because its caller was killed."""
+        self._syncs.cancel(sync)
 
     def unsynced_of(self, handle: int) -> tuple[int, int]:
         """Return the inode of an open file, and the number of its un-synced changes."""
@@ -209,6 +219,7 @@ class Volume:
         file = self._handles.pop(handle, None)
         if file is not None:
             os.close(file.descriptor)
+            self._syncs.closed(file.inode)
 
     # -- names ---------------------------------------------------------------------------------
 
@@ -285,22 +296,13 @@ class Volume:
             self._directory_and_name(source), self._directory_and_name(path), inode, replaced
         )
         self._journal.touched(inode)
-        if replaced is not None and self._bytes.needs_blocks(inode):
-            self._journal.replacing.add(inode)
+        if replaced is not None:
+            self._syncs.renamed_over_another(inode)
         self.recorder.record("rename", path, source=source)
 
     def fsync_directory(self, path: str) -> None:
         """Make the names in a directory durable."""
-        inode = os.stat(self._backing.at(path)).st_ino
-        if self.device.faults and self.device.fsync_fails(path):
-            self._names.doom(inode)
-            self.recorder.record("fsync_dir_failed", path)
-            raise OSError(errno.EIO, "fsync failed", path)
-        for link in self._names.synced(inode):
-            self._delete_unless_open(link)
-        if self._any_sync_stores_names:
-            self._commit()
-        self.recorder.record("fsync_dir", path)
+        self.end_sync(path, self.begin_directory_sync(path))
 
     def no_data(self, path: str) -> None:
         """Treat the name of a new file as durable, because the file is a lock."""
@@ -400,21 +402,15 @@ class Volume:
     def settle(self) -> None:
         """Make everything durable, except what a failed fsync has lost."""
         for inode in [*self._bytes.files()]:
-            self._bytes.synced(inode)
-        self._commit()
+            self._syncs.timeline.now(inode, partial(self._bytes.synced, inode))
+        self._store(self._syncs.begin_commit())
         self.recorder.record("settled", "")
 
     # -- private -----------------------------------------------------------------------------------
 
-    def _commit(self) -> None:
-        """Commit the `Journal`. Directories whose fsync has failed stay as they are."""
-        for inode in self._journal.replacing:
-            self._bytes.synced(inode)
-        self._journal.clear()
-        self._bytes.store_lengths()
-        for directory in self._names.entries():
-            for link in self._names.synced(directory):
-                self._delete_unless_open(link)
+    def _store(self, sync: Sync) -> None:
+        for link in self._syncs.end(sync):
+            self._delete_unless_open(link)
 
     def _open(self, handle: Handle) -> int:
         self._opened += 1
@@ -455,6 +451,7 @@ class Volume:
     def _truncate(self, path: str, file: Handle, size: int) -> None:
         length = os.fstat(file.descriptor).st_size
         self._journal.touched(file.inode)
+        self._syncs.truncated(file.inode, size)
         if size != length:
             self._journal.reshaped(file.inode)
             self._change(path, file, (min(size, length), max(size, length)), "truncate")
@@ -471,10 +468,11 @@ class Volume:
         self._journal.touched(file.inode)
         undo = undo_of(file.descriptor, (first, end), size) if file.inode else []
         if undo and operation == "truncate":
-            self._bytes.resizing(file.inode, undo, first if first < size else end)
+            resize = partial(self._bytes.resizing, file.inode, undo, first if first < size else end)
+            self._syncs.timeline.now(file.inode, resize)
         else:
             for one in undo:
-                self._bytes.changing(file.inode, one)
+                self._syncs.timeline.now(file.inode, partial(self._bytes.changing, file.inode, one))
         name = self._visible_name(path)
         self.recorder.record(
             operation, name, inode=file.inode, offset=first, length=end - first, data=data
@@ -548,8 +546,7 @@ class Volume:
             os.rmdir(real)
             return
         if found.st_nlink == 1:
-            self._bytes.gone(link.inode)
-            self._journal.gone(link.inode)
+            self._syncs.gone(link.inode)
             for handle in self._handles.values():
                 if handle.inode == link.inode:
                     handle.inode = 0
@@ -568,7 +565,7 @@ class Volume:
         self._kept.clear()
         self._last_names.clear()
         self._removed_open.clear()
-        self._journal.clear()
+        self._syncs.lost_power()
         self._hidden = None
 
     def _tear_in_order(self, below: Below) -> None:
@@ -578,7 +575,7 @@ class Volume:
             files -= {one for one in files if self._journal.has(one, data_only=True)}
             files -= {one for one in files if self._bytes.needs_blocks(one)}
         elif self._any_sync_stores_names:
-            self._commit()
+            self._store(self._syncs.begin_commit(torn=True))
         else:
             self._bytes.store_lengths()
         names = None if self._any_sync_stores_names else below
