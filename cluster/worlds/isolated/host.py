@@ -42,11 +42,21 @@ class IsolatedHost(ProgramHost):
         super().__init__(name, address, folder=folder, name_rule=name_rule, seen_as=seen_as)
         self._network = network
         self._group = ControlGroup(f"reprise_{os.getpid()}_{id(self):x}_{name}", changes)
+        self._boot_file = self.disk.source / "boot_id"
         self._surroundings = Surroundings(
-            host=name, data=self.data, names=names, groups=self._group.folders, short=short
+            host=name,
+            data=self.data,
+            names=names,
+            boot_id=self._boot_file,
+            groups=self._group.folders,
+            short=short,
         )
 
     def _launch(self, command: Sequence[str], user: str, environment: Mapping[str, str]) -> Program:
+        # In place: a program that is running has this file mounted.
+        with os.fdopen(os.open(self._boot_file, os.O_WRONLY | os.O_CREAT), "w") as file:
+            os.fchmod(file.fileno(), 0o644)
+            file.write(f"{self.boot_id}\n")
         order = make_order(
             self._surroundings,
             command,

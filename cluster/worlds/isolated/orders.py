@@ -35,6 +35,8 @@ class Surroundings(msgspec.Struct, frozen=True, kw_only=True):
     """The mounted disk, where programs start."""
     names: Path
     """The file for /etc/hosts."""
+    boot_id: Path | None = None
+    """The file that programs read in place of the kernel's."""
     groups: list[str]
     """Folders of the control group for limits."""
     short: Path | None = None
@@ -70,9 +72,12 @@ def make_order(
     if program is None:
         raise WorldFailed(f"{command[0]} is not installed on this host, or not in PATH")
     searched = _searched(program, variables.get("PATH", os.defpath))
+    binds = [(str(surroundings.names), "/etc/hosts"), (os.devnull, "/etc/resolv.conf")]
+    if surroundings.boot_id is not None:
+        binds.append((str(surroundings.boot_id), "/proc/sys/kernel/random/boot_id"))
     return {
         "host": surroundings.host,
-        "binds": [(str(surroundings.names), "/etc/hosts"), (os.devnull, "/etc/resolv.conf")],
+        "binds": binds,
         "shared_memory": not data.resolve().is_relative_to(_SHARED_MEMORY),
         "short": str(surroundings.short or ""),
         "user": owner,

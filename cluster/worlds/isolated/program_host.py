@@ -18,6 +18,7 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
+from uuid import uuid4
 from zlib import crc32
 
 import msgspec
@@ -79,6 +80,8 @@ class ProgramHost(ABC):
         """The armed crashes that have killed a program here."""
         self.killed_by: Struck | None = None
         """The one of them that ended the last program; None: it ended in another way."""
+        self.boot_id = uuid4()
+        """As the kernel's: a power loss ends a boot, a kill does not."""
         self._tears: Iterator[int | None] = itertools.repeat(None)
         """For each power loss to come, the seed of what it keeps; None: nothing."""
         self._limits = Limits()
@@ -345,6 +348,7 @@ class ProgramHost(ABC):
 
     def _cut_power(self) -> None:
         self.disk.power_loss(next(self._tears), in_order=True)
+        self.boot_id = uuid4()
 
     def _is_paused(self) -> bool:
         return self._paused
