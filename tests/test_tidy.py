@@ -70,6 +70,7 @@ EDGES = {
     "cluster/worlds/host/power_disk/crash_gate.py": (
         "holds a thread of FUSE until the harness releases it"
     ),
+    "cluster/worlds/host/power_disk/held_caller.py": "traces a real thread for a real time",
     "cluster/worlds/host/power_disk/operations.py": "what FUSE calls",
     "cluster/worlds/host/power_disk/power_disk.py": "starts and ends a daemon",
     "cluster/worlds/host/power_disk/socket_name.py": (
