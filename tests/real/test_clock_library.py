@@ -147,7 +147,7 @@ def test_waits_keep_their_length(program: Program, wait: str) -> None:
     """
     for offset_ns in (HOUR, -HOUR):
         program.clock.set(offset_ns, 0)
-        assert SECOND // 25 < program.ask(f"took({wait})") < 10 * SECOND
+        assert SECOND // 25 < program.ask(f"took({wait})") < HOUR // 2  # not moved by the offset
 
 
 def test_the_monotonic_clock_is_unchanged(program: Program) -> None:

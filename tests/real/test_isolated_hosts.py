@@ -285,12 +285,13 @@ def test_wall_clocks_of_all_processes_jump_and_come_back(tmp_path: Path) -> None
         async with opened(tmp_path, "n1") as hosts:
             host = hosts.hosts["n1"]
             await host.set_realtime(3600 * 10**9, 0)
+            began_s = time.monotonic()
             host.start([sys.executable, "-c", CLOCKS], ended=lambda *_: None)
             for name in ("now", "later"):
                 file = host.data / name
                 while not (file.exists() and 3590 < error_s(file) < 3610):
                     assert await host.wait(0.01) is None
-            assert abs(float((host.data / "now").read_text().split()[1]) - time.monotonic()) < 5
+            assert began_s < float((host.data / "now").read_text().split()[1]) < time.monotonic()
             await host.set_realtime(0, 0)
             until(lambda: abs(error_s(host.data / "now")) < 5)
 

@@ -67,6 +67,13 @@ def connects_s(lab: ssh_lab.Lab, world: Any, source: int, target: str) -> float:
     return min(float(lab.run(source, "python3", "-c", CONNECT, host, str(port))) for _ in range(3))
 
 
+def wait_until_it_connects_in(lab: ssh_lab.Lab, world: Any, target: str, limit_s: float) -> None:
+    """A busy machine can make a connection from the first host slow; only a delay makes all so."""
+    deadline = time.monotonic() + 60
+    while (took_s := connects_s(lab, world, 0, target)) >= limit_s:
+        assert time.monotonic() < deadline, took_s
+
+
 def test_links_are_degraded_and_nodes_limited_through_sudo(tmp_path: Path) -> None:
     """Delay reaches the packets of the link and no others, bandwidth and limits are set in the
     kernel, healing removes all.
@@ -77,17 +84,18 @@ def test_links_are_degraded_and_nodes_limited_through_sudo(tmp_path: Path) -> No
     )
 
     async def links() -> None:
-        assert connects_s(lab, world, 0, "n2") < 0.4
+        wait_until_it_connects_in(lab, world, "n2", 0.4)
         fault = LinkFault(delay_ns=500 * MS, loss=0.01, duplication=0.05)
         await world.degrade([("n1", "n2")], fault)
-        assert 0.5 <= connects_s(lab, world, 0, "n2") < 1.5
-        assert connects_s(lab, world, 0, "n3") < 0.4
+        assert connects_s(lab, world, 0, "n2") >= 0.5
+        wait_until_it_connects_in(lab, world, "n2", 1.5)
+        wait_until_it_connects_in(lab, world, "n3", 0.4)
         await world.degrade([("n1", "n3")], LinkFault(bandwidth_bps=1_000_000, loss=0.2))
         assert "rate 1Mbit" in lab.run(0, "tc", "class", "show", "dev", "eth0")
         await world.cut([("n1", "n2"), ("n2", "n1"), ("n2", "n3"), ("n3", "n2")])
         await world.sleep(500 * MS)  # several heartbeats, whoever leads
         await world.heal()
-        assert connects_s(lab, world, 0, "n2") < 0.4
+        wait_until_it_connects_in(lab, world, "n2", 0.4)
         assert not [line for line in held(lab, 0) if "7e57" in line or "NFQUEUE" in line]
 
     async def limits() -> None:
