@@ -62,6 +62,7 @@ EDGES = {
         "knows the process that a change of the host belongs to"
     ),
     "cluster/worlds/host/loop_disk.py": "mounts real file systems",
+    "cluster/worlds/host/short_path.py": "a real folder, with a name that no other run has",
     "cluster/worlds/host/sparse_files.py": "real files",
     "cluster/worlds/host/power_disk/__main__.py": "a real process begins here",
     "cluster/worlds/host/power_disk/backing.py": "real files",
