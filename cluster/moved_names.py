@@ -288,7 +288,7 @@ NAMES: Final = {
     "commands.campaign.search.many_seeds:FIRST_RUN_S": (
         "commands.campaign.search.budget:FIRST_RUN_S"
     ),
-    "harness.campaign.systems.execution:client_class": (
+    "commands.campaign.systems.execution:client_class": (
         "commands.campaign.systems.known_client:client_class"
     ),
     "cluster.worlds.system.world:IN_ORDER_WAIT_S": (

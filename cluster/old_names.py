@@ -30,7 +30,10 @@ def moved_from(module: str) -> Callable[[str], Any]:
     def find(name: str) -> Any:
         if f"{module}.{name}" in MODULES:
             return importlib.import_module(f"{module}.{name}")
-        elsewhere, _, new_name = NAMES.get(f"{module}:{name}", name).rpartition(":")
+        # A module whose package has moved has two names, one `__getattr__`, and rows under both.
+        both = (module, *(old for old in sorted(_RENAMED_IN) if _after_move(old) == module))
+        row = next((NAMES[f"{one}:{name}"] for one in both if f"{one}:{name}" in NAMES), name)
+        elsewhere, _, new_name = row.rpartition(":")
         new_module = elsewhere or MODULES.get(module, _after_move(module))
         if (new_module, new_name) != (_after_move(module), name) and not name.startswith("__"):
             new = importlib.import_module(new_module)
