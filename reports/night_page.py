@@ -144,7 +144,9 @@ def render_summary(view: NightView, index: Path) -> str:
     names = [" ".join(row.name.splitlines()) for row in view.rows]
     width = max(map(len, names))
     for name, row in zip(names, view.rows, strict=True):
-        words = row.words.splitlines()[0]
+        first, *others = row.words.splitlines()
+        logs = [line for line in others[-1:] if line.startswith("  logs of all nodes: ")]
+        words = "".join([first.removesuffix(" Its log ends:"), *logs])
         for run in _unexpected(row):
             words = words.removesuffix(f"; {run.words}")
         marks = ("  [new]" if row.new else "") + ("  [planted bug]" if row.planted else "")

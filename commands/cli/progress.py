@@ -17,7 +17,9 @@ from commands.cli.terminal import guarded_streams, unguarded
 from harness.history.shown import printable
 
 PLAIN_LINE_INTERVAL_NS: Final = 5_000_000_000
-_TICK_S: Final = 2.0
+_TICK_S: Final = 1.0
+_FIRST_TICK_S: Final = 10.0
+"""Quick seeds have results before that, and need no other line."""
 
 
 class Progress(Protocol):
@@ -103,8 +105,10 @@ def ticking(bar: Progress, budget_s: float | None) -> Iterator[Callable[[int, st
             bar.at(last[0], ", ".join(filter(None, [last[1], spent])))
 
     def tick() -> None:
-        while not over.wait(_TICK_S):
+        over.wait(_FIRST_TICK_S)
+        while not over.is_set():
             at(*last)
+            over.wait(_TICK_S)
 
     thread = threading.Thread(target=tick, name="progress", daemon=True)
     thread.start()

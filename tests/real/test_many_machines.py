@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import select
 import shutil
 import signal
@@ -150,7 +151,7 @@ def test_a_killed_worker_loses_no_seed_and_other_code_gets_none(
     with reprise(tmp_path, *search, "--scheduler", machines.address) as far:
         assert far.stderr is not None
         printed = []
-        while not printed or not printed[-1].startswith("searching set"):
+        while not printed or not re.match("searching set [1-9]", printed[-1]):
             printed.append(far.stderr.readline())
         killed.kill()
         found, rest = far.communicate(timeout=TIMEOUT_S)
@@ -169,7 +170,8 @@ def test_an_embedded_cluster_ends_with_its_search(tmp_path: Path, number: signal
         assert command.stdout is not None
         assert command.stderr is not None
         try:
-            assert command.stderr.readline().startswith("searching set")
+            lines = (line for line in command.stderr if not line.startswith("searching set 0"))
+            assert next(lines).startswith("searching set")
             os.killpg(command.pid, signal.SIGINT) if number == signal.SIGINT else command.kill()
             ready, _, _ = select.select([command.stdout], [], [], TIMEOUT_S)
             assert ready, "somebody still holds the pipe"

@@ -187,7 +187,7 @@ def _finish(
     subject, began_s = subject_of(attempt.scenario.system), time.monotonic()
     folder = RunFolder(Path(holding, str(attempt.number)))
     if holding and not subject.quick_seeds:
-        folder.path.mkdir()
+        folder.path.mkdir(parents=True)
         finished = subject.searching.simulate_into(
             attempt.scenario, attempt.recorded, folder, interrupt
         )
@@ -196,7 +196,7 @@ def _finish(
     took_s = time.monotonic() - began_s
     if not holding or (subject.quick_seeds and took_s < _QUICK_S):
         return finished, "", took_s
-    folder.path.mkdir(exist_ok=True)
+    folder.path.mkdir(parents=True, exist_ok=True)
     return finished, store_finished(finished, folder).run, took_s
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 import io
 import multiprocessing
 import os
+import shutil
 import signal
 import tarfile
 import tempfile
@@ -28,6 +29,7 @@ import msgspec
 
 from cluster.worlds.host.archives import unpack
 from commands.campaign.extensions import registered_files, reload
+from commands.campaign.run.evidence import ERROR_FILE
 from commands.campaign.run.process_note import ProcessNote, writing_note
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import Budget
@@ -324,11 +326,16 @@ class _OnWorkers:
 
 
 def _on_worker(work: Work, run: Run, attempt: Attempt, until: float) -> tuple[AttemptResult, bytes]:
-    archive = io.BytesIO()
-    with tempfile.TemporaryDirectory(prefix="reprise-") as folder:
-        Path(folder).chmod(0o755)  # programs of other users have their disks in it
-        result = work(partial(_run_into, run, Store(Path(folder))), attempt, until)
+    """Return the result and its run. A start that failed stays here, where its message says."""
+    archive, folder = io.BytesIO(), Path(tempfile.mkdtemp(prefix="reprise-"))
+    folder.chmod(0o755)  # programs of other users have their disks in it
+    try:
+        result = work(partial(_run_into, run, Store(folder)), attempt, until)
         if result.brief.run:
             with tarfile.open(fileobj=archive, mode="w:gz", compresslevel=1) as files:
                 files.add(result.brief.run, ".")
+            Store(folder).remove(RunFolder(Path(result.brief.run)))
+    finally:
+        if not any(folder.glob(f"*/*/{ERROR_FILE}")):
+            shutil.rmtree(folder, ignore_errors=True)
     return result, archive.getvalue()

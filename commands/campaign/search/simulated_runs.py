@@ -6,6 +6,7 @@ temporary folder, from which the few that are wanted move to the store.
 
 from __future__ import annotations
 
+import secrets
 import shutil
 import tempfile
 import time
@@ -69,7 +70,8 @@ class SimulatedRuns:
         """Yield the results of attempts in the order of their numbers."""
         self._budget = budget
         if self._store is not None and workers is None and budget.end_s < inf:
-            self._holding = tempfile.mkdtemp(prefix="reprise-search-")
+            # It is made with the first run that is held; most searches have none.
+            self._holding = f"{tempfile.gettempdir()}/reprise-search-{secrets.token_hex(8)}"
         results = run_attempts(
             decide,
             jobs,

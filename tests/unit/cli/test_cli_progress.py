@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import io
 import re
+from queue import SimpleQueue
 
 import pytest
 
-from commands.cli.progress import PLAIN_LINE_INTERVAL_NS, PlainProgress, progress
+from commands.cli.progress import PLAIN_LINE_INTERVAL_NS, PlainProgress, progress, ticking
 
 
 def test_plain_lines_come_now_and_then() -> None:
@@ -72,3 +73,14 @@ def test_results_have_standard_output_for_themselves(capsys: pytest.CaptureFixtu
 
     output = capsys.readouterr()
     assert (output.out, output.err) == ("", "searching 2/2\n")
+
+
+def test_a_search_shows_that_time_passes_before_any_seed_has_ended(monkeypatch) -> None:
+    """The line has the seconds of the budget."""
+    monkeypatch.setattr("commands.cli.progress._FIRST_TICK_S", 0)
+    lines: SimpleQueue[str] = SimpleQueue()
+    bar = PlainProgress("searching", 0, io.StringIO())
+    monkeypatch.setattr(bar, "say", lines.put)
+
+    with ticking(bar, 50):
+        assert re.fullmatch(r"searching 0  \d+ s of 50 s", lines.get())
