@@ -119,7 +119,10 @@ def shrink_run(run: Path, budget_s: float, log: Path) -> None:
         progress=partial(progress, quiet=True),
         prepare=ignore,
     )
-    conclusion = subject_of_run(folder).repeating.shrink(job, budget_s, os.cpu_count() or 1)
+    try:
+        conclusion = subject_of_run(folder).repeating.shrink(job, budget_s, os.cpu_count() or 1)
+    except HarnessError as error:
+        sys.exit(str(error))
     if conclusion.end == "interrupted":
         sys.exit("interrupted")  # without the page, which says that the run is shrunk
     conclusion.write_pages()

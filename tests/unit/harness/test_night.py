@@ -10,6 +10,7 @@ import pytest
 
 from commands.campaign.nightly.search_progress import search_progress
 from commands.campaign.search.many_seeds import RunBrief
+from commands.campaign.shrink.descent import CannotShrink
 from commands.campaign.subjects.repeating import Conclusion
 from commands.cli import nightly, nightly_entry
 from harness.checkers.checker import Valid
@@ -251,18 +252,29 @@ def test_a_search_that_was_interrupted_continues_at_the_next_start(
     assert not read_runs(tmp_path)[0].interrupted
 
 
-def test_an_interrupted_shrink_has_no_page(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The page says that a run was shrunk; without it the next start continues."""
+@pytest.mark.parametrize("reason", ["interrupted", "use a longer --budget"])
+def test_an_unfinished_shrink_has_no_page(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, reason: str
+) -> None:
+    """The page says that a run was shrunk; without it the next start continues. The log has the
+    reason, and no traceback.
+    """
     pages: list[object] = []
     ended = Conclusion(summary={}, text="", end="interrupted", write_pages=lambda: pages.append(1))
     for name in ("_lead_session", "choose_copy", "known_in"):
         monkeypatch.setattr(nightly_entry, name, lambda *_: None)
     run = SimpleNamespace(read_results=lambda: SimpleNamespace(world="sim"))
     monkeypatch.setattr(nightly_entry, "open_run", lambda _: run)
-    repeating = SimpleNamespace(shrink=lambda *_: ended)
+
+    def shrink(*_: object) -> Conclusion:
+        if reason != "interrupted":
+            raise CannotShrink(reason)
+        return ended
+
+    repeating = SimpleNamespace(shrink=shrink)
     subject = SimpleNamespace(repeating=repeating, needs_namespaces=lambda _: False)
     monkeypatch.setattr(nightly_entry, "subject_of_run", lambda _: subject)
 
-    with pytest.raises(SystemExit, match="interrupted"):
+    with pytest.raises(SystemExit, match=reason):
         nightly_entry.shrink_run(tmp_path, 1.0, tmp_path / "log")
     assert pages == []
