@@ -10,6 +10,8 @@ from pathlib import Path
 _RELATIVE = r"(?=\.\.?/)"
 _IN_LIST = re.compile(rf"(?<![^\s=,]){_RELATIVE}")
 _IN_COMMAND = re.compile(rf"""\\.|['"]|(?<![^\s=,'"]){_RELATIVE}""")
+_QUOTED_FOLDER = re.compile(r"""('/[^']*'(?:"'"'[^']*')*)(\.\.?/[^\s'"]*)""")
+_DETOUR = re.compile(r"/\.(?=/)|/(?!\.\./)[^/]+/\.\.(?=/)")
 _PAIRS = re.compile(r"\w[\w.-]*=")
 
 
@@ -43,6 +45,22 @@ def with_folder(text: str, folder: Path) -> str:
         return _inside(quote, before if found.start() == opened_at else shlex.quote(before))
 
     return _IN_COMMAND.sub(replaced, text)
+
+
+def without_folder(text: str, folder: str) -> str:
+    """Return `text` with ``./`` in place of `folder` in its paths, as `with_folder` takes them."""
+
+    def unquoted(found: re.Match[str]) -> str:
+        path = Path(os.path.normpath(shlex.split(found[1])[0] + found[2]))
+        is_inside = path.is_relative_to(folder)
+        return f"./{shlex.quote(str(path.relative_to(folder)))}" if is_inside else found[0]
+
+    text = plain = _QUOTED_FOLDER.sub(unquoted, text)
+    while _DETOUR.search(plain):
+        plain = _DETOUR.sub("", plain, count=1)
+    spellings = "|".join(re.escape(_inside(quote, folder.rstrip("/"))) for quote in ("", "'", '"'))
+    relative = re.sub(rf"(?<![\w./-])(?:{spellings})/", "./", plain)
+    return text if relative == plain else relative
 
 
 def _inside(quote: str, text: str) -> str:

@@ -159,11 +159,11 @@ def test_a_run_in_real_time_travels_too(reprise, project, require) -> None:
 def test_a_program_that_an_option_names_travels_too(reprise, tmp_path) -> None:
     """The system ships with Reprise, and the node is the user's."""
     examples = Path(__file__).parents[2] / "examples/maelstrom"
-    shutil.copytree(examples, tmp_path / "mine")
-    scenario = tmp_path / "mine/lost-broadcast.toml"
+    shutil.copytree(examples, tmp_path / "my node")
+    scenario = tmp_path / "my node/lost-broadcast.toml"
     code, text, data = reprise("run", "--scenario", scenario, "--world", "sim", "--rate", 10)
     assert code == 1, text
-    shutil.rmtree(tmp_path / "mine")
+    shutil.rmtree(tmp_path / "my node")
 
     code, _, again = reprise("replay", data["run"])
 

@@ -8,7 +8,6 @@ paths alone.
 from __future__ import annotations
 
 import os
-import re
 import tomllib
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,6 +15,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
+from cluster.systems.option_paths import without_folder
 from commands.campaign.extensions import add_project, project_folders, register_stored
 from commands.campaign.project.files import hash_of, is_readable
 from commands.campaign.systems.catalogue import absolute_paths, is_file, load_system
@@ -192,11 +192,7 @@ def relative_paths(options: Any, root: str) -> Any:
         return [relative_paths(value, root) for value in options]
     if not isinstance(options, str):
         return options
-    plain, count = options, 1
-    while count:
-        plain, count = re.subn(r"/\.(?=/)|/(?!\.\./)[^/]+/\.\.(?=/)", "", plain, count=1)
-    relative = re.sub(rf"(?<![\w./-]){re.escape(root.rstrip('/'))}/", "./", plain)
-    return options if relative == plain else relative
+    return without_folder(options, root)
 
 
 def _system_of(run: RunFolder) -> str:

@@ -16,6 +16,7 @@ from commands.campaign.project.keeping import Used, keep_project
 from commands.campaign.project.libraries import library_hashes
 from commands.campaign.project.lookup import find_project
 from commands.campaign.shrink.regression_test import seeds_needed, write_test
+from commands.campaign.systems.catalogue import absolute_paths
 from harness.errors import UserMistake
 from harness.records.failure_cause import Cause
 from harness.records.night_folder import NightFolder
@@ -184,6 +185,13 @@ def test_a_record_cannot_lead_out_of_its_project(root) -> None:
 def test_paths_in_options_become_relative_to_the_project(value, relative) -> None:
     """Others stay as they are."""
     assert relative_paths({"o": [value, 1]}, "/p/sub") == {"o": [relative, 1]}
+
+
+@pytest.mark.parametrize("folder", ["/a b", "/it's", "/DOM\\user"])
+@pytest.mark.parametrize("value", ["python3 ./node.py -v", "old=./a,new=./b", "sh './a b' ./c"])
+def test_paths_come_back_from_any_folder(folder, value) -> None:
+    """In a command line the folder is quoted."""
+    assert relative_paths(absolute_paths(value, Path(folder)), folder) == value
 
 
 def test_a_night_publishes_a_folder_of_the_project_called_nodes(root, tmp_path) -> None:
