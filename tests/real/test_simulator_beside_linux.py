@@ -3,37 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-import subprocess
 from pathlib import Path
 
 import pytest
+from beside_linux import on_both, printed
 from lockstep_lab import output, python, simulated
 
 from cluster.worlds.isolated.hosts import IsolatedHosts
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
-TOOLS = """
-import ctypes, errno, mmap, os, resource, shutil, subprocess, uuid
-libc = ctypes.CDLL(None, use_errno=True)
-libc.mmap.restype = ctypes.c_void_p
-def checked(result):
-    if result < 0:
-        raise OSError(ctypes.get_errno(), "")
-    return result
-def attempt(call, *arguments):
-    try:
-        call(*arguments)
-        print("ok", end=" ")
-    except OSError as error:
-        print(errno.errorcode[error.errno], end=" ")
-def made(name, content=b"content"):
-    file = os.open(name, os.O_RDWR | os.O_CREAT, 0o644)
-    os.write(file, content)
-    return file
-def drop_capabilities():
-    checked(libc.capset((ctypes.c_uint * 2)(0x20080522, 0), (ctypes.c_uint * 6)()))
-"""
 PROGRAMS = {
     "an open that fails does not truncate": (
         """
@@ -122,19 +101,12 @@ print(len({*ids}), {uuid.UUID(one[:-1]).version for one in ids}, int(read("pools
 }
 
 
-async def printed(hosts, command):
-    return await output(hosts.hosts["n1"], command)
-
-
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_a_program_prints_the_same_on_linux_and_in_the_simulator(name: str, tmp_path: Path) -> None:
     """The expected text shows that the program has reached what it is about."""
     code, expected = PROGRAMS[name]
-    command = python(TOOLS + code)
 
-    linux = subprocess.check_output(command, cwd=tmp_path, text=True, umask=0o022).strip()
-
-    assert (linux, simulated(printed, command)) == (expected, expected)
+    assert on_both(code, tmp_path) == (expected, expected)
 
 
 IN_MEMORY = "import os; print(os.fstat(os.memfd_create('a')))"

@@ -1,9 +1,8 @@
 """Carries the bytes of TCP between guests, late and in order, and the datagrams of UDP.
 
-A guest's TCP socket is a Unix socket, connected to one of the supervisor. Its abstract name holds
-the address that the guest sees. What the supervisor reads there travels as packets to the other
-end. A UDP socket is real: what it sends to another node is put into the network namespace of that
-node.
+A guest's TCP socket is a Unix socket, connected to one of the supervisor. What the supervisor reads
+there travels as packets to the other end. A UDP socket is real: what it sends to another node is
+put into the network namespace of that node.
 """
 
 from __future__ import annotations
@@ -15,89 +14,88 @@ import socket
 from collections import deque
 from collections.abc import Sequence
 from contextlib import suppress
-from itertools import product
-from struct import Struct, pack
+from functools import partial
+from struct import pack
 from typing import Any
 
-from cluster.worlds.lockstep.clocks import MILLISECOND_NS
+from cluster.worlds.lockstep import socket_options as options
+from cluster.worlds.lockstep.clocks import MILLISECOND_NS, SECOND_NS
 from cluster.worlds.lockstep.guests import Node
 from cluster.worlds.lockstep.links import CLIENTS, Link, Links, retry_ns
-from cluster.worlds.lockstep.linux import NEW_NETWORK, call
+from cluster.worlds.lockstep.linux import NEW_NETWORK, call, read_file
 from cluster.worlds.lockstep.recording import Recording
 from cluster.worlds.lockstep.scheduler import NOW, Scheduler
+from cluster.worlds.lockstep.socket_addresses import Address, is_local
+from cluster.worlds.lockstep.socket_options import setting
+from cluster.worlds.lockstep.tcp_sockets import (
+    CLOSE_WAIT,
+    CLOSED,
+    ESTABLISHED,
+    READING,
+    SYN_SENT,
+    WRITING,
+    TcpSocket,
+    TcpSockets,
+)
 
-Address = tuple[bytes, int]
-"""The four bytes of a host, and a port."""
-ANY, LOOPBACK = bytes(4), bytes([127, 0, 0, 1])
-
-_PREFIX = b"\0tcp"
-_NAME = Struct("!4s4sH4sHI")
 _OPEN, _OPENED, _CLOSE, _RESET = range(4)
 """Packets without bytes: SYN, its acknowledgement, FIN and RST."""
 _UNDER_WAY_MAX = 4 << 20
-"""With so many bytes under way, the sender's socket fills up."""
+"""With so many bytes under way the sender's socket fills up, unless it has set its buffer."""
+_PACKET_MAX = 1 << 18
 _FULL_NS = 5 * MILLISECOND_NS
-_REFUSALS_MAX = 4096
 _DIGITS = 4
 """Messages of one kind differ by so many bytes."""
 _FILLER = bytes(1 << 15)
-
-
-def name_of(address: Address, target: Address = (ANY, 0), serial: int = 0) -> bytes:
-    """Return the abstract name of a socket; the supervisor's also name the `target` of their
-    connection.
-    """
-    return _NAME.pack(_PREFIX, *address, *target, serial)
-
-
-def addresses_in(name: object) -> tuple[Address, Address] | None:
-    """Return address and target in the name of a socket; None if it is no TCP socket."""
-    if not isinstance(name, bytes) or len(name) != _NAME.size or not name.startswith(_PREFIX):
-        return None
-    _, host, port, target_host, target_port, _ = _NAME.unpack(name)
-    return (host, port), (target_host, target_port)
+_EVERYTHING, _HANG_UP, _NOTHING = select.EPOLLIN | select.EPOLLRDHUP, select.EPOLLHUP, 0
+"""What is watched at the supervisor's side of a socket."""
+_ENDED = select.EPOLLRDHUP | select.EPOLLHUP
 
 
 class _End:
     """The supervisor's side of one guest's socket, with the packets that the guest has sent."""
 
-    def __init__(self, serial: int, node: Node, address: Address, peer: Node) -> None:
-        self.serial, self.node, self.address = serial, node, address
-        self.link = (node.name, peer.name)
+    def __init__(self, serial: int, guest: TcpSocket, peer: Node) -> None:
+        self.serial, self.guest, self.node = serial, guest, guest.node
+        self.link = (self.node.name, peer.name)
         self.socket: socket.socket | None = None
         self.other = self
         self.packets: deque[tuple[int, bytes | int]] = deque()
         self.under_way = self.losses = self.held_until_ns = 0
-        self.reading = self.closing = self.closed = self.held = False
-        self.inode = self.filler = 0
-        """Of a client's socket while it connects: its inode, and the bytes that keep it from being
-        writable.
-        """
+        self.under_way_max = _UNDER_WAY_MAX
+        self.watched = _NOTHING
+        self.closing = self.closed = False
+        """Whether it sends no more bytes, and whether its FIN has arrived."""
+        self.aborted = self.held = False
+        self.filler = 0
+        """The bytes that keep a client's socket from being writable while it connects."""
+        self.stuck_since_ns = 0
+        """Since when its first packet does not get through; 0: it has not failed."""
+        self.heard_ns = self.probes = 0
+        """When the other end was last heard, and how many probes it has not answered since."""
+        self.keepalive: list[Any] | None = None
 
 
 class Network:
     """All connections."""
 
     def __init__(self, scheduler: Scheduler, links: Links, nodes: list[Node]) -> None:
-        self.connecting: dict[int, None] = {}
-        self.refused: dict[int, None] = {}
-        """Both have inodes of the guests' sockets."""
+        self.sockets = TcpSockets(scheduler.clock, self._unix_inodes)
         self.sent = select.epoll()
         """Ready when `collect` has something to do."""
-        self.sharers = 1
-        """The most sockets that have shared one port; connections go to them in turn."""
         self.recording: Recording | None = None
         self._scheduler, self._links = scheduler, links
         self._nodes = {socket.inet_aton(node.address): node for node in nodes}
         self._ends: dict[int, _End] = {}
         self._serial = 0
+        self._buffer = memoryview(bytearray(_PACKET_MAX))
         self._holding: dict[str, dict[Link, int]] = {}
         """Node whose message is to be held -> the size of the last one on each link."""
         self._inside: Node | None = None
 
     def node_at(self, host: bytes, asking: Node) -> Node | None:
         """Return the node that `asking` reaches at this address."""
-        return asking if host == ANY or host[0] == LOOPBACK[0] else self._nodes.get(host)
+        return asking if is_local(host) else self._nodes.get(host)
 
     def is_peer(self, host: bytes, asking: Node) -> bool:
         """Return whether this is the address of another node of the system, to which the link is
@@ -108,16 +106,21 @@ class Network:
             return False
         return not self._links.is_cut((asking.name, node.name))
 
-    def connect(self, node: Node, client: socket.socket, origin: Address, target: Address) -> None:
-        """Begin to connect a guest's socket. It becomes writable when the answer has arrived."""
-        server = self.node_at(target[0], node)
+    def connect(self, guest: TcpSocket, client: socket.socket, target: Address) -> None:
+        """Begin to connect a guest's socket, which is `client` to the kernel. It becomes writable
+        when the answer has arrived.
+        """
+        server = self.node_at(target[0], guest.node)
         assert server is not None, "the caller has checked the address"
+        guest.peer, guest.state = target, SYN_SENT
+        accepted = TcpSocket(server, guest.family)
+        accepted.address, accepted.peer = target, guest.address
         self._serial += 2
-        near = _End(self._serial, node, origin, server)
-        near.other = _End(self._serial + 1, server, target, node)
+        near = _End(self._serial, guest, server)
+        near.other = _End(self._serial + 1, accepted, guest.node)
         near.other.other = near
-        with self._socket(node) as listener:
-            listener.bind(name := name_of(target, origin, near.serial))
+        with self._socket(guest.node) as listener:
+            listener.bind(name := _name_of(near))
             listener.listen()
             client.connect(name)
             near.socket = listener.accept()[0]
@@ -125,36 +128,19 @@ class Network:
         self._ends[near.socket.fileno()] = near
         while _has_event(client, select.POLLOUT):
             near.filler += client.send(_FILLER, socket.MSG_DONTWAIT)
-        near.inode = os.fstat(client.fileno()).st_ino
-        self.connecting[near.inode] = None
         self._send(near, _OPEN)
 
     def collect(self, events: list[tuple[int, int]]) -> None:
         """Turn what guests have sent into packets; `events` are those of `sent`."""
-        ends = [self._ends[descriptor] for descriptor, _ in events]
+        ends = [(self._ends[descriptor], what) for descriptor, what in events]
         if len(ends) > 1:
-            ends.sort(key=lambda end: end.serial)
-        for end in ends:
-            assert end.socket is not None
-            try:
-                data = end.socket.recv(1 << 18)
-            except ConnectionResetError:
-                data = b""
-            end.closing = not data
-            end.under_way += len(data)
-            if end.node.name in self._holding and self.is_peer(end.other.address[0], end.node):
-                sizes = self._holding[end.node.name]
-                if len(data) > sizes.get(end.link, _UNDER_WAY_MAX) + _DIGITS:
-                    del self._holding[end.node.name]
-                    end.held = True
-                    end.socket.shutdown(socket.SHUT_RDWR)
-                sizes[end.link] = len(data) or sizes.get(end.link, _UNDER_WAY_MAX)
-            if self.recording and data:
-                self.recording.sent(end.serial, end.link, end.other.address[1], data)
-            self._send(end, data or _CLOSE)
+            ends.sort(key=lambda pair: pair[0].serial)
+        for end, what in ends:
             self._scheduler.changed[end.node] = None
-            if not data or end.under_way > _UNDER_WAY_MAX:
-                self._read(end, on=False)
+            if what & _ENDED:
+                self._take_last(end, hung_up=bool(what & _HANG_UP))
+            else:
+                self._take(end)
 
     def send_datagram(self, sender: Node, port: int, target: Address, data: bytes) -> None:
         """Send `data` from a `port` of `sender` to the address of another node."""
@@ -181,7 +167,7 @@ class Network:
     def hold(self, node: Node, duration_ns: int) -> None:
         """Hold what a node sends to its peers from now on, on the connections that it has now."""
         for end in self._ends.values():
-            if end.node is node and self.is_peer(end.other.address[0], node):
+            if end.node is node and self.is_peer(end.other.guest.address[0], node):
                 end.held_until_ns = self._scheduler.clock[NOW] + duration_ns
 
     def hold_message(self, names: Sequence[str]) -> list[str]:
@@ -192,20 +178,96 @@ class Network:
             end.held = False
         return [end.node.name for end in released]
 
-    def _socket(self, node: Node, *kind: int) -> socket.socket:
-        """Return a new socket in the network namespace of `node`; by default a Unix socket."""
+    def _enter(self, node: Node) -> None:
         if node is not self._inside:
             call("setns", node.network, NEW_NETWORK)
             self._inside = node
+
+    def _socket(self, node: Node, *kind: int) -> socket.socket:
+        """Return a new socket in the network namespace of `node`; by default a Unix socket."""
+        self._enter(node)
         return socket.socket(*kind or (socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK))
 
-    def _read(self, end: _End, *, on: bool) -> None:
-        if end.socket is not None and on != end.reading:
-            end.reading = on
-            if on:
-                self.sent.register(end.socket, select.EPOLLIN)
-            else:
-                self.sent.unregister(end.socket)
+    def _unix_inodes(self, node: Node) -> set[int]:
+        self._enter(node)
+        rows = [line.split() for line in read_file("/proc/self/net/unix").split(b"\n")]
+        # The name of a socket, which comes last, may have line breaks.
+        return {int(row[6]) for row in rows if len(row) > 6 and row[6].isdigit()}
+
+    # -- from the sender -------------------------------------------------------------------------
+
+    def _watch(self, end: _End, events: int) -> None:
+        if end.socket is None or events == end.watched:
+            return
+        if not events:
+            self.sent.unregister(end.socket)
+        else:
+            (self.sent.modify if end.watched else self.sent.register)(end.socket, events)
+        end.watched = events
+
+    def _take(self, end: _End) -> None:
+        """Send as much of what a guest has written as its buffer allows."""
+        assert end.socket is not None
+        if (room := end.under_way_max - end.under_way) > 0:
+            try:
+                size = end.socket.recv_into(self._buffer, min(room, _PACKET_MAX))
+            except BlockingIOError:  # it was urgent data, which is not carried
+                return
+            self._send_bytes(end, self._buffer[:size].tobytes())
+        if end.under_way >= end.under_way_max:
+            self._watch(end, _HANG_UP)
+
+    def _take_last(self, end: _End, *, hung_up: bool) -> None:
+        """Send the rest of what a guest has written, and its end. That cannot be left to the next
+        `collect`: perhaps no thread runs until it has arrived.
+        """
+        assert end.socket is not None
+        guest = end.guest
+        # A shutdown in both directions, by the guest or by us, also looks like a close.
+        is_closed = not guest.shut or (guest.shut != READING | WRITING and not end.other.closed)
+        aborts = hung_up and is_closed and options.resets_at_close(guest)
+        try:
+            while data := end.socket.recv(_PACKET_MAX):
+                self._send_bytes(end, data)
+        except ConnectionResetError:  # it has left bytes unread, or its listener is closed
+            aborts = True
+        if not end.closing and (guest.shut & WRITING or not aborts):
+            if not end.other.closed:
+                self.sockets.time_wait(guest)
+            self._send(end, _CLOSE)
+        end.closing = True
+        self._watch(end, _NOTHING if hung_up else _HANG_UP)
+        if aborts:
+            self._abort(end)
+
+    def _resume(self, end: _End) -> None:
+        """Go on with a sender whose buffer was full; it may be the only one that could run."""
+        if end.socket is not None and not end.closing:
+            self._watch(end, _EVERYTHING)
+            self.collect(self.sent.poll(0, 1024))
+
+    def _send_bytes(self, end: _End, data: bytes) -> None:
+        assert end.socket is not None
+        end.under_way += len(data)
+        host, port = end.other.guest.address
+        if end.node.name in self._holding and self.is_peer(host, end.node):
+            sizes = self._holding[end.node.name]
+            if len(data) > sizes.get(end.link, _UNDER_WAY_MAX) + _DIGITS:
+                del self._holding[end.node.name]
+                end.held = True
+                end.socket.shutdown(socket.SHUT_RDWR)
+            sizes[end.link] = len(data)
+        if self.recording:
+            self.recording.sent(end.serial, end.link, port, data)
+        self._send(end, data)
+
+    def _abort(self, end: _End) -> None:
+        """Send a reset. It follows the packets that are on the wire."""
+        if not end.aborted:
+            end.aborted = end.closing = True
+            end.guest.keeps_port_until_ns = 0
+            self._watch(end, _NOTHING)
+            self._send(end, _RESET)
 
     def _send(self, end: _End, packet: bytes | int) -> None:
         size = len(packet) if isinstance(packet, bytes) else 0
@@ -213,6 +275,8 @@ class Network:
         end.packets.append((max(due_ns, end.held_until_ns), packet))
         if len(end.packets) == 1:
             self._scheduler.at(due_ns, self._deliver, end)
+
+    # -- to the receiver -------------------------------------------------------------------------
 
     def _deliver(self, end: _End) -> None:
         """Hand over the packets of `end` that are due, and set a timer for the others."""
@@ -222,42 +286,72 @@ class Network:
             if end.held:
                 due_ns = now_ns + _FULL_NS
             elif due_ns <= now_ns and self._links.loses(end.link):
-                due_ns = now_ns + retry_ns(end.losses)
+                due_ns = self._retry(end, retry_ns(end.losses))
                 end.losses += 1
             elif due_ns <= now_ns:
-                end.losses = 0
+                end.losses, end.other.heard_ns, end.other.probes = 0, now_ns, 0
                 self._scheduler.changed[end.other.node] = None
                 hand_over: Any = self._write if isinstance(packet, bytes) else self._tell
                 if hand_over(end, packet):
+                    end.stuck_since_ns = 0
                     continue
-                due_ns = now_ns + _FULL_NS
+                due_ns = self._retry(end, _FULL_NS)
             self._scheduler.at(due_ns, self._deliver, end)
             return
+
+    def _retry(self, end: _End, after_ns: int) -> int:
+        """Return when to go on with an end whose first packet has not got through."""
+        now_ns = self._scheduler.clock[NOW]
+        if end.aborted:
+            if end.packets[0][1] in (_OPENED, _RESET):
+                return now_ns + after_ns
+            reset = end.packets[-1]  # its kernel has thrown the others away
+            self._drop_packets(end)
+            end.packets.append(reset)
+            return now_ns
+        end.stuck_since_ns = end.stuck_since_ns or now_ns
+        if timeout_ns := end.guest.value(options.USER_TIMEOUT_MS) * MILLISECOND_NS:
+            after_ns = min(after_ns, end.stuck_since_ns + timeout_ns - now_ns)
+            if after_ns <= 0:
+                self._time_out(end)
+        return now_ns + after_ns
 
     def _write(self, end: _End, data: bytes) -> bool:
         """Deliver the first packet, which has `data`; False if the receiver has no room for all of
         it.
         """
-        assert end.other.socket is not None
+        receiver = end.other
+        if receiver.socket is None:
+            return self._refuse(end)
         try:
-            count = end.other.socket.send(data, socket.MSG_NOSIGNAL)
+            count = receiver.socket.send(data, socket.MSG_NOSIGNAL)
         except BlockingIOError:
             return False
         except OSError:
-            self._drop_packets(end)
-            end.closing = True
-            self._read(end, on=False)
-            self._send(end.other, _RESET)
-            return True
+            if receiver.guest.shut != READING or receiver.closing:
+                return self._refuse(end)
+            count = len(data)  # unlike a Unix socket, TCP lets the peer write after SHUT_RD
         end.packets.popleft()
         end.under_way -= count
+        end.stuck_since_ns = 0
         if count < len(data):
             end.packets.appendleft((0, data[count:]))
         elif self.recording:
             self.recording.arrived(end.serial)
-        if not end.closing and not end.reading and end.under_way <= _UNDER_WAY_MAX:
-            self._read(end, on=True)
+        if end.watched == _HANG_UP and not end.closing:
+            self._scheduler.at(self._scheduler.clock[NOW], self._resume, end)
         return count == len(data)
+
+    def _refuse(self, end: _End) -> bool:
+        """Answer the packets of `end` with a reset, because their receiver is gone."""
+        if end.aborted:
+            self._close(end)
+        else:
+            self._drop_packets(end)
+            end.closing = True
+            self._watch(end, _NOTHING)
+            self._abort(end.other)
+        return True
 
     def _tell(self, end: _End, packet: int) -> bool:
         """Deliver the first packet, which has no bytes; False if the listener has no room
@@ -266,65 +360,150 @@ class Network:
         other = end.other
         if packet == _OPEN:
             return self._open(end)
+        if other.socket is None and packet != _RESET:
+            return self._refuse(end)
         end.packets.popleft()
+        if packet == _RESET:
+            # After a FIN a reader has had all that there was, so only a writer is told.
+            error = errno.EPIPE if end.closed else errno.ECONNRESET
+            self._fail(other, errno.ECONNREFUSED if other.guest.state == SYN_SENT else error)
+            self._close(end)
+            return True
         assert other.socket is not None
         if packet == _OPENED:
-            del self.connecting[other.inode]
             while other.filler:
                 other.filler -= len(other.socket.recv(other.filler))
-            self._read(other, on=True)
-        elif packet == _CLOSE and not other.closed:
-            end.closed = True
+            self._establish(other)
+        elif other.closed:
+            self._close(end)
+        else:
+            end.closed, other.guest.state = True, CLOSE_WAIT
             with suppress(OSError):
                 other.socket.shutdown(socket.SHUT_WR)
-        else:
-            self._close(end)
         return True
 
     def _open(self, client: _End) -> bool:
-        server, answer = client.other, _RESET
+        server, accepted = client.other, client.other.guest
         assert client.socket is not None
         if _has_event(client.socket, select.POLLHUP):  # it has given up
             self._close(client)
             return True
         far = self._socket(server.node)
-        far.bind(name_of(client.address, server.address, server.serial))
-        for host, turn in product((server.address[0], ANY), range(self.sharers)):
-            place = (client.serial // 2 + turn) % self.sharers
-            error = far.connect_ex(name_of((host, server.address[1]), serial=place))
-            if error != errno.ECONNREFUSED:
-                break
-        if error:
-            far.close()
+        far.bind(name := _name_of(server))
+        while listeners := self.sockets.listeners(server.node, accepted.address):
+            listener = listeners[client.serial // 2 % len(listeners)]
+            error = far.connect_ex(listener.name)
             if error == errno.EAGAIN:
+                far.close()
                 return False
+            if not error:
+                accepted.family, accepted.options = listener.family, listener.options.copy()
+                listener.waiting[name] = accepted
+                server.socket = far
+                self._ends[far.fileno()] = server
+                self._establish(server)
+                self._send(server, _OPENED)
+                break
+            listener.state = CLOSED
         else:
-            server.socket, answer = far, _OPENED
-            self._ends[far.fileno()] = server
-            self._read(server, on=True)
+            far.close()
+            self._abort(server)
         client.packets.popleft()
-        self._send(server, answer)
         return True
+
+    # -- options and timeouts --------------------------------------------------------------------
+
+    def _establish(self, end: _End) -> None:
+        end.guest.state, end.guest.retune = ESTABLISHED, partial(self._tune, end)
+        end.heard_ns = self._scheduler.clock[NOW]
+        self._watch(end, _EVERYTHING)
+        self._tune(end)
+
+    def _tune(self, end: _End) -> None:
+        """Follow the options of the guest's socket."""
+        assert end.socket is not None
+        end.under_way_max = end.guest.value(options.SEND_BUFFER) // 2 or _UNDER_WAY_MAX
+        if size := end.guest.value(options.RECEIVE_BUFFER):
+            options.limit_buffer(end.socket, size)
+        self._probe_at(end, end.heard_ns + setting(end.guest, options.IDLE_S) * SECOND_NS)
+
+    def _probe_at(self, end: _End, when_ns: int) -> None:
+        if end.keepalive is not None:
+            self._scheduler.cancel(end.keepalive)
+        wanted = end.socket is not None and end.guest.value(options.KEEPALIVE)
+        end.keepalive = self._scheduler.at(when_ns, self._probe, end) if wanted else None
+
+    def _probe(self, end: _End) -> None:
+        """Keepalive, see tcp(7). A probe and its answer take no time."""
+        now_ns, guest = self._scheduler.clock[NOW], end.guest
+        idle_ns, silent_ns = setting(guest, options.IDLE_S) * SECOND_NS, now_ns - end.heard_ns
+        timeout_ns = guest.value(options.USER_TIMEOUT_MS) * MILLISECOND_NS
+        is_over = end.probes >= setting(guest, options.PROBES)
+        if end.packets:  # Linux sends these again instead
+            self._probe_at(end, now_ns + idle_ns)
+        elif silent_ns < idle_ns:
+            self._probe_at(end, end.heard_ns + idle_ns)
+        elif end.probes and (silent_ns >= timeout_ns if timeout_ns else is_over):
+            self._time_out(end)
+        elif self._links.loses(end.link) or self._links.loses(end.other.link):
+            end.probes += 1
+            self._probe_at(end, now_ns + setting(guest, options.INTERVAL_S) * SECOND_NS)
+        elif end.other.socket is None:
+            self._abort(end.other)
+        else:
+            end.heard_ns, end.probes = now_ns, 0
+            self._probe_at(end, now_ns + idle_ns)
+
+    def _time_out(self, end: _End) -> None:
+        """Give up at one side. The other learns of it when it sends something."""
+        self._fail(end, errno.ETIMEDOUT)
+        self._release(end)
+        if end.other.closing and not end.other.packets:  # it never will
+            self._release(end.other)
+
+    # -- the end of a connection -----------------------------------------------------------------
+
+    def _fail(self, end: _End, error: int) -> None:
+        """Leave an error for the guest of an end that is about to be released."""
+        guest = end.guest
+        if end.socket is None:
+            return
+        guest.error, guest.keeps_port_until_ns = error, 0
+        if guest.state == SYN_SENT:
+            guest.refusal = error
+        # A Unix socket shows POLLERR only if its peer is closed with bytes unread. So send one.
+        if guest.holder is not None and guest.holder[0].threads:
+            copy = guest.holder[0].copy(guest.holder[1])
+            if copy >= 0 and self.sockets.at(os.fstat(copy)) is guest:
+                with socket.socket(fileno=copy) as unix, suppress(OSError):
+                    unix.send(b"\0", socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL)
+            elif copy >= 0:
+                os.close(copy)
 
     def _drop_packets(self, end: _End) -> None:
         end.packets.clear()
         if self.recording:
             self.recording.dropped(end.serial)
 
+    def _release(self, end: _End) -> None:
+        self._drop_packets(end)
+        self._watch(end, _NOTHING)
+        self._scheduler.changed[end.node] = None
+        end.guest.state, end.guest.retune = CLOSED, None
+        if end.socket is not None:
+            del self._ends[end.socket.fileno()]
+            end.socket.close()
+            end.socket = None
+            self._probe_at(end, 0)
+
     def _close(self, one: _End) -> None:
         """End a connection at both sides."""
-        for end in (one, one.other):
-            self._drop_packets(end)
-            self._read(end, on=False)
-            self._scheduler.changed[end.node] = None
-            if end.socket is not None:
-                del self._ends[end.socket.fileno()]
-                end.socket.close()
-                end.socket = None
-            if self.connecting.pop(end.inode, False) is None:
-                self.refused[end.inode] = None
-                if len(self.refused) > _REFUSALS_MAX:
-                    del self.refused[next(iter(self.refused))]
+        self._release(one)
+        self._release(one.other)
+
+
+def _name_of(end: _End) -> bytes:
+    return b"\0tcp end %d" % end.serial
 
 
 def _has_event(polled: socket.socket, event: int) -> bool:

@@ -1,7 +1,5 @@
-"""The system calls of sockets: a TCP socket is made as a Unix socket, and its addresses are
-translated.
-
-There is no IPv6.
+"""The system calls of sockets: a TCP socket is made as a Unix socket, and `tcp_sockets` keeps its
+addresses and its state.
 """
 
 from __future__ import annotations
@@ -10,33 +8,45 @@ import errno
 import os
 import select
 import socket
-from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
+from fcntl import ioctl
+from itertools import count
 from struct import pack, unpack
-from typing import Any
+from termios import FIONREAD
 
+from cluster.worlds.lockstep import socket_addresses as addresses
+from cluster.worlds.lockstep.borrowed_sockets import borrowed, is_udp, take_error
 from cluster.worlds.lockstep.guests import Node, Thread
 from cluster.worlds.lockstep.linux import int32
-from cluster.worlds.lockstep.network import ANY, LOOPBACK, Address, Network, addresses_in, name_of
+from cluster.worlds.lockstep.network import Network
 from cluster.worlds.lockstep.scheduler import NEVER
+from cluster.worlds.lockstep.socket_addresses import ANY, ANY_6, LOOPBACK, LOOPBACK_6, Address
+from cluster.worlds.lockstep.socket_options import limit_sender, pass_timeouts_on
 from cluster.worlds.lockstep.system_calls import NUMBERS, handles
+from cluster.worlds.lockstep.tcp_sockets import (
+    CLOSED,
+    LISTEN,
+    ONLY_6,
+    PORTS,
+    READING,
+    SYN_SENT,
+    TcpSocket,
+)
 from cluster.worlds.lockstep.waits import PARKED, READY, SIGNALLED, TIMED_OUT, Waits
 
-_FIRST_PORT, _PORTS, _DATAGRAM_MAX = 32768, 28000, 65507
-_INET = pack("H", socket.AF_INET)
-_SHARES_PORT = socket.SO_BROADCAST
-"""Stands for SO_REUSEPORT, which a Unix socket does not have."""
+_DATAGRAM_MAX = 65507
 
 
 class Sockets:
     """The handlers, and what `streams` asks about sockets."""
 
     def __init__(self, network: Network, waits: Waits) -> None:
+        self.tcp = network.sockets
         self._connects_datagrams = False
         """Whether a guest has connected a UDP socket to another node."""
         self._network, self._waits = network, waits
-        self._ports: Counter[Node] = Counter()
+        self._names = count()
 
     def block(self, thread: Thread, descriptor: int, event: int) -> int:
         """Wait until a blocking call on any descriptor will not block, see `Waits.wait_for`.
@@ -44,7 +54,7 @@ class Sockets:
         When the timeout of a socket ends, the call is answered.
         """
         until_ns = NEVER
-        one = _borrowed(thread, descriptor)
+        one = borrowed(thread, descriptor) if self.tcp.have_timeouts else None
         if one is not None:
             option = socket.SO_RCVTIMEO if event == select.POLLIN else socket.SO_SNDTIMEO
             seconds, micros = unpack("qq", one.getsockopt(socket.SOL_SOCKET, option, 16))
@@ -59,11 +69,29 @@ class Sockets:
         """Return whether a descriptor is a connection to another node of the system, or a UDP
         socket.
         """
-        one = _borrowed(thread, descriptor)
-        if one is None or _is_udp(one):
-            return one is not None
-        found = _peer(one)
-        return found is not None and self._network.is_peer(found[0][0], thread.node)
+        if (one := self.tcp.of(thread, descriptor)) is not None:
+            return one.peer is not None and self._network.is_peer(one.peer[0], thread.node)
+        other = borrowed(thread, descriptor)
+        return other is not None and is_udp(other)
+
+    def fails(self, thread: Thread, descriptor: int, found: os.stat_result, *, reads: bool) -> bool:
+        """Answer a read or a write with the error that its connection has left, if there is one.
+
+        A Unix socket knows no timeout, and tells a writer EPIPE where TCP tells ECONNRESET.
+        """
+        one = self.tcp.at(found)
+        if one is None or not one.error:
+            return False
+        unix = borrowed(thread, descriptor)
+        if reads and ioctl(unix, FIONREAD, bytes(4)) != bytes(4):
+            return False  # what came before the error is read first
+        take_error(unix)
+        if one.error == errno.EPIPE:  # the kernel gives a reader the end, and a writer the signal
+            one.error = one.error if reads else 0
+            return False
+        thread.answer(-one.error)
+        one.error = 0
+        return True
 
     def send_datagram(
         self, thread: Thread, descriptor: int, pointer: int, read: Callable[[], bytes]
@@ -71,8 +99,8 @@ class Sockets:
         """Carry out a call that sends to the address at `pointer`, or without one to the socket's
         peer, if that is UDP to another node. Return whether it is; `read` returns the data.
         """
-        one = _borrowed(thread, descriptor) if pointer or self._connects_datagrams else None
-        if one is None or not _is_udp(one):
+        one = borrowed(thread, descriptor) if pointer or self._connects_datagrams else None
+        if one is None or not is_udp(one):
             return False
         port = self._port_of(thread.node, one)
         target = _address_at(thread, pointer) if pointer else _udp_peer(one)
@@ -88,188 +116,179 @@ class Sockets:
         return True
 
     @handles("socket")
-    def _socket(self, thread: Thread, family: int, kind: int, *_: int) -> None:
+    def _socket(self, thread: Thread, family: int, kind: int, protocol: int, *_: int) -> None:
+        def returned(descriptor: int) -> None:
+            if descriptor >= 0:
+                self.tcp.add(TcpSocket(thread.node, int32(family)), thread, descriptor)
+
         if int32(family) == socket.AF_INET6:
             thread.answer(-errno.EAFNOSUPPORT)
         elif int32(family) == socket.AF_INET and kind & 15 == socket.SOCK_STREAM:
-            thread.rewrite({0: socket.AF_UNIX, 2: 0})
+            thread.rewrite({0: socket.AF_UNIX, 2: 0}, returned)
 
     @handles("bind")
     def _bind(self, thread: Thread, descriptor: int, pointer: int, *_: int) -> None:
-        address = _address_at(thread, pointer)
-        one = _borrowed(thread, descriptor)
-        if address is None or one is None or not (_is_unix(one) or _is_udp(one)):
+        address, one = _address_at(thread, pointer), self.tcp.of(thread, descriptor)
+        other = borrowed(thread, descriptor)
+        if one is None and (address is None or other is None or not is_udp(other)):
             return
-        if self._network.node_at(address[0], thread.node) is not thread.node:
-            thread.answer(-errno.EADDRNOTAVAIL)
+        if address is None or thread.integer(pointer, 2) != (one or other).family:
+            error = errno.EAFNOSUPPORT
+        elif self._network.node_at(address[0], thread.node) is not thread.node:
+            error = errno.EADDRNOTAVAIL
+        elif one is None:
+            error = self._bind_udp(thread.node, other, address)
+        elif one.address[1] or (one.value(ONLY_6) and len(address[0]) == len(ANY)):
+            error = errno.EINVAL
+        else:
+            error = self.tcp.bind(one, address)
+        thread.answer(-error)
+
+    @handles("listen", timed=False)
+    def _listen(self, thread: Thread, descriptor: int, *_: int) -> None:
+        one = self.tcp.of(thread, descriptor)
+        if one is None or one.state == LISTEN:
             return
-        try:
-            self._name(thread.node, one, address)
-            thread.answer(0)
-        except OSError as error:
-            thread.answer(-(error.errno or errno.EINVAL))
+        if error := errno.EINVAL if one.peer or one.name else self.tcp.listen(one):
+            thread.answer(-error)
+        else:
+            one.name = b"\0tcp listener %d" % next(self._names)
+            borrowed(thread, descriptor).bind(one.name)
+
+    @handles("shutdown", timed=False)
+    def _shut_down(self, thread: Thread, descriptor: int, how: int, *_: int) -> None:
+        """The other side of a Unix socket cannot tell a shutdown from a close."""
+        one, directions = self.tcp.of(thread, descriptor), int32(how) + 1
+        if one is None or directions not in (1, 2, 3):
+            return
+        if one.state == CLOSED:
+            thread.answer(-errno.ENOTCONN)
+        elif one.state == LISTEN and directions & READING:
+            one.state = CLOSED
+        else:
+            one.shut |= directions
 
     @handles("connect")
     def _connect(self, thread: Thread, descriptor: int, pointer: int, *_: int) -> None:
         target, node = _address_at(thread, pointer), thread.node
-        one = _borrowed(thread, descriptor)
-        if target is None or one is None:
-            return
-        if not _is_unix(one):
-            if _is_udp(one):
-                self._port_of(node, one)
+        one, unix = self.tcp.of(thread, descriptor), borrowed(thread, descriptor)
+        if one is None:
+            if target is not None and unix is not None and is_udp(unix):
+                self._port_of(node, unix)
                 self._connects_datagrams |= self._network.node_at(target[0], node) is not node
-        elif _peer(one) is not None:
-            thread.answer(-(self._state(one) or errno.EISCONN))
-        elif self._network.node_at(target[0], node) is None:
-            thread.answer(-errno.ENETUNREACH)
+        elif target is None or thread.integer(pointer, 2) != one.family:
+            thread.answer(-errno.EAFNOSUPPORT)
+        elif one.peer is not None or one.name:
+            thread.answer(-(_progress(one, unix) or errno.EISCONN))
+        elif error := self._begin(one, unix, target):
+            thread.answer(-error)
         else:
-            target = (LOOPBACK if target[0] == ANY else target[0], target[1])
-            own = LOOPBACK if target[0][0] == LOOPBACK[0] else socket.inet_aton(node.address)
-            bound = addresses_in(one.getsockname())
-            host, port = bound[0] if bound else self._name(node, one, (own, 0))
-            self._network.connect(node, one, (own if host == ANY else host, port), target)
             thread.handler = self._connected
             self._connected(thread, descriptor)
 
+    def _begin(self, one: TcpSocket, unix: socket.socket, target: Address) -> int:
+        """Begin to connect. Return the error, or 0."""
+        host = {ANY: LOOPBACK, ANY_6: LOOPBACK_6}.get(target[0], target[0])
+        is_4 = len(host) == len(ANY)
+        if self._network.node_at(host, one.node) is None or (is_4 and one.value(ONLY_6)):
+            return errno.ENETUNREACH
+        own = socket.inet_aton(one.node.address)
+        if addresses.is_local(host):
+            own = LOOPBACK if is_4 else LOOPBACK_6
+        if not one.address[1] and self.tcp.bind(one, (own, 0)):
+            return errno.EADDRNOTAVAIL
+        if one.address[0] in (ANY, ANY_6):
+            one.address = (own, one.address[1])
+        self._network.connect(one, unix, (host, target[1]))
+        return 0
+
     def _connected(self, thread: Thread, descriptor: int, *_: int) -> None:
-        copy = thread.borrow(descriptor)
-        blocks = os.get_blocking(copy)
+        one = self.tcp.of(thread, descriptor)
+        if one is None:  # another thread has closed it
+            thread.answer(-errno.EBADF)
+            return
+        blocks = os.get_blocking(thread.borrow(descriptor))
         ending = self.block(thread, descriptor, select.POLLOUT) if blocks else TIMED_OUT
         if ending == READY:
-            thread.answer(-self._state(_borrowed(thread, descriptor)))
+            thread.answer(-_progress(one, borrowed(thread, descriptor)))
         elif ending != PARKED:
             thread.answer(-errno.EINTR if ending == SIGNALLED else -errno.EINPROGRESS)
 
     @handles("accept", "accept4")
-    def _accept(self, thread: Thread, listener: int, pointer: int, length: int, *_: int) -> None:
-        copy, room = thread.borrow(listener), thread.integer(length, 4)
+    def _accept(self, thread: Thread, descriptor: int, pointer: int, length: int, *_: int) -> None:
+        copy, listener = thread.borrow(descriptor), self.tcp.of(thread, descriptor)
 
-        def returned(descriptor: int) -> None:
-            if found := _peer(_borrowed(thread, descriptor)):
-                _give_address(thread, found[0], pointer, length, room)
+        def returned(accepted: int) -> None:
+            if accepted >= 0 and listener is not None:
+                unix = borrowed(thread, accepted)
+                one = listener.waiting.pop(unix.getpeername())
+                self.tcp.add(one, thread, accepted)
+                limit_sender(unix, one)
+                if self.tcp.have_timeouts:
+                    pass_timeouts_on(borrowed(thread, descriptor), unix)
+                if pointer and one.peer is not None:
+                    _give_address(thread, addresses.encoded(one.peer, one.family), pointer, length)
 
         blocks = copy >= 0 and os.get_blocking(copy)
-        if blocks and self.block(thread, listener, select.POLLIN) != READY:
+        if blocks and self.block(thread, descriptor, select.POLLIN) != READY:
             return
-        if pointer:
-            thread.then = returned
+        if listener is not None and listener.waiting:
+            thread.rewrite({1: 0, 2: 0}, returned)
 
     @handles("getsockname", "getpeername")
     def _name_of(self, thread: Thread, descriptor: int, pointer: int, length: int, *_: int) -> None:
-        one = _borrowed(thread, descriptor)
-        own = addresses_in(one.getsockname()) if one else None
-        if one is None or own is None:
+        one = self.tcp.of(thread, descriptor)
+        if one is None:
             return
-        peer = _peer(one)
         if thread.number == NUMBERS["getsockname"]:
-            address = peer[1] if peer else own[0]
-        elif peer is None or self._state(one):
+            address = one.address
+        elif one.peer is None or one.state in (SYN_SENT, CLOSED):
             thread.answer(-errno.ENOTCONN)
             return
         else:
-            address = peer[0]
-        _give_address(thread, address, pointer, length, thread.integer(length, 4))
+            address = one.peer
+        _give_address(thread, addresses.encoded(address, one.family), pointer, length)
         thread.answer(0)
-
-    @handles("setsockopt")
-    def _set_option(self, thread: Thread, _: int, level: int, option: int, *__: int) -> None:
-        if int32(level) != socket.SOL_SOCKET:
-            thread.answer(0)
-        elif int32(option) == socket.SO_REUSEPORT:
-            thread.rewrite({2: _SHARES_PORT})
-
-    @handles("getsockopt")
-    def _get_option(self, thread: Thread, descriptor: int, level: int, *more: int) -> None:
-        option, pointer, length = int32(more[0]), more[1], more[2]
-        if int32(level) != socket.SOL_SOCKET:
-            value = 0
-        elif (copy := thread.borrow(descriptor)) < 0:
-            return
-        elif option == socket.SO_ERROR and os.fstat(copy).st_ino in self._network.refused:
-            value = errno.ECONNREFUSED
-        elif option == socket.SO_DOMAIN and _peer(_borrowed(thread, descriptor)):
-            value = socket.AF_INET
-        else:
-            return
-        room = min(thread.integer(length, 4), 256)
-        thread.poke(pointer, pack("i", value).ljust(room, b"\0")[:room])
-        thread.answer(0)
-
-    def _state(self, one: socket.socket) -> int:
-        """Return the error of a socket that has begun to connect; 0: it is connected."""
-        inode = os.fstat(one.fileno()).st_ino
-        if inode in self._network.refused:
-            return errno.ECONNREFUSED
-        return errno.EALREADY if inode in self._network.connecting else 0
 
     def _port_of(self, node: Node, one: socket.socket) -> int:
         """Return the port of a UDP socket. The kernel would choose a random one."""
-        return int(one.getsockname()[1]) or self._name(node, one, (ANY, 0))[1]
+        if not one.getsockname()[1]:
+            self._bind_udp(node, one, (ANY if one.family == socket.AF_INET else ANY_6, 0))
+        return int(one.getsockname()[1])
 
-    def _name(self, node: Node, one: socket.socket, address: Address) -> Address:
-        """Bind a socket, to the next free port if `address` has none. Raises OSError."""
-        (host, port), place, unix = address, 0, _is_unix(one)
-        shares = unix and one.getsockopt(socket.SOL_SOCKET, _SHARES_PORT)
-        while True:
-            if not address[1]:
-                port = _FIRST_PORT + self._ports[node] % _PORTS
-                self._ports[node] += 1
-            name = name_of((host, port), serial=place) if unix else (socket.inet_ntoa(host), port)
+    def _bind_udp(self, node: Node, one: socket.socket, address: Address) -> int:
+        """Bind a socket, to the next free port if `address` has none. Return the error, or 0."""
+        host, port = addresses.as_text(address[0], one.family), address[1]
+        for _ in range(PORTS):
             try:
-                one.bind(name)
+                one.bind((host, port or self.tcp.next_port(node)))
             except OSError as error:
-                if (address[1] and not shares) or error.errno != errno.EADDRINUSE:
-                    raise
-                place += bool(address[1])
+                if port or error.errno != errno.EADDRINUSE:
+                    return error.errno or errno.EINVAL
             else:
-                self._network.sharers = max(self._network.sharers, place + 1)
-                return host, port
+                return 0
+        return errno.EADDRINUSE
 
 
-class _Borrowed(socket.SocketType):
-    """A socket that does not close its descriptor."""
-
-    __del__ = socket.SocketType.detach
-
-
-def _borrowed(thread: Thread, descriptor: int) -> Any:
-    """Return a guest's socket; None if the descriptor is none."""
-    try:
-        return _Borrowed(-1, socket.SOCK_STREAM, 0, thread.borrow(descriptor))
-    except (OSError, ValueError):
-        return None
-
-
-def _is_unix(one: socket.socket) -> bool:
-    return one.family == socket.AF_UNIX
-
-
-def _is_udp(one: socket.socket) -> bool:
-    protocol = one.getsockopt(socket.SOL_SOCKET, socket.SO_PROTOCOL)
-    return one.family == socket.AF_INET and protocol == socket.IPPROTO_UDP
+def _progress(one: TcpSocket, unix: socket.socket) -> int:
+    """Return the error of a socket that has begun to connect; 0: it has connected."""
+    if one.refusal:
+        one.error = 0
+        take_error(unix)
+    return errno.EALREADY if one.state == SYN_SENT else one.refusal
 
 
 def _udp_peer(one: socket.socket) -> Address | None:
     with suppress(OSError):
-        host, port = one.getpeername()
-        return socket.inet_aton(host), port
-    return None
-
-
-def _peer(one: socket.socket) -> tuple[Address, Address] | None:
-    """Return the other and the own address of a TCP connection."""
-    with suppress(OSError, AttributeError):
-        return addresses_in(one.getpeername())
+        host, port, *_ = one.getpeername()
+        return addresses.of_text(host, one.family), port
     return None
 
 
 def _address_at(thread: Thread, pointer: int) -> Address | None:
-    data = thread.peek(pointer, 8)
-    return (data[4:], int.from_bytes(data[2:4], "big")) if data[:2] == _INET else None
+    return addresses.decoded(thread.peek(pointer, addresses.SIZE_MAX))
 
 
-def _give_address(thread: Thread, address: Address, pointer: int, length: int, room: int) -> None:
-    host, port = address
-    thread.poke(pointer, (_INET + port.to_bytes(2, "big") + host + bytes(8))[:room])
-    thread.poke(length, pack("i", 16))
+def _give_address(thread: Thread, address: bytes, pointer: int, length: int) -> None:
+    thread.poke(pointer, address[: thread.integer(length, 4)])
+    thread.poke(length, pack("i", len(address)))

@@ -71,13 +71,14 @@ class Streams:
             address, size = _pieces(thread, address, size)[0]
             thread.poke(address, data := thread.node.entropy.randbytes(min(size, 1 << 20)))
             thread.answer(len(data))
-        else:
+        elif not self._sockets.fails(thread, descriptor, found, reads=True):
             self._receive(thread, descriptor, copy, 0)
 
     @handles("recvfrom", "recvmsg")
     def _receive_message(self, thread: Thread, descriptor: int, *arguments: int) -> None:
         flags = arguments[2 if thread.number == _RECVFROM else 1]
-        if (copy := thread.borrow(descriptor)) >= 0:
+        copy = thread.borrow(descriptor)
+        if copy >= 0 and not self._sockets.fails(thread, descriptor, os.fstat(copy), reads=True):
             self._receive(thread, descriptor, copy, flags)
 
     def _receive(self, thread: Thread, descriptor: int, copy: int, flags: int) -> None:
@@ -98,6 +99,8 @@ class Streams:
         found, flags = os.fstat(copy), fcntl(copy, F_GETFL)
         if S_IFMT(found.st_mode) != S_IFREG:
             if not self._step(thread):
+                return
+            if self._sockets.fails(thread, descriptor, found, reads=False):
                 return
             read = partial(_gathered, thread, address, size)
             if self._sockets.send_datagram(thread, descriptor, 0, read):
@@ -134,7 +137,7 @@ class Streams:
     @handles("sendto", "sendmsg", "sendmmsg")
     def _send(self, thread: Thread, descriptor: int, address: int, *more: int) -> None:
         copy = thread.borrow(descriptor)
-        if copy < 0:
+        if copy < 0 or self._sockets.fails(thread, descriptor, os.fstat(copy), reads=False):
             return
         if thread.number == _SENDTO:
             flags, target, plain = more[1], more[2], True
@@ -165,7 +168,9 @@ class Streams:
         except OSError:
             if sent:
                 thread.answer(sent)
-            return  # the kernel gives the guest the same error, and the signal
+            else:
+                self._sockets.fails(thread, descriptor, os.fstat(copy), reads=False)
+            return  # or the kernel gives the guest the same error, and the signal
         finally:
             os.set_blocking(copy, True)
         if sent == len(data):

@@ -36,6 +36,7 @@ from cluster.worlds.lockstep.network import Network
 from cluster.worlds.lockstep.recording import Recording
 from cluster.worlds.lockstep.scheduler import NOW, Scheduler, throw
 from cluster.worlds.lockstep.signals import Signals
+from cluster.worlds.lockstep.socket_options import SocketOptions
 from cluster.worlds.lockstep.sockets import Sockets
 from cluster.worlds.lockstep.streams import Streams
 from cluster.worlds.lockstep.system_calls import NotModelled, handles
@@ -118,7 +119,7 @@ class Supervisor:
         self.recording = self._record() if simulation.folder else None
         streams = Streams(scheduler, sockets, files, world, logs=logs, recording=self.recording)
         self.names = Names(files, world, page)
-        parts = [streams, self.names, Facts(page.clock)]
+        parts = [streams, self.names, Facts(page.clock), SocketOptions(self.network.sockets)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
         self.moment = ArmedMoment(scheduler, self.network, self.links, self._nodes, self._report)
         self._deadline: list[Any] = []
