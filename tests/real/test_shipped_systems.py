@@ -57,7 +57,11 @@ def test_a_failure_is_reproduced_from_its_folder(
 
     assert main(["replay", str(found.folder), "--times", "2", "--quiet"]) == 0
 
-    assert re.match(r"[12] of 2 repeats failed again: set: element", capsys.readouterr().out)
+    output = capsys.readouterr().out
+    assert output.startswith("INVALID  set on ")
+    assert re.search(
+        r"^[12] of 2 repeats failed again: set: (the add of )?element", output, re.MULTILINE
+    )
     scenario = (found.folder / "replayed" / "scenario.toml").read_text()
     assert 'f = "power-loss"\ntargets = ["n1"]' in scenario
 
