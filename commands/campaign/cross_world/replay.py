@@ -7,8 +7,10 @@ the same crash point (`harness.records.failure_cause`); any other failure does n
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -20,6 +22,7 @@ from commands.campaign.project.copies import ProgramCopy, choose_copy
 from commands.campaign.run.jobs import prepare, run_seed
 from commands.campaign.run.places import Say
 from commands.campaign.search.attempt import Attempt, finish
+from commands.campaign.shrink.descent import OutOfTime
 from commands.campaign.subjects.catalogue import subject_of
 from harness.errors import RunStuck, UserMistake
 from harness.records.failure_cause import Cause, causes_of, fails_for, main_cause
@@ -95,25 +98,34 @@ def search_reproduction(
 ) -> Summary:
     """Simulate `failure` with one seed after the other until a run fails alike, and store that run.
 
-    Ends after `seeds` runs or `budget_s` seconds. Returns the summary of the run that failed alike,
-    else of the first seed; its ``seeds`` is the number of runs.
+    Ends after `seeds` runs or `budget_s` seconds; only the first run is never cut off. Returns the
+    summary of the run that failed alike, else of the first seed; its ``seeds`` is the number of
+    runs.
     """
-    began_s = time.monotonic()
+    began_s, end_s = time.monotonic(), math.inf
+
+    def interrupt() -> None:
+        if time.monotonic() >= end_s:
+            raise OutOfTime
+
     tried, found = 0, False
-    while not found and (seeds is None or tried < seeds):
-        if tried and budget_s is not None and time.monotonic() - began_s >= budget_s:
-            break
-        found = _fails_alike(failure, tried)
-        tried += 1
-        progress(tried)
+    with suppress(OutOfTime):
+        while not found and (seeds is None or tried < seeds):
+            interrupt()
+            found = _fails_alike(failure, tried, interrupt)
+            tried += 1
+            if tried == 1 and budget_s is not None:
+                # One more run is made at the end, to be stored.
+                end_s = began_s + budget_s - (time.monotonic() - began_s)
+            progress(tried)
     seed = tried - 1 if found else 0
     summary = run_seed(_with_seed(failure.scenario, seed), store, start_time)
     return _compared(failure, summary).replace(seeds=tried)
 
 
-def _fails_alike(failure: FailureToReproduce, seed: int) -> bool:
+def _fails_alike(failure: FailureToReproduce, seed: int, interrupt: Callable[[], None]) -> bool:
     try:
-        finished = finish(Attempt(seed, _with_seed(failure.scenario, seed)))
+        finished = finish(Attempt(seed, _with_seed(failure.scenario, seed)), interrupt)
     except (RunStuck, UserMistake):
         return False
     return fails_for(failure.cause, finished.results, finished.history)
