@@ -12,6 +12,7 @@ from typing import Any, Final
 import msgspec
 
 from commands.campaign.project.libraries import LIBRARY, PROGRAM, SYSTEM_FILE
+from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.replay import replay
 from commands.campaign.run.storing import store_finished
@@ -63,7 +64,8 @@ class _Replay:
         """Simulate `scenario` into `folder`, in place of what is there."""
         shutil.rmtree(self.folder.path, ignore_errors=True)
         self.folder.path.mkdir()
-        self.last = simulate_system(scenario, folder=self.folder, **more)
+        with keeping_evidence(self.folder):
+            self.last = simulate_system(scenario, folder=self.folder, **more)
         store_finished(self.last, self.folder)
         return self.last
 

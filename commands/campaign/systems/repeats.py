@@ -23,6 +23,7 @@ import msgspec
 from cluster.command_name import CALLED
 from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.project.copies import ProgramCopy, choose_copy
+from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.replay import failure_of
 from commands.campaign.run.storing import store_finished
@@ -94,16 +95,19 @@ class Repeater:
         self._cause = failure.cause
         self._reach = failure.reach
         self._folder = (base or failure.run.path) / _TRIAL
+        self._last = RunFolder(self._folder)
         self.lost = 0
         """How many runs ended without a verdict."""
 
     def run(self, scenario: Scenario) -> Trial:
         """Run `scenario` once. Raises RunFailed if the system did not start `LOST_MAX` times."""
         while True:
+            self._last = RunFolder(self._folder)
             self.close()
             self._folder.mkdir()
             try:
-                finished = execute_system(scenario, RunFolder(self._folder), self._reach)
+                with keeping_evidence(self._last):
+                    finished = execute_system(scenario, self._last, self._reach)
             except RunFailed:
                 self.lost += 1
                 if self.lost == LOST_MAX:
@@ -113,8 +117,9 @@ class Repeater:
             return Trial(alike=alike, finished=finished, folder=self._folder, reach=self._reach)
 
     def close(self) -> None:
-        """Remove what the last run left, unless it was kept."""
-        shutil.rmtree(self._folder, ignore_errors=True)
+        """Remove what the last run left, unless it was kept or an error names it."""
+        if not self._last.is_evidence:
+            shutil.rmtree(self._folder, ignore_errors=True)
 
 
 def recorded_failure(

@@ -121,14 +121,18 @@ def test_a_run_is_repeated_until_the_answer_is_clear(
 def test_a_system_that_does_not_start_is_no_repeat(
     failed_run: RunFolder, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It is started again, but not for ever."""
+    """It is started again, but not for ever. The message names the logs of the last try."""
 
-    def execute(_scenario: Scenario, _folder: RunFolder, _reach: Any) -> Finished:
+    def execute(_scenario: Scenario, folder: RunFolder, _reach: Any) -> Finished:
+        (folder.node("n1") / "node.log").write_text("no such option")
         raise RunFailed("n1 was not ready")
 
     monkeypatch.setattr(repeats, "execute_system", execute)
-    with pytest.raises(RunFailed, match="was not ready"):
+    with pytest.raises(RunFailed, match="was not ready") as raised:
         again(failed_run)
+
+    assert str(failed_run.path / "trial") in str(raised.value)
+    assert (failed_run.path / "trial/nodes/n1/node.log").read_text() == "no such option"
 
 
 def test_a_valid_run_has_nothing_to_repeat(failed_run: RunFolder) -> None:
