@@ -6,7 +6,7 @@ import asyncio
 from pathlib import Path
 
 import pytest
-from beside_linux import TOOLS, on_both
+from beside_linux import TOOLS, on_both, printed
 from lockstep_lab import output, python, simulated, start
 
 from commands.cli import main
@@ -44,6 +44,13 @@ def fill(one):
     while select.select([], [one], [], 0.3)[1]:
         sent += one.send(bytes(4096), MSG_DONTWAIT)
     return sent
+def many(call, one, contents, *more):
+    buffers = [ctypes.create_string_buffer(content, len(content)) for content in contents]
+    pieces = [(ctypes.c_long * 2)(ctypes.addressof(it), len(it)) for it in buffers]
+    fields = [field for it in pieces for field in (0, 0, ctypes.addressof(it), 1, 0, 0, 0, 0)]
+    vector = (ctypes.c_long * len(fields))(*fields)
+    count = checked(call(one.fileno(), vector, len(contents), *more))
+    return [buffers[at].raw[: vector[8 * at + 7]] for at in range(count)]
 ABORT = SOL_SOCKET, SO_LINGER, struct.pack("ii", 1, 0)
 REUSE, SHARE = (SOL_SOCKET, SO_REUSEADDR, 1), (SOL_SOCKET, SO_REUSEPORT, 1)
 SMALL = (SOL_SOCKET, SO_SNDBUF, 16384), (SOL_SOCKET, SO_RCVBUF, 16384)
@@ -220,6 +227,101 @@ attempt(near.sendall, bytes(1 << 20)), attempt(near.send, b"a")
 """,
         "ETIMEDOUT EPIPE",
     ),
+    "MSG_WAITALL waits for all, for the end or for an error": (
+        """
+data = bytes(range(256)) * 4096
+for near, far in (pair(), socketpair()):
+    threading.Thread(target=lambda: (far.sendall(data * 2 + b"end"), far.close())).start()
+    parts = [bytearray(5), bytearray(len(data) - 5)]
+    print(near.recv(len(data), MSG_WAITALL) == data, end=" ")
+    print(near.recvmsg_into(parts, 0, MSG_WAITALL)[0], b"".join(parts) == data, end=" ")
+    show(near.recv, 9, MSG_WAITALL)
+near, far = pair(ABORT)
+far.send(b"ab"), show(near.recvfrom, 1), threading.Timer(0.05, far.close).start()
+show(near.recv, 9, MSG_WAITALL), show(near.recv, 9, MSG_WAITALL)
+""",
+        "True 1048576 True b'end' True 1048576 True b'end' (b'a', None) b'b' ECONNRESET",
+    ),
+    "recvmmsg waits for all messages, or for one": (
+        """
+near = socket(type=SOCK_DGRAM)
+near.bind(("127.0.0.1", 7000))
+send = lambda data: socket(type=SOCK_DGRAM).sendto(data, ("127.0.0.1", 7000))
+show(many, libc.recvmmsg, near, [b"."], MSG_DONTWAIT, None)
+send(b"a"), send(b"bb"), threading.Timer(0.05, send, [b"c"]).start()
+show(many, libc.recvmmsg, near, [b".."] * 3, 0, None)
+threading.Timer(0.05, send, [b"d"]).start()
+show(many, libc.recvmmsg, near, [b".."] * 3, 0x10000, None)
+send(b"e"), show(many, libc.recvmmsg, near, [b".."] * 3, 0, (ctypes.c_long * 2)())
+""",
+        "EAGAIN [b'a', b'bb', b'c'] [b'd'] [b'e']",
+    ),
+    "a full backlog of a Unix socket lets a client wait": (
+        """
+listener, clients = socket(AF_UNIX), [socket(AF_UNIX) for _ in range(4)]
+listener.bind("a"), listener.listen(0), clients[0].connect("a")
+clients[1].setblocking(False)
+clients[2].setsockopt(SOL_SOCKET, SO_SNDTIMEO, struct.pack("qq", 0, 50_000))
+attempt(clients[1].connect, "a"), attempt(clients[2].connect, "a")
+threading.Timer(0.05, listener.accept).start()
+attempt(clients[3].connect, "a"), print(os.get_blocking(clients[3].fileno()))
+""",
+        "EAGAIN EAGAIN ok True",
+    ),
+    "sendfile sends from an offset or from the position": (
+        """
+file, (near, far) = made("a", data := bytes(range(256)) * 4096), pair(*SMALL)
+got = []
+(reader := threading.Thread(target=lambda: got.append(near.makefile("rb").read()))).start()
+show(os.sendfile, far.fileno(), file, 6, 1 << 30), show(os.sendfile, far.fileno(), file, None, 9)
+far.close(), reader.join(), print(got == [data[6:]], end=" ")
+os.lseek(file, 65, 0), show(os.sendfile, made("b", b"-"), file, None, 3), show(os.lseek, file, 0, 1)
+print(open("b").read(), end=" ")
+for to, source, offset in [
+    (os.open("b", os.O_WRONLY | os.O_APPEND), file, 0), (os.open("b", os.O_RDONLY), file, 0),
+    (near.fileno(), os.open("a", os.O_WRONLY), 0), (near.fileno(), file, -1), (99, file, 0),
+]:
+    attempt(os.sendfile, to, source, offset, 1)
+near, far = pair(*SMALL)
+far.setblocking(False), print(0 < os.sendfile(far.fileno(), file, 0, 1 << 20) < 1 << 20, end=" ")
+until(near, select.POLLIN)
+near.close(), until(far), attempt(os.sendfile, far.fileno(), file, 0, 1)
+""",
+        "1048570 0 True 3 68 -ABC EINVAL EBADF EBADF EINVAL EBADF True ECONNRESET",
+    ),
+    "splice moves bytes between a pipe and sockets or files": (
+        """
+(out, into), (near, far), file = os.pipe(), pair(), made("a")
+attempt(os.splice, out, far.fileno(), 9, None, None, os.SPLICE_F_NONBLOCK)
+attempt(os.splice, file, far.fileno(), 9), attempt(os.splice, out, file, 9, 0)
+show(os.splice, file, into, 4, 3), show(os.splice, out, far.fileno(), 9)
+show(os.splice, near.fileno(), into, 9), show(os.splice, out, file, 3, None, 0)
+show(os.splice, out, file, 9), print(open("a").read(), end=" ")
+threading.Timer(0.05, os.close, [into]).start(), show(os.splice, out, file, 9)
+""",
+        "EAGAIN EINVAL ESPIPE 4 4 4 3 1 tententt 0",
+    ),
+    "a socket of IPv6 also serves IPv4, unless it is told not to": (
+        """
+ONLY = IPPROTO_IPV6, IPV6_V6ONLY, 1
+both, only = tcp(family=AF_INET6), tcp(ONLY, family=AF_INET6)
+both.bind(("::", 7000)), both.listen(), only.bind(("::", 7001)), only.listen()
+for host in ("127.0.0.1", "::1", "::ffff:127.0.0.1"):
+    near = create_connection((host, 7000))
+    far, place = both.accept()
+    print(near.getpeername()[0], place[0], far.getsockname()[:2] == (place[0], 7000), end=" ")
+attempt(create_connection, ("127.0.0.1", 7001)), attempt(only.setsockopt, *ONLY)
+attempt(tcp().bind, ("", 7000)), attempt(tcp().bind, ("", 7001))
+attempt(tcp(family=AF_INET6).bind, ("2001:db8::1", 0))
+udp = socket(AF_INET6, SOCK_DGRAM)
+udp.bind(("::", 0)), socket(type=SOCK_DGRAM).sendto(b"a", ("127.0.0.1", udp.getsockname()[1]))
+print(udp.recvfrom(1)[1][0])
+""",
+        (
+            "127.0.0.1 ::ffff:127.0.0.1 True ::1 ::1 True ::ffff:127.0.0.1 ::ffff:127.0.0.1 True "
+            "ECONNREFUSED EINVAL EADDRINUSE ok EADDRNOTAVAIL ::ffff:127.0.0.1"
+        ),
+    ),
 }
 
 
@@ -305,6 +407,65 @@ async def binds_after(hosts, fault: str) -> list[str]:
 def test_time_wait_lasts_a_minute_or_until_the_next_boot(fault: str, at_once: str) -> None:
     """A server without SO_REUSEADDR cannot restart at once after a kill."""
     assert simulated(binds_after, fault) == [at_once, "ok"]
+
+
+RECEIVES = """
+udp = socket(AF_INET6, SOCK_DGRAM)
+udp.bind(("::", 7000))
+while True:
+    data, place = udp.recvfrom(99)
+    print(data.decode(), end=" ")
+    udp.sendto(data, place)
+"""
+SENDS_MANY = """
+udp = socket(type=SOCK_DGRAM)
+udp.connect(("n2", 7000)), many(libc.sendmmsg, udp, [b"a", b"b"], 0)
+udp.sendmsg([b"ccdde"], [(IPPROTO_UDP, 103, struct.pack("H", 2))])
+udp.setsockopt(IPPROTO_UDP, 103, 3), udp.send(b"fffg")
+print(*sorted(udp.recv(99).decode() for _ in range(7)))
+"""
+
+
+async def echoed(hosts) -> str:
+    await start(hosts.hosts["n2"], program(RECEIVES))
+    await asyncio.sleep(1)
+    return await output(hosts.hosts["n1"], program(SENDS_MANY))
+
+
+def test_batches_of_datagrams_reach_another_node_one_by_one() -> None:
+    """Those of sendmmsg and UDP_SEGMENT; a socket of IPv6 gets them and answers."""
+    assert simulated(echoed) == "a b cc dd e fff g"
+
+
+def test_a_node_has_its_address_on_eth0() -> None:
+    """It runs, and has nothing that is drawn or comes later, such as an address of IPv6."""
+    shown = simulated(printed, ["sh", "-c", "ip -br address; ip -br link show eth0"]).split()
+
+    assert " ".join(shown[4:10]) == "eth0 UNKNOWN 10.77.0.1/24 eth0 UNKNOWN 02:00:0a:4d:00:01"
+    assert "LOWER_UP" in shown[10]
+
+
+async def copied_before_a_power_loss(hosts, call: str, syncs: bool) -> str:
+    code = f"""
+file, source, (out, into) = made("a", b""), made("b", bytes(1 << 16)), os.pipe()
+os.write(into, bytes(1 << 16)), os.sync(), {call}
+{syncs} and os.fsync(file)
+"""
+    host = hosts.hosts["n1"]
+    await output(host, program(code))
+    await start(host, ["sleep", "60"])
+    await host.lose_power()
+    return await output(host, ["stat", "-c%s", "a"])
+
+
+@pytest.mark.parametrize(
+    "call", ["os.sendfile(file, source, 0, 1 << 16)", "os.splice(out, file, 1 << 16)"]
+)
+def test_what_is_copied_to_a_file_is_durable_only_after_a_sync(call: str) -> None:
+    """The model of the disk sees these writes too."""
+    sizes = [int(simulated(copied_before_a_power_loss, call, syncs)) for syncs in (False, True)]
+
+    assert sizes[0] < sizes[1] == 1 << 16
 
 
 SHEDDING = """

@@ -1,11 +1,8 @@
-"""Makes guests: the network of a node, and children that are traced from their
-first instruction.
-"""
+"""Makes guests: children that are traced from their first instruction."""
 
 from __future__ import annotations
 
 import ctypes
-import fcntl
 import os
 import resource
 import signal
@@ -24,7 +21,6 @@ from cluster.worlds.lockstep.system_calls import NUMBERS, seccomp_filter
 
 _FILTERS = [seccomp_filter(everything=everything) for everything in (False, True)]
 _FILES_MAX = 16384
-_SET_ADDRESS, _SET_MASK, _SET_FLAGS, _UP = 0x8916, 0x891C, 0x8914, 0x49
 
 
 class Command(msgspec.Struct, frozen=True):
@@ -33,19 +29,6 @@ class Command(msgspec.Struct, frozen=True):
     words: Sequence[str]
     environment: Mapping[str, str]
     user: tuple[int, int] | None
-
-
-def make_network(address: str) -> int:
-    """Enter a new network namespace whose loopback device also has `address`; return its
-    descriptor.
-    """
-    call("unshare", linux.NEW_NETWORK)
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
-        fcntl.ioctl(control, _SET_FLAGS, pack("16sH22x", b"lo", _UP))
-        for request, value in ((_SET_ADDRESS, address), (_SET_MASK, "255.255.255.0")):
-            entry = pack("16sH2x4s16x", b"lo:node", socket.AF_INET, socket.inet_aton(value))
-            fcntl.ioctl(control, request, entry)
-    return os.open("/proc/self/ns/net", os.O_RDONLY)
 
 
 def shared_memory(node: Node) -> str:

@@ -31,6 +31,7 @@ from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS
 from cluster.worlds.lockstep import linux, programs
 from cluster.worlds.lockstep.clocks import START_NS
 from cluster.worlds.lockstep.debugging import hand_over
+from cluster.worlds.lockstep.devices import make_network
 from cluster.worlds.lockstep.fixed_world import RUN, FixedWorld
 from cluster.worlds.lockstep.linux import call, libc, stand_for
 from cluster.worlds.lockstep.logs import Logs
@@ -122,7 +123,7 @@ def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
             os._exit(bool(os.wait()[1]))
         call("prctl", _SET_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0)
         socket.sethostname("clients")
-        network, world = programs.make_network(BRIDGE_ADDRESS), FixedWorld()
+        network, world = make_network(BRIDGE_ADDRESS), FixedWorld()
     except OSError as error:
         reason = f"it may not make namespaces ({error.strerror}); a container needs --privileged"
         _reply(Ending(error=no_simulator(reason)))

@@ -15,8 +15,10 @@ from itertools import count
 from struct import pack, unpack
 from termios import FIONREAD
 
+from cluster.worlds.lockstep import messages
 from cluster.worlds.lockstep import socket_addresses as addresses
 from cluster.worlds.lockstep.borrowed_sockets import borrowed, is_udp, take_error
+from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.guests import Node, Thread
 from cluster.worlds.lockstep.linux import int32
 from cluster.worlds.lockstep.network import Network
@@ -47,23 +49,28 @@ class Sockets:
         """Whether a guest has connected a UDP socket to another node."""
         self._network, self._waits = network, waits
         self._names = count()
+        self._connects_until_ns: dict[Thread, int] = {}
+        """Thread that will try again to connect a Unix socket -> when it gives up."""
 
     def block(self, thread: Thread, descriptor: int, event: int) -> int:
         """Wait until a blocking call on any descriptor will not block, see `Waits.wait_for`.
 
         When the timeout of a socket ends, the call is answered.
         """
-        until_ns = NEVER
-        one = borrowed(thread, descriptor) if self.tcp.have_timeouts else None
-        if one is not None:
-            option = socket.SO_RCVTIMEO if event == select.POLLIN else socket.SO_SNDTIMEO
-            seconds, micros = unpack("qq", one.getsockopt(socket.SOL_SOCKET, option, 16))
-            if seconds or micros:
-                until_ns = self._waits.after(thread, (seconds * 10**6 + micros) * 1000)
+        until_ns = self._timeout_ns(thread, descriptor, event) if self.tcp.have_timeouts else NEVER
         ending = self._waits.wait_for(thread, [(descriptor, event)], until_ns)
         if ending == TIMED_OUT:
             thread.answer(-errno.EAGAIN)
         return ending
+
+    def _timeout_ns(self, thread: Thread, descriptor: int, event: int) -> int:
+        """Return when a call that waits for `event` gives up."""
+        if (one := borrowed(thread, descriptor)) is None:
+            return NEVER
+        option = socket.SO_RCVTIMEO if event == select.POLLIN else socket.SO_SNDTIMEO
+        seconds, micros = unpack("qq", one.getsockopt(socket.SOL_SOCKET, option, 16))
+        timeout_ns = (seconds * 10**6 + micros) * 1000
+        return self._waits.after(thread, timeout_ns) if timeout_ns else NEVER
 
     def leads_to_peer(self, thread: Thread, descriptor: int) -> bool:
         """Return whether a descriptor is a connection to another node of the system, or a UDP
@@ -94,26 +101,76 @@ class Sockets:
         return True
 
     def send_datagram(
-        self, thread: Thread, descriptor: int, pointer: int, read: Callable[[], bytes]
+        self,
+        thread: Thread,
+        descriptor: int,
+        pointer: int,
+        read: Callable[[], bytes],
+        header: int = 0,
     ) -> bool:
         """Carry out a call that sends to the address at `pointer`, or without one to the socket's
-        peer, if that is UDP to another node. Return whether it is; `read` returns the data.
+        peer, if that is UDP to another node. Return whether it is; `read` returns the data, and
+        `header` is the address of the call's msghdr.
         """
+        target = self._other_node(thread, descriptor, pointer)
+        if target is not None:
+            thread.answer(self._carry(thread, descriptor, target, read(), header))
+            self._tell_sent(thread, target)
+        return target is not None
+
+    def send_datagrams(self, thread: Thread, descriptor: int, vector: int, most: int) -> bool:
+        """Like `send_datagram`, for sendmmsg. It may send fewer messages than it is given, and here
+        it ends before the first that goes the other way: through the kernel, or to another node.
+        """
+        end = vector + min(most, messages.VECTOR_MAX) * messages.ENTRY_SIZE
+        headers = range(vector, end, messages.ENTRY_SIZE)
+        targets = [self._other_node(thread, descriptor, thread.integer(at)) for at in headers]
+        if not targets or targets[0] is None:
+            if any(targets):
+                thread.rewrite({2: [*map(bool, targets)].index(True)})
+            return any(targets)
+        sent = size = 0
+        for header, target in zip(headers, targets, strict=True):
+            if target is None:
+                break
+            size = self._carry(thread, descriptor, target, messages.content(thread, header), header)
+            if size < 0:
+                break
+            thread.poke(header + messages.SENT_LENGTH, pack("I", size))
+            sent += 1
+        thread.answer(sent or size)
+        self._tell_sent(thread, targets[0])
+        return True
+
+    def _other_node(self, thread: Thread, descriptor: int, pointer: int) -> Address | None:
+        """Return where a datagram goes, if this is one to another node."""
         one = borrowed(thread, descriptor) if pointer or self._connects_datagrams else None
         if one is None or not is_udp(one):
-            return False
-        port = self._port_of(thread.node, one)
+            return None
+        self._give_port(thread.node, one)
         target = _address_at(thread, pointer) if pointer else _udp_peer(one)
         if target is None or self._network.node_at(target[0], thread.node) in (None, thread.node):
-            return False
-        if len(data := read()) > _DATAGRAM_MAX:
-            thread.answer(-errno.EMSGSIZE)
-            return True
-        self._network.send_datagram(thread.node, port, target, data)
-        thread.answer(len(data))
-        if thread.node.watcher and self._network.is_peer(target[0], thread.node):
-            thread.node.watcher(thread, "send")
-        return True
+            return None
+        return target
+
+    def _carry(
+        self, thread: Thread, descriptor: int, target: Address, data: bytes, header: int
+    ) -> int:
+        """Send a message of UDP; return its size, or the error as a negative number."""
+        if len(data) > _DATAGRAM_MAX:
+            return -errno.EMSGSIZE
+        one = borrowed(thread, descriptor)
+        size = messages.segment_size(thread, header) if header else 0
+        size, port = size or one.getsockopt(*messages.SEGMENT), one.getsockname()[1]
+        parts = [data[at : at + size] for at in range(0, len(data), size)] if size else []
+        for part in parts or [data]:
+            self._network.send_datagram(thread.node, port, target, part)
+        return len(data)
+
+    def _tell_sent(self, thread: Thread, target: Address) -> None:
+        watcher = thread.node.watcher
+        if watcher and thread.result >= 0 and self._network.is_peer(target[0], thread.node):
+            watcher(thread, "send")
 
     @handles("socket")
     def _socket(self, thread: Thread, family: int, kind: int, protocol: int, *_: int) -> None:
@@ -121,9 +178,7 @@ class Sockets:
             if descriptor >= 0:
                 self.tcp.add(TcpSocket(thread.node, int32(family)), thread, descriptor)
 
-        if int32(family) == socket.AF_INET6:
-            thread.answer(-errno.EAFNOSUPPORT)
-        elif int32(family) == socket.AF_INET and kind & 15 == socket.SOCK_STREAM:
+        if int32(family) in (socket.AF_INET, socket.AF_INET6) and kind & 15 == socket.SOCK_STREAM:
             thread.rewrite({0: socket.AF_UNIX, 2: 0}, returned)
 
     @handles("bind")
@@ -174,8 +229,10 @@ class Sockets:
         one, unix = self.tcp.of(thread, descriptor), borrowed(thread, descriptor)
         if one is None:
             if target is not None and unix is not None and is_udp(unix):
-                self._port_of(node, unix)
+                self._give_port(node, unix)
                 self._connects_datagrams |= self._network.node_at(target[0], node) is not node
+            elif unix is not None and unix.family == socket.AF_UNIX:
+                self._connect_unix(thread, descriptor)
         elif target is None or thread.integer(pointer, 2) != one.family:
             thread.answer(-errno.EAFNOSUPPORT)
         elif one.peer is not None or one.name:
@@ -185,6 +242,23 @@ class Sockets:
         else:
             thread.handler = self._connected
             self._connected(thread, descriptor)
+
+    def _connect_unix(self, thread: Thread, descriptor: int) -> None:
+        """A full backlog makes the kernel wait, and no poll tells when that ends. So the guest
+        tries without blocking, and again later.
+        """
+
+        def returned(result: int) -> None:
+            os.set_blocking(thread.borrow(descriptor), True)
+            if result == -errno.EAGAIN and thread.began_ns < until_ns:
+                self._connects_until_ns[thread] = until_ns
+                self._waits.repeat(thread, thread.began_ns + MILLISECOND_NS)
+
+        if os.get_blocking(copy := thread.borrow(descriptor)):
+            until_ns = self._timeout_ns(thread, descriptor, select.POLLOUT)
+            until_ns = self._connects_until_ns.pop(thread, until_ns)
+            os.set_blocking(copy, False)
+            thread.then = returned
 
     def _begin(self, one: TcpSocket, unix: socket.socket, target: Address) -> int:
         """Begin to connect. Return the error, or 0."""
@@ -250,11 +324,10 @@ class Sockets:
         _give_address(thread, addresses.encoded(address, one.family), pointer, length)
         thread.answer(0)
 
-    def _port_of(self, node: Node, one: socket.socket) -> int:
-        """Return the port of a UDP socket. The kernel would choose a random one."""
+    def _give_port(self, node: Node, one: socket.socket) -> None:
+        """Give a UDP socket a port, unless it has one. The kernel would choose a random one."""
         if not one.getsockname()[1]:
             self._bind_udp(node, one, (ANY if one.family == socket.AF_INET else ANY_6, 0))
-        return int(one.getsockname()[1])
 
     def _bind_udp(self, node: Node, one: socket.socket, address: Address) -> int:
         """Bind a socket, to the next free port if `address` has none. Return the error, or 0."""

@@ -9,23 +9,26 @@ import os
 import select
 from fcntl import F_GETFL, fcntl, ioctl
 from functools import partial
-from socket import MSG_DONTWAIT, MSG_WAITALL
+from socket import MSG_DONTWAIT, MSG_PEEK, MSG_WAITALL
 from stat import S_IFCHR, S_IFDIR, S_IFMT, S_IFREG
 from termios import FIONREAD
 
+from cluster.worlds.lockstep import messages
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.files import Files
 from cluster.worlds.lockstep.fixed_world import FixedWorld
-from cluster.worlds.lockstep.guests import PAIR, Thread
+from cluster.worlds.lockstep.guests import Thread
 from cluster.worlds.lockstep.logs import Logs
+from cluster.worlds.lockstep.long_receives import LongReceives
 from cluster.worlds.lockstep.recording import Recording
 from cluster.worlds.lockstep.scheduler import NOW, Scheduler
 from cluster.worlds.lockstep.sockets import Sockets
-from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled, handles
+from cluster.worlds.lockstep.system_calls import NUMBERS, handles
 from cluster.worlds.lockstep.waits import READY, SIGNALLED, TIMED_OUT
 
 _RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
 _RECVFROM, _SENDTO, _SENDMSG = (NUMBERS[name] for name in ("recvfrom", "sendto", "sendmsg"))
+_SENDMMSG = NUMBERS["sendmmsg"]
 _VECTORED = frozenset(NUMBERS[name] for name in ("readv", "writev", "pwritev", "pwritev2"))
 _AT_OFFSET = frozenset(NUMBERS[name] for name in ("pwrite64", "pwritev", "pwritev2"))
 _APPEND, _NO_APPEND, _DONT_CACHE = 0x10, 0x20, 0x80
@@ -49,10 +52,11 @@ class Streams:
         files: Files,
         world: FixedWorld,
         *,
+        long_receives: LongReceives,
         logs: Logs,
         recording: Recording | None,
     ) -> None:
-        self._logs, self._recording = logs, recording
+        self._long_receives, self._logs, self._recording = long_receives, logs, recording
         self._scheduler, self._sockets, self._files = scheduler, sockets, files
         self._step, self._world = scheduler.step, world
 
@@ -78,12 +82,19 @@ class Streams:
     def _receive_message(self, thread: Thread, descriptor: int, *arguments: int) -> None:
         flags = arguments[2 if thread.number == _RECVFROM else 1]
         copy = thread.borrow(descriptor)
-        if copy >= 0 and not self._sockets.fails(thread, descriptor, os.fstat(copy), reads=True):
+        if copy < 0:
+            return
+        if not self._sockets.fails(thread, descriptor, found := os.fstat(copy), reads=True):
             self._receive(thread, descriptor, copy, flags)
+            if thread.runs and self._sockets.tcp.at(found):
+                _hide_sender(thread)
 
     def _receive(self, thread: Thread, descriptor: int, copy: int, flags: int) -> None:
         if not flags & MSG_DONTWAIT and not fcntl(copy, F_GETFL) & os.O_NONBLOCK:
             if self._sockets.block(thread, descriptor, select.POLLIN) != READY:
+                return
+            waits_for_all = flags & (MSG_WAITALL | MSG_PEEK) == MSG_WAITALL
+            if waits_for_all and self._long_receives.receive_all(thread, descriptor):
                 return
             if flags & MSG_WAITALL and thread.number == _RECVFROM and _more_to_come(thread, copy):
                 self._scheduler.park(thread, self._scheduler.clock[NOW] + MILLISECOND_NS)
@@ -110,11 +121,15 @@ class Streams:
             elif thread.node.watcher:
                 self._watch(thread, descriptor, "send")
         elif not self._files.on_disk(found):
-            self._logs.writes(found)
-            if self._recording:
-                self._recording.writes(thread.node.name, found)
+            self.writes_outside(thread, found)
         elif flags & os.O_ACCMODE and self._step(thread):
             self._write_file(thread, copy, flags, _gathered(thread, address, size))
+
+    def writes_outside(self, thread: Thread, found: os.stat_result) -> None:
+        """Note that a guest is about to write to a file on no disk, which may be its log."""
+        self._logs.writes(found)
+        if self._recording:
+            self._recording.writes(thread.node.name, found)
 
     def _write_file(self, thread: Thread, copy: int, flags: int, data: bytes) -> None:
         """Write to a file on a disk, which was opened with `flags`."""
@@ -140,17 +155,24 @@ class Streams:
         if copy < 0 or self._sockets.fails(thread, descriptor, os.fstat(copy), reads=False):
             return
         if thread.number == _SENDTO:
-            flags, target, plain = more[1], more[2], True
+            flags, target, header = more[1], more[2], 0
+            read = partial(_gathered, thread, address, more[0])
         else:
-            flags, target = more[thread.number != _SENDMSG], thread.integer(address)
-            plain = thread.number == _SENDMSG and not thread.integer(address + 40)
-        read = partial(_message, thread, address, more[0])
-        if self._sockets.send_datagram(thread, descriptor, target, read):
+            flags, target, header = (
+                more[thread.number != _SENDMSG],
+                thread.integer(address),
+                address,
+            )
+            read = partial(messages.content, thread, header)
+        if thread.number == _SENDMMSG:
+            if self._sockets.send_datagrams(thread, descriptor, address, more[0] & 0xFFFFFFFF):
+                return
+        elif self._sockets.send_datagram(thread, descriptor, target, read, header):
             return
         if flags & MSG_DONTWAIT or fcntl(copy, F_GETFL) & os.O_NONBLOCK:
             if thread.node.watcher:
                 self._watch(thread, descriptor, "send")
-        elif target or not plain:
+        elif target or thread.number == _SENDMMSG or _has_control(thread, header):
             self._sockets.block(thread, descriptor, select.POLLOUT)
         else:
             self._send_all(thread, descriptor, data=read())
@@ -185,11 +207,6 @@ class Streams:
         elif sent and ending in (SIGNALLED, TIMED_OUT):
             thread.answer(sent)
 
-    @handles("sendfile", "splice", "tee", "vmsplice")
-    def _copy(self, thread: Thread, *_: int) -> None:
-        """Fail as for files that cannot do this; programs then read and write."""
-        thread.answer(-errno.EINVAL)
-
     def _watch(self, thread: Thread, descriptor: int, moment: str) -> None:
         def returned(count: int) -> None:
             if count > 0 and thread.node.watcher:
@@ -197,6 +214,22 @@ class Streams:
 
         if self._sockets.leads_to_peer(thread, descriptor):
             thread.then = returned
+
+
+def _hide_sender(thread: Thread) -> None:
+    """TCP gives no address with its bytes, and a Unix socket would give the name of its peer."""
+    _, header, _, _, name, length = thread.arguments
+    if thread.number != _RECVFROM:
+        name, length = thread.integer(header), header + messages.NAME_LENGTH
+    then = thread.then
+
+    def returned(count: int) -> None:
+        thread.poke(length, bytes(4))
+        if then is not None:
+            then(count)
+
+    if name:
+        thread.then = returned
 
 
 def _more_to_come(thread: Thread, copy: int) -> bool:
@@ -207,23 +240,14 @@ def _more_to_come(thread: Thread, copy: int) -> bool:
     return there < min(thread.arguments[2], _BUFFERED_BYTES) and not closed.poll(0)
 
 
-def _vector(thread: Thread, address: int, count: int) -> list[tuple[int, int]]:
-    return [*PAIR.iter_unpack(thread.peek(address, 16 * (count & 0xFFF)))]
+def _has_control(thread: Thread, header: int) -> bool:
+    return bool(header) and messages.has_control(thread, header)
 
 
 def _pieces(thread: Thread, address: int, size: int) -> list[tuple[int, int]]:
     """Return address and size of the buffers of a read or a write."""
-    return _vector(thread, address, size) if thread.number in _VECTORED else [(address, size)]
-
-
-def _message(thread: Thread, address: int, size: int) -> bytes:
-    """Return what sendto or sendmsg sends."""
-    if thread.number == _SENDTO:
-        return _gathered(thread, address, size)
-    if thread.number != _SENDMSG:
-        raise NotModelled(f"{thread} is not modelled between nodes")
-    pieces = _vector(thread, thread.integer(address + 16), thread.integer(address + 24))
-    return b"".join(thread.peek(*piece) for piece in pieces)
+    is_vector = thread.number in _VECTORED
+    return messages.vector(thread, address, size) if is_vector else [(address, size)]
 
 
 def _gathered(thread: Thread, address: int, size: int) -> bytes:

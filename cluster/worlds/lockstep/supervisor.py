@@ -23,6 +23,7 @@ from cluster.worlds.lockstep import programs
 from cluster.worlds.lockstep.call_log import CallLog
 from cluster.worlds.lockstep.clock_page import ClockPage
 from cluster.worlds.lockstep.clocks import SECOND_NS
+from cluster.worlds.lockstep.devices import make_network
 from cluster.worlds.lockstep.disk import Crashed, Disk
 from cluster.worlds.lockstep.files import Files
 from cluster.worlds.lockstep.fixed_world import RUN, Facts, FixedWorld
@@ -30,6 +31,7 @@ from cluster.worlds.lockstep.guests import Node, Program, Thread
 from cluster.worlds.lockstep.links import CLIENTS, Links
 from cluster.worlds.lockstep.linux import read_file
 from cluster.worlds.lockstep.logs import Logs
+from cluster.worlds.lockstep.long_receives import LongReceives
 from cluster.worlds.lockstep.moments import ArmedMoment
 from cluster.worlds.lockstep.names import Names
 from cluster.worlds.lockstep.network import Network
@@ -41,6 +43,7 @@ from cluster.worlds.lockstep.sockets import Sockets
 from cluster.worlds.lockstep.streams import Streams
 from cluster.worlds.lockstep.system_calls import NotModelled, handles
 from cluster.worlds.lockstep.tracer import Tracer
+from cluster.worlds.lockstep.transfers import Transfers
 from cluster.worlds.lockstep.waits import Waits, interrupt
 from cluster.worlds.process.node import log_tail
 
@@ -109,7 +112,7 @@ class Supervisor:
         self._nodes = {name: Node(name, ip, simulation.seed) for name, ip in places.items()}
         self.disks = {name: Disk(node, simulation.name_rule) for name, node in self._nodes.items()}
         for name, node in self._nodes.items():
-            node.network = programs.make_network(node.address)
+            node.network = make_network(node.address)
             world.add_device(self.disks[name].number)
         self.links = Links(self._draws("network"))
         self._clients = Node(CLIENTS, BRIDGE_ADDRESS, simulation.seed)
@@ -117,9 +120,20 @@ class Supervisor:
         waits, files = Waits(scheduler), Files(scheduler, [*self.disks.values()])
         sockets = Sockets(self.network, waits)
         self.recording = self._record() if simulation.folder else None
-        streams = Streams(scheduler, sockets, files, world, logs=logs, recording=self.recording)
+        receives = LongReceives(page.clock, sockets, waits)
+        streams = Streams(
+            scheduler,
+            sockets,
+            files,
+            world,
+            long_receives=receives,
+            logs=logs,
+            recording=self.recording,
+        )
+        transfers = Transfers(sockets, files, streams.writes_outside)
         self.names = Names(files, world, page)
-        parts = [streams, self.names, Facts(page.clock), SocketOptions(self.network.sockets)]
+        parts = [streams, receives, transfers, SocketOptions(sockets.tcp)]
+        parts += [self.names, Facts(page.clock)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
         self.moment = ArmedMoment(scheduler, self.network, self.links, self._nodes, self._report)
         self._deadline: list[Any] = []

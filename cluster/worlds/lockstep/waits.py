@@ -243,7 +243,7 @@ class Waits:
         def returned(result: int) -> None:
             thread.poke(more[0], bytes(144))  # the resources that the child used
             if not result and not options & os.WNOHANG:
-                self._repeat(thread, NEVER)
+                self.repeat(thread, NEVER)
 
         thread.rewrite({2: options | os.WNOHANG}, returned)
 
@@ -253,7 +253,7 @@ class Waits:
             thread.poke(more[1], bytes(144))
             thread.poke(about + 32, bytes(16))
             if not result and not more[0] & os.WNOHANG and not thread.integer(about + 16, 4):
-                self._repeat(thread, NEVER)
+                self.repeat(thread, NEVER)
 
         thread.rewrite({3: more[0] | os.WNOHANG}, returned)
 
@@ -261,14 +261,14 @@ class Waits:
     def _lock(self, thread: Thread, _: int, how: int, *__: int) -> None:
         def returned(result: int) -> None:
             if result == -errno.EAGAIN:
-                self._repeat(thread, self._clock[NOW] + _SLEEP_MIN_NS)
+                self.repeat(thread, self._clock[NOW] + _SLEEP_MIN_NS)
 
         if thread.number == NUMBERS["fcntl"]:
             thread.rewrite({1: how - 1}, returned)  # F_SETLK for F_SETLKW
         elif not how & fcntl.LOCK_NB:
             thread.rewrite({1: how | fcntl.LOCK_NB}, returned)
 
-    def _repeat(self, thread: Thread, until_ns: int) -> None:
+    def repeat(self, thread: Thread, until_ns: int) -> None:
         """Let a thread make the call that has just returned again, at this time or when it is
         woken.
         """

@@ -1,0 +1,51 @@
+"""Reads the msghdr of sendmsg and recvmsg in the memory of a guest."""
+
+from __future__ import annotations
+
+from socket import CMSG_SPACE, IPPROTO_UDP
+from struct import Struct
+
+from cluster.worlds.lockstep.guests import PAIR, Thread
+
+NAME_LENGTH, CONTROL_LENGTH, SENT_LENGTH = 8, 40, 56
+"""Places in it; the last is that of the mmsghdr around it."""
+ENTRY_SIZE, VECTOR_MAX = 64, 1024
+"""Of the vectors of sendmmsg and recvmmsg."""
+SEGMENT = (IPPROTO_UDP, 103)
+"""The option and the control message that cut what is sent into datagrams of one size."""
+
+_CONTROL, _CONTROL_MAX = 32, 4096
+_CONTROL_HEAD = Struct("QiiH")
+"""Length, level, type, and the first two bytes."""
+
+
+def vector(thread: Thread, address: int, count: int) -> list[tuple[int, int]]:
+    """Return address and size of the buffers in an array of iovec."""
+    return [*PAIR.iter_unpack(thread.peek(address, 16 * (count & 0xFFF)))]
+
+
+def pieces(thread: Thread, header: int) -> list[tuple[int, int]]:
+    """Return address and size of the buffers of a message."""
+    return vector(thread, thread.integer(header + 16), thread.integer(header + 24))
+
+
+def content(thread: Thread, header: int) -> bytes:
+    """Return the bytes of a message."""
+    return b"".join(thread.peek(*piece) for piece in pieces(thread, header))
+
+
+def has_control(thread: Thread, header: int) -> bool:
+    """Return whether it has control messages, or room for them."""
+    return bool(thread.integer(header + CONTROL_LENGTH))
+
+
+def segment_size(thread: Thread, header: int) -> int:
+    """Return the size in its control message `SEGMENT`; 0: it has none."""
+    size = min(thread.integer(header + CONTROL_LENGTH), _CONTROL_MAX)
+    control = thread.peek(thread.integer(header + _CONTROL), size)
+    while len(control) >= _CONTROL_HEAD.size:
+        length, level, kind, value = _CONTROL_HEAD.unpack_from(control)
+        if (level, kind) == SEGMENT:
+            return int(value)
+        control = control[CMSG_SPACE(min(max(0, length - CMSG_SPACE(0)), size)) :]
+    return 0
