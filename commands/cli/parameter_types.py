@@ -31,7 +31,9 @@ class _Duration(click.ParamType[float]):
         if isinstance(value, (int, float)):
             return float(value)
         match = re.fullmatch(r"(\d+(?:\.\d+)?)(ms|s|m|h|)", str(value))
-        if match is None or float(match[1]) == 0:
+        if match is not None and float(match[1]) == 0:
+            self.fail(f"{value!r} is not a duration above zero", param, ctx)
+        if match is None:
             self.fail(f"{value!r} is not a duration; write 90, 500ms, 10m or 1h", param, ctx)
         return float(match[1]) * _SECONDS[match[2]]
 

@@ -50,7 +50,9 @@ def kept(run: Path) -> set[str]:
 
 
 def test_an_edited_module_is_named_and_further_seeds_are_tried(reprise, project) -> None:
-    """A print leaves the failure and shows in the log; after the fix no seed fails."""
+    """A print leaves the failure and shows in the log; a refused replay leaves that log. After the
+    fix no seed fails.
+    """
     run = failed_run(reprise, project)
     add_print(project)
 
@@ -60,6 +62,9 @@ def test_an_edited_module_is_named_and_further_seeds_are_tried(reprise, project)
     assert data["differs"] == ["fingerprint"]  # of the logs
     assert text.startswith("INVALID  set on lossy, seed 1\n  ! set: ")
     assert "the program has changed (src/storage/log.py)" in text
+    assert "adding 0" in Path(data["run"], "nodes/n1/node.log").read_text()
+
+    assert reprise("replay", run, "--system", project / "notes.txt")[0] == 254
     assert "adding 0" in Path(data["run"], "nodes/n1/node.log").read_text()
 
     mend(project)
@@ -186,3 +191,10 @@ def test_a_simulated_system_imports_what_pytest_can(project) -> None:
 
     assert done.returncode == 0, done.stdout
     assert "shared_ports.py" in read_project(project / "store/latest").files
+
+
+def test_the_verdict_names_large_values(reprise, project) -> None:
+    """A search draws them, and they may be why a run fails."""
+    run = failed_run(reprise, project, "-o", "value_bytes=300")
+
+    assert open_run(run).read_results().system_options == {"value_bytes": 300}

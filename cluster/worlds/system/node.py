@@ -92,7 +92,7 @@ class NodeSlot:
             return ""
         met = getattr(killed_by, "strike", killed_by.crash)  # other hosts do not tell the file
         when = "just after" if killed_by.crash.after else "just before"
-        return f"{when} the {met.operation} of {legible(met.path)}"
+        return f"{when} the {met.operation} of {legible(met.path) or 'the data folder'}"
 
     def log_end(self) -> int:
         """Return the size of the log."""

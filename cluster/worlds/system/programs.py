@@ -64,6 +64,8 @@ def find_program(command: Sequence[str], install: str) -> list[str]:
 
 def missing_program(name: str) -> str:
     """Say that a program is missing, and what has its name."""
+    if "/" in name and not name.startswith(("/usr/", "/opt/")):
+        return f"the program {name} is missing or not executable"
     reason = f"the program {name} is not installed"
     other = shutil.which(name, path=search_path())
     return f"{reason}: {other} is a link to {Path(other).resolve().name}" if other else reason

@@ -10,17 +10,20 @@ import ast
 import os
 import re
 import shlex
+import subprocess
 import warnings
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
+from functools import cache
 from itertools import islice, pairwise
 from pathlib import Path
 from typing import Final
 
-from commands.campaign.project.files import is_installed, is_readable, source_of
+from commands.campaign.project.files import hash_of, is_installed, is_readable, source_of
 
 FILES_MAX: Final = 5_000
 _SCRIPT_BYTES_MAX: Final = 1 << 20
+_ELF: Final = b"\x7fELF"
 _SCRIPTS: Final = (".sh", ".bash", ".js", ".mjs", ".cjs", ".ts", ".rb", ".lua", ".pl", ".php")
 """Languages whose files are searched for words that name files."""
 _LEFT_OUT: Final = ("", ".js", ".ts", "/index.js", ".rb", ".lua")
@@ -86,7 +89,10 @@ class References:
         while self._pending:
             file = self._pending.pop()
             text = _script(file)
-            if file.suffix == ".py" or (text[:2] == b"#!" and b"python" in text.split(b"\n")[0]):
+            if text[:4] == _ELF:
+                for library in _libraries_of(file, hash_of(file)):
+                    self.add(library)
+            elif file.suffix == ".py" or (text[:2] == b"#!" and b"python" in text.split(b"\n")[0]):
                 self._follow_python(file, text)
             elif file.suffix in _SCRIPTS or text[:2] == b"#!" or "Dockerfile" in file.name:
                 for token in _PATH.findall(_COMMENT.sub("", os.fsdecode(text))):
@@ -168,8 +174,20 @@ def _texts(nodes: Iterable[ast.AST]) -> list[str]:
 
 
 def _script(file: Path) -> bytes:
-    """Return the content of a file that is small enough to be a script."""
-    with suppress(OSError):
-        if file.stat().st_size <= _SCRIPT_BYTES_MAX:
-            return file.read_bytes()
+    """Return the content of a file that is small enough to be a script; of another, how
+    it begins.
+    """
+    with suppress(OSError), file.open("rb") as opened:
+        text = opened.read(_SCRIPT_BYTES_MAX + 1)
+        return text if len(text) <= _SCRIPT_BYTES_MAX else text[: len(_ELF)]
     return b""
+
+
+@cache
+def _libraries_of(binary: Path, _version: str) -> list[str]:
+    """Return the shared libraries that a binary finds by itself, as the loader lists them."""
+    try:
+        done = subprocess.run(["ldd", binary], capture_output=True, timeout=10, check=False)
+    except (OSError, subprocess.TimeoutExpired):
+        return []
+    return re.findall(r" => (/.*) \(0x", os.fsdecode(done.stdout))

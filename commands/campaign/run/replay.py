@@ -87,6 +87,12 @@ def replay(
         if now_versions.get(name, "gone") != version
     }
     reasons = _reasons(other_versions, copy or ProgramCopy())
+    if not reasons and "fingerprint" not in differs and "history" in differs:
+        raise NotARunFolder(
+            f"{folder.history} is damaged: the replay has the fingerprint of the run, "
+            "but this file is "
+            "another; copy the run again"
+        )
     return {
         "identical": not differs,
         "differs": differs,

@@ -122,9 +122,9 @@ def shrink_simulated(
     runs = [simulate_system(best[-1].scenario, folder=folder.run)]
     runs += [simulate_system(best[-1].scenario) for _ in range(REPLAYS - 1) if ended == "complete"]
     end_s = 0 if ended == "interrupted" else began_s + budget_s
-    further = further_seeds(
-        runs[0].scenario, failure.cause, count=RATE_SEEDS, jobs=jobs, end_s=end_s
-    )
+    result = runs[0].scenario
+    seeds = range(result.seed + 1, result.seed + 1 + RATE_SEEDS)
+    further = further_seeds(result, failure.cause, seeds=seeds, jobs=jobs, end_s=end_s)
     alike = [outcome == "alike" for _, outcome in further]
     rate = FailureRate(sum(alike), len(alike))
     shrunk = Shrunk(

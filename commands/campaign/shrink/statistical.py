@@ -244,6 +244,8 @@ def _why_nothing(shrinking: _Shrinking, run: RunFolder) -> str:
         f"{shrinking.failed} of {shrinking.tried} runs of smaller "
         f"scenarios failed, in {shrinking.used_s:.0f} s"
     )
+    if shrinking.left_out and not shrinking.tried:
+        tried = f"{run.path}: nothing was tried"
     if not shrinking.left_out:
         return f"{tried}; reprise replay shows how often the run itself fails"
     minutes = math.ceil(shrinking.budget_needed_s() / 60)

@@ -25,6 +25,7 @@ from commands.campaign.systems.repeats import (
     CHANGED_BUDGET_S,
     PASSED,
     REPLAYED,
+    TRIAL,
     folder_for_repeats,
     place_lines,
     rate_summary,
@@ -61,11 +62,18 @@ class _Replay:
         return replay(self.job.run, self.job.known, self._simulate, self.job.copy)
 
     def store(self, scenario: Scenario, **more: Any) -> Finished:
-        """Simulate `scenario` into `folder`, in place of what is there."""
-        shutil.rmtree(self.folder.path, ignore_errors=True)
-        self.folder.path.mkdir()
-        with keeping_evidence(self.folder):
-            self.last = simulate_system(scenario, folder=self.folder, **more)
+        """Simulate `scenario` into `folder`. What is there stays unless the run gets a verdict."""
+        trial = RunFolder(self.base / TRIAL)
+        shutil.rmtree(trial.path, ignore_errors=True)
+        trial.path.mkdir()
+        try:
+            with keeping_evidence(trial):
+                self.last = simulate_system(scenario, folder=trial, **more)
+            shutil.rmtree(self.folder.path, ignore_errors=True)
+            trial.path.rename(self.folder.path)
+        finally:
+            if not trial.is_evidence:
+                shutil.rmtree(trial.path, ignore_errors=True)
         store_finished(self.last, self.folder)
         return self.last
 
@@ -88,13 +96,13 @@ def replay_exactly(job: Job, times: int | None) -> Conclusion:
 
     end_s = math.inf if times else time.monotonic() + CHANGED_BUDGET_S
     replaying = _Replay(job)
-    shutil.rmtree(replaying.base / PASSED, ignore_errors=True)
     with job.progress("replaying", times or 1) as bar:
         for done in range(1, (times or 1) + 1):
             again = replaying.compared() | {"runs": done}
             bar.at(done)
             if not again["identical"]:
                 break
+    shutil.rmtree(replaying.base / PASSED, ignore_errors=True)
     cause, outcomes = main_cause(replaying.before), None
     if again["identical"]:
         again["words"] += ", and the logs of the nodes" + (f"; {done} times" if done > 1 else "")
@@ -133,7 +141,11 @@ def _try_further_seeds(
         return outcomes
     runs, failing = times or RUNS_AFTER_A_CHANGE, None
     scenario, jobs = _likeliest_to_fail(replaying), os.cpu_count() or 1
-    seeds = further_seeds(scenario, cause, count=runs - 1, jobs=jobs, end_s=end_s)
+    # Random episodes aim at the lines of logs, so a print can move them. Written down they stay,
+    # which makes the run's own seed worth another try.
+    first = scenario.seed + 1 if scenario == replaying.scenario else scenario.seed
+    numbers = range(first, first + runs - 1)
+    seeds = further_seeds(scenario, cause, seeds=numbers, jobs=jobs, end_s=end_s)
     with replaying.job.progress("trying further seeds", runs) as bar, closing(seeds):
         for seeded, outcome in seeds:
             if outcome == "alike" and not outcomes["alike"]:

@@ -151,6 +151,8 @@ def judge_system(
     plan: SystemPlan, system: System, observed: Observed, fingerprint: str = ""
 ) -> Finished:
     """Judge a run of `system`; a simulated one has a `fingerprint`."""
+    # A search draws these too, and they may be why a run fails.
+    load = {name: value for name in ("value_bytes", "slow") if (value := getattr(system, name))}
     finished = judge_run(
         plan=plan,
         journal=observed.journal,
@@ -161,7 +163,7 @@ def judge_system(
         fingerprint=fingerprint,
         duration_ns=observed.duration_ns,
         system=name_of(type(system)),
-        system_options=changed_options(type(system), plan.scenario.options),
+        system_options=changed_options(type(system), plan.scenario.options) | load,
         program=observed.program,
         versions=running_versions(observed.trace),
         promise=plan.promise,

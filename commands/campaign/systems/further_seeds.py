@@ -35,9 +35,9 @@ def outcome_of(finished: Finished, cause: Cause) -> Outcome:
 
 
 def further_seeds(
-    scenario: Scenario, cause: Cause, *, count: int, jobs: int, end_s: float
+    scenario: Scenario, cause: Cause, *, seeds: range, jobs: int, end_s: float
 ) -> Generator[tuple[Scenario, Outcome]]:
-    """Yield the outcomes of the `count` seeds after that of `scenario`, in their order.
+    """Yield the outcomes of `scenario` with these `seeds`, in their order.
 
     No run goes on after `end_s` of the monotonic clock, or after the iterator is closed.
     """
@@ -46,7 +46,7 @@ def further_seeds(
         if time.monotonic() >= end_s:
             raise OutOfTime
 
-    seeded = [msgspec.structs.replace(scenario, seed=scenario.seed + 1 + n) for n in range(count)]
+    seeded = [msgspec.structs.replace(scenario, seed=seed) for seed in seeds]
     pool = ThreadPoolExecutor(jobs)
     try:
         outcomes = pool.map(lambda one: _outcome(one, cause, interrupt), seeded)

@@ -48,7 +48,7 @@ CHANGED_BUDGET_S = 60.0
 how many.
 """
 
-REPLAYED, PASSED, _TRIAL = "replayed", "passed", "trial"
+REPLAYED, PASSED, TRIAL = "replayed", "passed", "trial"
 """The folders of repeats, in that of the run."""
 
 LOST_MAX = 3
@@ -94,7 +94,7 @@ class Repeater:
     def __init__(self, failure: Failure, base: Path | None = None) -> None:
         self._cause = failure.cause
         self._reach = failure.reach
-        self._folder = (base or failure.run.path) / _TRIAL
+        self._folder = (base or failure.run.path) / TRIAL
         self._last = RunFolder(self._folder)
         self.lost = 0
         """How many runs ended without a verdict."""
@@ -150,7 +150,7 @@ def folder_for_repeats(run: RunFolder, copy: ProgramCopy) -> Path:
     """Return the folder that gets the repeats of `run`: its own, or a temporary one if it is
     another user's. Raises UserMistake if a repeat would replace the program that it runs.
     """
-    if any(Path(copy.file).is_relative_to(run.path / name) for name in (REPLAYED, PASSED)):
+    if any(Path(copy.file).is_relative_to(run.path / name) for name in (REPLAYED, PASSED, TRIAL)):
         raise UserMistake(f"--system: this replay replaces {copy.file}; copy its folder elsewhere")
     return run.path if os.access(run.path, os.W_OK) else Path(mkdtemp(prefix="reprise-replay-"))
 

@@ -74,6 +74,7 @@ def no_verdict(path: Path) -> None:
         ("replay", ("scenario.toml", junk), "scenario.toml is damaged"),
         ("replay", ("tape.msgpack", cut), "the tape cannot be read"),
         ("replay", ("history.jsonl", Path.unlink), "history.jsonl cannot be read"),
+        ("replay", ("history.jsonl", cut), "history.jsonl is damaged"),
         ("replay", ("trace.jsonl", Path.unlink), "trace.jsonl cannot be read"),
         ("replay", ("results.json", Path.unlink), "it did not end"),
     ],

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import ast
 import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -86,6 +87,16 @@ def test_commands_lead_to_what_their_programs_import(root, command, files) -> No
     write(root, files)
 
     assert copies(stored(root, *command)) == {"db.toml", *files}
+
+
+@pytest.mark.slow
+def test_a_binary_leads_to_the_library_beside_it(root) -> None:
+    """No command names that."""
+    write(root, {"wal.c": "int f(void) { return 0; }", "db.c": "int f(); int main() { f(); }"})
+    for words in ("-shared -o libwal.so wal.c", "-o db db.c -L. -lwal -Wl,-rpath,$ORIGIN"):
+        subprocess.run(["cc", *words.split()], cwd=root, check=True)
+
+    assert copies(stored(root, "{}/db")) == {"db.toml", "db", "libwal.so"}
 
 
 def test_a_compiled_module_stands_for_its_source(root) -> None:
