@@ -340,6 +340,17 @@ def program(code: str) -> list[str]:
     return python(TOOLS + SOCKETS + code)
 
 
+HALF_CLOSED = """
+near, far = pair(*SMALL, (IPPROTO_TCP, TCP_USER_TIMEOUT, 300))
+far.shutdown(SHUT_WR), attempt(near.sendall, bytes(1 << 20)), attempt(far.makefile("rb").read)
+"""
+
+
+def test_a_timeout_is_no_orderly_end_for_a_peer_that_has_shut_down_its_side() -> None:
+    """It would take a part of the message for all of it."""
+    assert simulated(printed, program(HALF_CLOSED)) == "ETIMEDOUT ECONNRESET"
+
+
 SERVER = """
 listener = listening(at=("", 7000))
 kept = listener.accept()[0]

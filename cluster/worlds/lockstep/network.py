@@ -459,7 +459,7 @@ class Network:
         self._fail(end, errno.ETIMEDOUT)
         self._release(end)
         if end.other.closing and not end.other.packets:  # it never will
-            self._release(end.other)
+            self._abort(end)
 
     # -- the end of a connection -----------------------------------------------------------------
 
