@@ -206,6 +206,15 @@ show(far.recv, 1)
 """,
         "EAGAIN",
     ),
+    "TCP ignores the address of a message": (
+        """
+near, far = pair()
+for flags in (0, MSG_DONTWAIT):
+    near.sendto(b"a", flags, ("127.0.0.1", 1)), show(far.recv, 1)
+attempt(socket, AF_INET, SOCK_STREAM, IPPROTO_UDP)
+""",
+        "b'a' b'a' EPROTONOSUPPORT",
+    ),
     "options are checked": (
         """
 for name, value in [(TCP_KEEPIDLE, 0), (TCP_KEEPCNT, 128), (TCP_USER_TIMEOUT, -1), (1, b"1")]:
@@ -446,6 +455,11 @@ async def echoed(hosts) -> str:
 def test_batches_of_datagrams_reach_another_node_one_by_one() -> None:
     """Those of sendmmsg and UDP_SEGMENT; a socket of IPv6 gets them and answers."""
     assert simulated(echoed) == "a b cc dd e fff g"
+
+
+def test_a_guest_gets_no_socket_that_leads_out_of_the_simulation() -> None:
+    """Network namespaces do not confine those of virtual machines."""
+    assert simulated(printed, program("attempt(socket, AF_VSOCK)")) == "EAFNOSUPPORT"
 
 
 def test_a_node_has_its_address_on_eth0() -> None:

@@ -38,6 +38,8 @@ from cluster.worlds.lockstep.tcp_sockets import (
 from cluster.worlds.lockstep.waits import PARKED, READY, SIGNALLED, TIMED_OUT, Waits
 
 _DATAGRAM_MAX = 65507
+_AS_TCP = (0, socket.IPPROTO_TCP, 262)
+"""The last is Multipath TCP, which falls back to TCP."""
 
 
 class Sockets:
@@ -178,8 +180,14 @@ class Sockets:
             if descriptor >= 0:
                 self.tcp.add(TcpSocket(thread.node, int32(family)), thread, descriptor)
 
-        if int32(family) in (socket.AF_INET, socket.AF_INET6) and kind & 15 == socket.SOCK_STREAM:
-            thread.rewrite({0: socket.AF_UNIX, 2: 0}, returned)
+        is_ip = int32(family) in (socket.AF_INET, socket.AF_INET6)
+        if int32(family) == socket.AF_VSOCK:  # it would lead out of the network namespace
+            thread.answer(-errno.EAFNOSUPPORT)
+        elif is_ip and kind & 15 == socket.SOCK_STREAM:
+            if int32(protocol) in _AS_TCP:
+                thread.rewrite({0: socket.AF_UNIX, 2: 0}, returned)
+            else:
+                thread.answer(-errno.EPROTONOSUPPORT)
 
     @handles("bind")
     def _bind(self, thread: Thread, descriptor: int, pointer: int, *_: int) -> None:

@@ -169,10 +169,14 @@ class Streams:
                 return
         elif self._sockets.send_datagram(thread, descriptor, target, read, header):
             return
+        # TCP does, and a Unix socket would refuse the call.
+        ignores_target = target and self._sockets.tcp.of(thread, descriptor)
         if flags & MSG_DONTWAIT or fcntl(copy, F_GETFL) & os.O_NONBLOCK:
             if thread.node.watcher:
                 self._watch(thread, descriptor, "send")
-        elif target or thread.number == _SENDMMSG or _has_control(thread, header):
+            if ignores_target and not header:
+                thread.rewrite({4: 0, 5: 0}, thread.then)
+        elif (target and not ignores_target) or not _is_plain(thread, header):
             self._sockets.block(thread, descriptor, select.POLLOUT)
         else:
             self._send_all(thread, descriptor, data=read())
@@ -240,8 +244,9 @@ def _more_to_come(thread: Thread, copy: int) -> bool:
     return there < min(thread.arguments[2], _BUFFERED_BYTES) and not closed.poll(0)
 
 
-def _has_control(thread: Thread, header: int) -> bool:
-    return bool(header) and messages.has_control(thread, header)
+def _is_plain(thread: Thread, header: int) -> bool:
+    """Return whether a call sends one message, without control messages."""
+    return thread.number != _SENDMMSG and not (header and messages.has_control(thread, header))
 
 
 def _pieces(thread: Thread, address: int, size: int) -> list[tuple[int, int]]:
