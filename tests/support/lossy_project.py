@@ -109,8 +109,8 @@ def _before_the_answer(root: Path, line: str) -> None:
 
 
 def add_print(root: Path) -> None:
-    """Let the server log each element."""
-    _before_the_answer(root, 'print("adding", element, flush=True)')
+    """Let the server log each element, without a flush."""
+    _before_the_answer(root, 'print("adding", element)')
 
 
 def mend(root: Path) -> None:

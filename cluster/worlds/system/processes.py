@@ -123,6 +123,10 @@ class NodeProcesses(WallTimeline):
             environment = dict(self.system.environment(slot.node))
             slot.keep_command(command, environment)
             note_command(self.system, command, environment.values())
+            # A kill would take what Python has printed into its buffer. A launcher may read that
+            # output as a protocol, as Maelstrom's does; then a missing flush is the node's bug.
+            if not self.system.launcher(slot.node):
+                environment.setdefault("PYTHONUNBUFFERED", "1")
             incarnation = slot.begin()
             await slot.host.launch(
                 self._hosts.command(command, self.system.install),
