@@ -147,7 +147,9 @@ def choose_copy(run: RunFolder, given: str | None = None) -> ProgramCopy:
         return original
     if is_readable(places["kept"] / project.main):
         return kept
-    if is_file(system) and len(project.files) == 1:
+    others = [name for name in project.files if name != project.main]
+    if is_file(system) and all(is_readable(run.path / name) for name in others):
+        # A run that passed has only the system's file, beside which a user may put the others.
         return _without_record(run, system)
     if not is_file(system) and project.main in project.extensions.values():
         return ProgramCopy()  # the folder of the run has workloads and nemeses
@@ -166,12 +168,12 @@ def stored_in_place(scenario: Scenario, file: Path) -> Scenario:
 
 def kept_copy(run: Path, project: Project) -> Path:
     """Return the folder with the copies of a run. A shrunk or replayed run shares that of the run
-    around it if it had the same files, so there is one copy to edit.
+    around it if it ran from there or had the same files, so there is one copy to edit.
     """
-    around = read_project(run.parent) if has_project(run.parent) else None
-    if around and project.files.items() <= around.files.items():
+    if has_project(run.parent) and (around := read_project(run.parent)):
         shared = kept_copy(run.parent, around)
-        if is_readable(shared / project.main):
+        is_same = Path(project.root) == shared or project.files.items() <= around.files.items()
+        if is_same and is_readable(shared / project.main):
             return shared
     return run / COPIES
 

@@ -281,3 +281,24 @@ def test_an_absolute_path_to_the_original_is_pointed_out(root, tmp_path) -> None
 
     assert "warning" not in str(choose_copy(run).describe())
     assert f"names files in {root}" in choose_copy(run, "mine/db.toml").describe()[-1]
+
+
+def test_a_run_shrunk_with_an_edited_kept_copy_goes_on_using_that(root) -> None:
+    """The user mends the copy that already has the added print."""
+    run = stored(root)
+    shutil.rmtree(root)
+    write(run.path / "project", {"db.toml": "edited"})
+    shrunk = stored(run.path / "project", run=run.path / "shrunk")
+
+    assert find_project(shrunk.path / "test_shrunk.py", "db.toml") == run.path / "project"
+
+
+def test_files_that_a_user_puts_into_the_run_are_found(root) -> None:
+    """A run that passed has no copy of them."""
+    write(root, {"db": ""})
+    run = stored(root, "{}/db")
+    shutil.rmtree(run.path / "project")
+    shutil.copytree(root, run.path, dirs_exist_ok=True)
+    shutil.rmtree(root)
+
+    assert choose_copy(run).system == str(run.path / "db.toml")
