@@ -457,9 +457,24 @@ def test_batches_of_datagrams_reach_another_node_one_by_one() -> None:
     assert simulated(echoed) == "a b cc dd e fff g"
 
 
-def test_a_guest_gets_no_socket_that_leads_out_of_the_simulation() -> None:
-    """Network namespaces do not confine those of virtual machines."""
-    assert simulated(printed, program("attempt(socket, AF_VSOCK)")) == "EAFNOSUPPORT"
+KINDS = """
+def made_by(call, *kind):
+    return call(*kind, (ctypes.c_int * 2)()) >= 0 or ctypes.get_errno() not in LACKING
+LACKING = errno.EAFNOSUPPORT, errno.EPROTONOSUPPORT
+for call in (libc.socket, libc.socketpair):
+    print([family for family in range(64) if made_by(call, family, SOCK_DGRAM, 0)])
+for family in (AF_INET, AF_INET6):
+    kinds = [(kind, protocol) for kind in range(11) for protocol in range(264)]
+    print([kind for kind in kinds if made_by(libc.socket, family, *kind)])
+print([protocol for protocol in range(32) if made_by(libc.socket, AF_NETLINK, SOCK_RAW, protocol)])
+"""
+
+
+def test_a_guest_gets_only_the_sockets_that_are_modelled() -> None:
+    """Unix, TCP, UDP and routing. Network namespaces do not confine all of the others."""
+    families, of_ip = "[1, 2, 10, 16]", "[(1, 0), (1, 6), (1, 262), (2, 0), (2, 17)]"
+
+    assert simulated(printed, program(KINDS)).splitlines() == [*2 * [families], *2 * [of_ip], "[0]"]
 
 
 def test_a_node_has_its_address_on_eth0() -> None:

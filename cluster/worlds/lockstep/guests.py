@@ -50,6 +50,9 @@ class Node:
         self.cpu_percent = self.open_files = 0
         self.watcher: Callable[[Thread, str], None] | None = None
         """Called at each `cluster.worlds.world.Moment`, with its name."""
+        self.refused: dict[str, None] = {}
+        self.ignored: dict[str, None] = {}
+        """What its programs asked for and Linux would have done: they got an error, or success."""
 
     def threads(self) -> list[Thread]:
         """Return all threads, oldest process first."""
@@ -81,6 +84,8 @@ class Process:
         """Its signalfd, and the mask of the signals that this gets."""
         self.timers: dict[int, Any] = {}
         """Its timers that are set, see `signals`."""
+        self.used_ns = 0
+        """The processor time that it is told it has used; each thread has its own too."""
         self.suspends: Thread | None = None
         """The thread that waits in vfork for this process."""
         program.node.processes[pid] = self
@@ -115,6 +120,7 @@ class Thread:
         "then",
         "tid",
         "timer",
+        "used_ns",
     )
 
     def __init__(self, tid: int, process: Process) -> None:
@@ -144,6 +150,7 @@ class Thread:
         """How many calls it has made since it last waited."""
         self.clears = 0
         """The address of the futex that is woken when it exits."""
+        self.used_ns = 0
         process.threads[tid] = self
 
     def __str__(self) -> str:
@@ -160,6 +167,11 @@ class Thread:
         self.again = False
         self.registers[CALL], self.registers[RESULT] = -1, result
         ptrace(SET_REGISTERS, self.tid, None, self.pointer)
+
+    def refuse(self, what: str, error: int) -> None:
+        """Let the call fail because the simulation lacks `what`."""
+        self.node.refused[what] = None
+        self.answer(-error)
 
     def set(self, values: Mapping[int, int]) -> None:
         """Change registers."""

@@ -24,6 +24,7 @@ from cluster.worlds.lockstep.linux import int32
 from cluster.worlds.lockstep.network import Network
 from cluster.worlds.lockstep.scheduler import NEVER
 from cluster.worlds.lockstep.socket_addresses import ANY, ANY_6, LOOPBACK, LOOPBACK_6, Address
+from cluster.worlds.lockstep.socket_kinds import refuses_socket
 from cluster.worlds.lockstep.socket_options import limit_sender, pass_timeouts_on
 from cluster.worlds.lockstep.system_calls import NUMBERS, handles
 from cluster.worlds.lockstep.tcp_sockets import (
@@ -38,8 +39,6 @@ from cluster.worlds.lockstep.tcp_sockets import (
 from cluster.worlds.lockstep.waits import PARKED, READY, SIGNALLED, TIMED_OUT, Waits
 
 _DATAGRAM_MAX = 65507
-_AS_TCP = (0, socket.IPPROTO_TCP, 262)
-"""The last is Multipath TCP, which falls back to TCP."""
 
 
 class Sockets:
@@ -175,19 +174,18 @@ class Sockets:
             watcher(thread, "send")
 
     @handles("socket")
-    def _socket(self, thread: Thread, family: int, kind: int, protocol: int, *_: int) -> None:
+    def _socket(self, thread: Thread, family: int, kind: int, *_: int) -> None:
         def returned(descriptor: int) -> None:
             if descriptor >= 0:
                 self.tcp.add(TcpSocket(thread.node, int32(family)), thread, descriptor)
 
         is_ip = int32(family) in (socket.AF_INET, socket.AF_INET6)
-        if int32(family) == socket.AF_VSOCK:  # it would lead out of the network namespace
-            thread.answer(-errno.EAFNOSUPPORT)
-        elif is_ip and kind & 15 == socket.SOCK_STREAM:
-            if int32(protocol) in _AS_TCP:
-                thread.rewrite({0: socket.AF_UNIX, 2: 0}, returned)
-            else:
-                thread.answer(-errno.EPROTONOSUPPORT)
+        if not refuses_socket(thread) and is_ip and kind & 15 == socket.SOCK_STREAM:
+            thread.rewrite({0: socket.AF_UNIX, 2: 0}, returned)
+
+    @handles("socketpair", timed=False)
+    def _pair(self, thread: Thread, *_: int) -> None:
+        refuses_socket(thread)
 
     @handles("bind")
     def _bind(self, thread: Thread, descriptor: int, pointer: int, *_: int) -> None:

@@ -62,7 +62,7 @@ NUMBERS = {name: number for number, name in NAMES.items()}
 
 HARMLESS = """
 close lseek munmap brk rt_sigaction rt_sigprocmask rt_sigreturn ioctl pread64 access pipe mremap
-mincore madvise shmget shmat shmctl shmdt dup dup2 getpid socketpair clone fork
+mincore madvise shmget shmat shmctl shmdt dup dup2 getpid clone fork
 vfork uname semget semctl getdents getcwd chdir fchdir readlink umask getrlimit getuid getgid setuid
 setgid geteuid getegid setpgid getppid getpgrp setsid setreuid setregid getgroups setgroups
 setresuid getresuid setresgid getresgid getpgid setfsuid setfsgid getsid capget capset rt_sigpending
