@@ -11,13 +11,15 @@ from struct import Struct
 from typing import Any
 
 from cluster.worlds.lockstep.clocks import NodeClock
-from cluster.worlds.lockstep.linux import AT_CWD, SET_REGISTERS, int32, libc, ptrace
+from cluster.worlds.lockstep.linux import AT_CWD, GET_REGISTERS, SET_REGISTERS, int32, libc, ptrace
 from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, Handler, NotModelled
 
 RESULT, CALL, POINTER, STACK = 10, 15, 16, 19
 """Places of the registers rax, orig_rax, rip and rsp."""
 ARGUMENTS = (14, 13, 12, 7, 9, 8)
 """Places of the registers with the arguments of a system call."""
+AT_CALL, AT_RETURN = 0x7057F, 0x857F
+"""The status of a thread that the filter has stopped before a call, and of one after a call."""
 Registers = ctypes.c_long * 27
 PAIR = Struct("qq")
 """A timespec, a timeval or an iovec."""
@@ -88,6 +90,8 @@ class Process:
         """The processor time that it is told it has used; each thread has its own too."""
         self.suspends: Thread | None = None
         """The thread that waits in vfork for this process."""
+        self.forked_by = 0
+        """The id of the thread that made it, whose end may send it a signal (PR_SET_PDEATHSIG)."""
         program.node.processes[pid] = self
 
     def copy(self, descriptor: int) -> int:
@@ -96,7 +100,22 @@ class Process:
 
 
 class Thread:
-    """A thread, and the system call at which it is stopped."""
+    """A thread, and the system call at which it is stopped.
+
+    For the scheduler it is in exactly one of these states:
+
+    =======  =====================  ================================================================
+    running  `runs`                 at most one thread of a simulation; the kernel holds all others
+                                    in a stop of ptrace
+    parked   `parked`               until `Scheduler.wake` or its `timer`; only now can it have a
+                                    timer, be `suspended`, or be among the `pollers` of its node
+    ready    neither                once in the scheduler's list, or in `held` of its paused node
+    ended    not in `process`       in no list but those of futexes, which skip it
+    =======  =====================  ================================================================
+
+    With `again` it stands before a call that is neither answered nor made, and `registers` are
+    those of that call. Without, it goes on from where it stands.
+    """
 
     __slots__ = (
         "again",
@@ -165,8 +184,9 @@ class Thread:
     def answer(self, result: int) -> None:
         """Skip the call and give it this result; errors are negative."""
         self.again = False
-        self.registers[CALL], self.registers[RESULT] = -1, result
-        ptrace(SET_REGISTERS, self.tid, None, self.pointer)
+        self.registers[CALL], self.registers[RESULT] = -1, result  # the kernel skips the call -1
+        if ptrace(SET_REGISTERS, self.tid, None, self.pointer):
+            self.unreachable()
 
     def refuse(self, what: str, error: int) -> None:
         """Let the call fail because the simulation lacks `what`."""
@@ -177,7 +197,28 @@ class Thread:
         """Change registers."""
         for place, value in values.items():
             self.registers[place] = value
-        ptrace(SET_REGISTERS, self.tid, None, self.pointer)
+        self.request(SET_REGISTERS, None, self.pointer)
+
+    def read_registers(self) -> None:
+        """Fetch `registers` from the kernel."""
+        self.request(GET_REGISTERS, None, self.pointer)
+
+    def request(self, request: int, address: object = None, data: object = None) -> None:
+        """Make a request of ptrace. Raises NotModelled if it fails."""
+        if ptrace(request, self.tid, address, data):
+            self.unreachable()
+
+    def unreachable(self) -> None:
+        """Raise NotModelled after a request of ptrace has failed, unless we have ended the thread.
+
+        Only SIGKILL takes a thread out of its stop, and the tracer knows of each that a guest
+        causes.
+        """
+        if self.tid in self.process.threads:
+            raise NotModelled(
+                f"thread {self.tid} of {self.node.name} was killed from outside the simulation, "
+                "perhaps for lack of memory"
+            )
 
     def rewrite(
         self, arguments: Mapping[int, int], then: Callable[[int], None] | None = None

@@ -1,4 +1,16 @@
-"""Runs one thread at a time from stop to stop, and follows forks, executions and exits."""
+"""Runs one thread at a time from stop to stop, and follows forks, executions and exits.
+
+The kernel stops a guest for these reasons (ptrace(2)):
+
+==================  ================================================================================
+before a call       the filter of `system_calls` asks for it: the call may wait, or see the machine
+after a call        only on request (`Thread.then`), because it doubles the cost of the call
+clone, fork, vfork  the new thread must not run before it is drawn
+execve              the new program needs the `clock_page` before its first instruction
+a signal            it is passed on, unless it is the fault of an instruction that we answer
+the end             its waiters are woken, and its parent learns of it only when we have seen it
+==================  ================================================================================
+"""
 
 from __future__ import annotations
 
@@ -12,7 +24,7 @@ from struct import Struct
 from cluster.worlds.lockstep import linux
 from cluster.worlds.lockstep.call_log import CallLog
 from cluster.worlds.lockstep.clock_page import ClockPage
-from cluster.worlds.lockstep.guests import RESULT, Process, Program, Thread
+from cluster.worlds.lockstep.guests import AT_CALL, AT_RETURN, RESULT, Process, Program, Thread
 from cluster.worlds.lockstep.linux import ptrace
 from cluster.worlds.lockstep.scheduler import NEVER, NOW, Scheduler
 from cluster.worlds.lockstep.system_calls import HARMLESS, NUMBERS, Handler, NotModelled, handles
@@ -21,7 +33,8 @@ from cluster.worlds.platforms import no_simulator
 
 _OPTIONS = 0x10009F
 """TRACESYSGOOD, TRACEFORK, TRACEVFORK, TRACECLONE, TRACEEXEC, TRACESECCOMP and EXITKILL."""
-_AT_CALL, _AT_RETURN, _VFORKED, _EXECUTED = 0x7057F, 0x857F, 2, 4
+_VFORKED, _EXECUTED = 2, 4
+"""Events of ptrace, in the third byte of a status."""
 _FILES, _THREAD, _CLEARS = 0x400, 0x10000, 0x200000
 """Flags of clone."""
 _NAMESPACES = 0x7E020000
@@ -46,6 +59,8 @@ class Tracer:
         """A new thread whose first stop was seen before that of its parent."""
         self._ending: Thread | None = None
         """The thread whose call ends the other threads of its process."""
+        self._died: dict[int, int] = {}
+        """The status of threads whose end was seen while we waited for another process."""
 
     def use(self, parts: Iterable[object]) -> None:
         """Call the methods of `parts` that `handles` has marked."""
@@ -60,9 +75,10 @@ class Tracer:
         """
         if not os.WIFSTOPPED(os.waitpid(pid, 0)[1]):
             raise no_simulator("it may not trace its programs (ptrace)")
-        ptrace(linux.SET_OPTIONS, pid, None, _OPTIONS)
         program.pid = pid
-        return self._new_thread(pid, Process(pid, program))
+        thread = self._new_thread(pid, Process(pid, program))
+        thread.request(linux.SET_OPTIONS, None, _OPTIONS)
+        return thread
 
     def run(self, thread: Thread) -> None:
         """Run `thread` until it is parked or ends."""
@@ -76,16 +92,18 @@ class Tracer:
             if log is not None:
                 log.going_on(thread)
             if thread.copies:
-                thread.release()
-            ptrace(linux.TO_RETURN if thread.then else linux.CONTINUE, tid, None, thread.signal)
+                thread.release()  # or the guest's close would not close the file
+            if ptrace(linux.TO_RETURN if thread.then else linux.CONTINUE, tid, None, thread.signal):
+                thread.unreachable()
             if thread.signal or thread is self._ending:
                 status = self._wait_among_deaths(thread)
             else:
                 status = waitpid(tid, linux.ALL_THREADS)[1]
-            if status != _AT_CALL:
+            if status != AT_CALL:
                 self._other_stop(thread, status)
                 continue
-            ptrace(linux.GET_REGISTERS, tid, None, pointer)
+            if ptrace(linux.GET_REGISTERS, tid, None, pointer):
+                thread.unreachable()
             a3, a5, a4, a2, a1, a0, number = _read_call(registers)
             thread.number, thread.began_ns = number, 0
             thread.arguments = (a0, a1, a2, a3, a4, a5)
@@ -95,7 +113,7 @@ class Tracer:
                 log.called(thread)
             if not timed or step(thread):
                 handler(thread, a0, a1, a2, a3, a4, a5)
-            if thread.began_ns:
+            if thread.began_ns:  # calls that take no time may differ between two runs
                 self.calls += 1
                 self.fingerprint = hash((self.fingerprint, thread.began_ns, tid, number))
 
@@ -110,6 +128,8 @@ class Tracer:
         for process in {thread.process: None for thread in self._threads.values()}:
             with suppress(ProcessLookupError):
                 os.kill(process.pid, signal.SIGKILL)
+        for tid in self._died:
+            del self._threads[tid]
         with suppress(ChildProcessError):
             while self._threads:
                 tid, status = os.waitpid(-1, linux.ALL_THREADS)
@@ -127,10 +147,12 @@ class Tracer:
 
     @handles("exit_group")
     def _exit_group(self, thread: Thread, *_: int) -> None:
+        """The kernel kills the other threads, and `_wait_among_deaths` must collect them."""
         self._ending = thread
 
     @handles("execve", "execveat", timed=False)
     def _execute(self, thread: Thread, *_: int) -> None:
+        """The kernel kills the other threads, and would give this one the id of the first."""
         if thread.tid != thread.process.pid:
             raise NotModelled(f"{thread}, which is not the first thread of its process")
         self._ending = thread
@@ -146,12 +168,15 @@ class Tracer:
                 return status
             if os.WIFSTOPPED(status):
                 self._early = tid
-            elif tid in self._threads:
+            elif tid in thread.process.threads:
                 self._forget(self._threads[tid], status)
+            elif tid in self._threads:
+                self._died[tid] = status  # when it is seen is chance, so `_end_orphans` ends it
 
     def _other_stop(self, thread: Thread, status: int) -> None:
-        if status == _AT_RETURN:
-            ptrace(linux.GET_REGISTERS, thread.tid, None, thread.pointer)
+        if status == AT_RETURN:
+            if ptrace(linux.GET_REGISTERS, thread.tid, None, thread.pointer):
+                thread.unreachable()
             then, thread.then = thread.then, None
             if then is not None:
                 then(thread.registers[RESULT])
@@ -172,37 +197,39 @@ class Tracer:
         return thread
 
     def _cloned(self, parent: Thread, *, suspends: bool) -> None:
-        ptrace(linux.GET_REGISTERS, parent.tid, None, parent.pointer)
+        parent.read_registers()
         clears, _, _, _, _, flags, number = _read_call(parent.registers)
         parent.number, flags = number, flags if number == _CLONE else 0
         if flags & _NAMESPACES or (flags & _THREAD and not flags & _FILES):
             raise NotModelled(f"{parent}, with the flags {flags:#x}")
         message = ctypes.c_long()
-        ptrace(linux.GET_EVENT, parent.tid, None, ctypes.byref(message))
+        parent.request(linux.GET_EVENT, None, ctypes.byref(message))
         tid, process = message.value, parent.process
         if tid != self._early:
-            os.waitpid(tid, linux.ALL_THREADS)
+            os.waitpid(tid, linux.ALL_THREADS)  # a new thread begins in a stop
         if not flags & _THREAD:
             process = Process(tid, process.program)
+            process.forked_by = parent.tid
             process.signal_descriptor = parent.process.signal_descriptor
             process.signals_read = parent.process.signals_read
         child = self._new_thread(tid, process, lags=not flags & _THREAD and not suspends)
         child.clears = clears if flags & _CLEARS else 0
-        if suspends:
+        if suspends:  # it would wait in the kernel, where no other thread gets a turn
             self._scheduler.park(parent, NEVER)
             parent.again, parent.suspended, process.suspends = False, True, parent
 
     def _executed(self, thread: Thread) -> None:
         process = thread.process
-        ptrace(linux.TO_RETURN, thread.tid, None, None)
+        thread.request(linux.TO_RETURN)  # inside execve it cannot make other calls for us
         self._other_stop(thread, os.waitpid(thread.tid, linux.ALL_THREADS)[1])
-        os.close(process.memory)
+        os.close(process.memory)  # that of the old program
         process.memory = os.open(f"/proc/{thread.tid}/mem", os.O_RDWR)
         process.futexes.clear()
         process.signal_descriptor, process.signals_read = -1, 0
         self.executed[os.readlink(f"/proc/{thread.tid}/exe")] = None
         self._page.install(thread)
         self._release_parent(process)
+        self._end_orphans(thread)
 
     def _ended(self, thread: Thread, status: int) -> None:
         process = thread.process
@@ -210,16 +237,34 @@ class Tracer:
         if thread.number != _EXIT or os.WIFSIGNALED(status):
             self._reap(process)
         elif process.threads:
+            # The kernel wakes those that join the thread, but they wait here and not there.
             wake_futex(self._scheduler, thread, thread.clears, 1, shared=True)
             first = process.threads[process.pid]
             if len(process.threads) == 1 and first.number == _EXIT:
                 self._scheduler.wake(first)
+            self._end_orphans(thread)
+
+    def _end_orphans(self, ended: Thread) -> None:
+        """Let the children of a thread get the signal that they asked for at its end.
+
+        SIGKILL takes them out of their stops at once, so that ptrace no longer reaches them. Their
+        own children die only later: in a fixed order, because older processes come first.
+        """
+        for process in [*ended.node.processes.values()]:
+            first = process.threads.get(process.pid)
+            if first is None or process is ended.process:
+                continue
+            if ptrace(linux.GET_EVENT, first.tid, None, ctypes.byref(ctypes.c_long())):
+                self._reap(process)
+            elif process.forked_by == ended.tid:
+                interrupt(self._scheduler, process.threads.values())
 
     def _reap(self, process: Process) -> None:
-        """Wait for the threads of a process that is dying."""
+        """Wait for the threads of a process that is dying; the kernel reports its first last."""
         for thread in reversed([*process.threads.values()]):
-            while os.WIFSTOPPED(status := os.waitpid(thread.tid, linux.ALL_THREADS)[1]):
-                pass
+            status = self._died.pop(thread.tid, AT_CALL)
+            while os.WIFSTOPPED(status):
+                status = os.waitpid(thread.tid, linux.ALL_THREADS)[1]
             self._forget(thread, status)
 
     def _forget(self, thread: Thread, status: int) -> None:
@@ -236,8 +281,9 @@ class Tracer:
         os.close(process.memory)
         del node.processes[process.pid]
         self._release_parent(process)
-        interrupt(self._scheduler, node.threads())
+        interrupt(self._scheduler, node.threads())  # its parent has SIGCHLD, and its locks are free
         self.fingerprint = hash((self.fingerprint, self._scheduler.clock[NOW], process.pid, status))
+        self._end_orphans(thread)
         if process.pid == program.pid:
             for other in [*node.processes.values()]:
                 if other.program is program:
