@@ -314,6 +314,20 @@ class Logged(_Fact, frozen=True, tag="logged"):
     line: str
 
 
+class Asserted(_Fact, frozen=True, tag="asserted"):
+    """The program of a system reported an assertion; the time is the end of its process.
+
+    `rule`: always, always-or-unreachable, sometimes, reachable, unreachable. `outcome`: declared,
+    true, false. `place` is file and line, `details` the beginning of the program's JSON.
+    """
+
+    message: str
+    rule: str
+    outcome: str
+    place: str = ""
+    details: str = ""
+
+
 class KeysStored(_Fact, frozen=True, tag="keys"):
     """A node replaced its sidecar durably, or found it at its start.
 
@@ -388,4 +402,5 @@ Event = (
     | ReadConfirmed
     | ReadAnswered
     | WorkLost
+    | Asserted
 )

@@ -36,6 +36,7 @@ _ROWS: Final = (
     ("monotonic", "values never went back", "{monotonic_operations:operation}"),
     ("revisions", "revisions were unique and rose", "{revisions_seen:revision}"),
     ("nodes", "all nodes held the same in the end", "{keys_compared:key}"),
+    ("assertions", "the program's assertions held", "{assertions_checked:assertion}"),
     ("durability", "synced writes survived", "{acked_sync_writes} of {acked_sync_writes}"),
 )
 """Checker, its guarantee, and the evidence: ``{fact}`` is a number, ``{fact:noun}`` one with its
@@ -84,6 +85,8 @@ def guarantees(results: Iterable[Mapping[str, Any]]) -> list[Guarantee]:
     amounts = defaultdict(_Amount, {fact: _Amount(total) for fact, total in totals.items()})
     crashes = " and ".join(_counted(totals, _CRASHES))
     of_crashes = next((name for name in _ABOUT_CRASHES if name in checkers), "")
+    if "assertions_checked" not in totals:  # the program has none
+        checkers.pop("assertions", None)
     found = []
     for name, words, evidence in _ROWS:
         if name in checkers and not checkers[name].user_defined:

@@ -14,6 +14,7 @@ from cluster.trace import (
     Appended,
     Applied,
     Armed,
+    Asserted,
     Committed,
     EpochBegun,
     Event,
@@ -41,6 +42,7 @@ from cluster.trace import (
     WorkLost,
 )
 from harness.checkers.invariant_names import DURABLE_WRITES, writer_name
+from harness.checkers.run.assertions import words as assertion_words
 
 VALUE_LENGTH_MAX: Final = 120
 
@@ -387,6 +389,7 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
         f" commit index {event.commit:,}"
     ),
     ReadAnswered: _read,
+    Asserted: assertion_words,
     Logged: lambda event: f"logged: {event.line}",
     Installed: lambda event: (
         f"installed the snapshot of {event.sender or 'the leader'} at {event.index:,}"

@@ -74,6 +74,7 @@ def _loop(program: str) -> Callable[[], str | None]:
 
 
 NEEDS: dict[str, Callable[[], str | None]] = {
+    "antithesis": _exists(f"{os.environ.get('TMPDIR', '/tmp')}/reprise-test-libraries/antithesis"),
     "chromium": _program("chromium"),
     "compose": _program("docker-compose"),
     "dash": _program("dash"),

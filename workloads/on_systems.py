@@ -19,6 +19,7 @@ from harness.checkers.objects.counter_sums import CounterSums
 from harness.checkers.objects.revisions import Revisions
 from harness.checkers.objects.set_full import SetFull
 from harness.checkers.raft.unexpected_exits import UnexpectedExits
+from harness.checkers.run.assertions import Assertions
 from harness.checkers.run.circumstances import WithCircumstances
 from harness.checkers.run.crash_facts import CrashFacts
 from harness.checkers.run.logged_errors import LoggedErrors
@@ -356,6 +357,7 @@ def on_system(
         "errors": WithCircumstances(UnexpectedExits()),
         "stats": Stats((*variant.may_fail, *BESIDE_THE_LOAD)),
         "log": WithCircumstances(LoggedErrors()),
+        "assertions": Assertions(),
     }
     kept["availability"] = Recovery(limits.serve_ns)
     kept["rejoin"] = WithCircumstances(Rejoin(limits.rejoin_ns))

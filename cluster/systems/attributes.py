@@ -73,7 +73,8 @@ _ATTRIBUTES: Mapping[str, Rule] = {
     "faults": (is_command, "a list of names"),
     "settle_s": (_is_seconds, "a number of seconds from 0"),
     **dict.fromkeys(
-        ("may_exit", "in_order"), (lambda value: isinstance(value, bool), "true or false")
+        ("may_exit", "in_order", "assertions"),
+        (lambda value: isinstance(value, bool), "true or false"),
     ),
     **dict.fromkeys(
         ("timeout_s", "final_timeout_s", "ready_timeout_s", "recovery_timeout_s"), _TIMEOUT

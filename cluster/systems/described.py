@@ -76,6 +76,7 @@ class Description(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     promises: dict[str, str] = {}
     source: str = ""
     log_errors: list[str] | None = None
+    assertions: bool = True
     faults: list[str] | None = None
     settle_s: float | None = None
     may_exit: bool = False
@@ -182,7 +183,7 @@ def described(text: str, path: Path) -> type[System]:
             [*words, *found.environment.values()], [*options, "value_bytes", "slow"]
         ),
     }
-    same = ("nodes", "user", "install", "image", "dockerfile", "promises", "source")
+    same = ("nodes", "user", "install", "image", "dockerfile", "promises", "source", "assertions")
     more = ("may_exit", "in_order", "timeout_s", "ready_timeout_s", "sizes", "draws", "maintenance")
     fields |= {field: getattr(found, field) for field in (*same, *more)}
     fields["version"] = [word.replace("{here}", str(fields["here"])) for word in found.version]

@@ -141,6 +141,8 @@ class System(ABC):
     """
     log_errors: Sequence[str] = tuple(LOG_ERRORS)
     """Regular expressions; a matching line in a node's log is a finding."""
+    assertions: bool = True
+    """Whether the program's assertions from Antithesis's SDKs are checked."""
     faults: Sequence[str] = ("kill", "power", "pause", "partition", "upgrade")
     """The faults of a run without ``--nemesis``, as far as the system can have them."""
     settle_s: float = 0.0

@@ -26,6 +26,8 @@ DATAGRAM_MAX = 65_507
 SERVICES = ("lin-kv", "seq-kv", "lww-kv", "lin-tso")
 UNFINISHED_MAX = 64
 """How many messages may wait for further parts; the oldest one is then lost."""
+_SDK_NOTICE = b"Assertion output will be sent to: "
+"""Antithesis's SDK for Python prints this line, and an empty one."""
 _HEADER = struct.Struct("<IHH")
 """Of a datagram: the checksum of its message, the number of this part, and how many there are."""
 _BUFFER_BYTES = 1 << 24
@@ -67,6 +69,9 @@ class Relay(asyncio.DatagramProtocol):
         self.open()
         assert self.program.stdout is not None
         async for line in self.program.stdout:
+            if line.startswith(_SDK_NOTICE):
+                await self.program.stdout.readline()
+                continue
             try:
                 message = json.loads(line)
                 destination, body = message["dest"], message["body"]

@@ -24,6 +24,7 @@ from cluster.worlds.ssh.agent_client import AgentClient
 from cluster.worlds.ssh.agent_messages import FileChunk, NodeExit, ProgramEnd, SystemOrder
 from cluster.worlds.ssh.agent_pool import Listener, on_each, open_agents
 from cluster.worlds.ssh.node_commands import DISK
+from cluster.worlds.system.assertions import FILE
 from cluster.worlds.system.programs import portable
 from cluster.worlds.world import DiskCrash, DiskFault, Limits, LinkFault
 
@@ -264,7 +265,7 @@ class RemoteHost:
     def _receive(self, message: FileChunk | NodeExit | ProgramEnd) -> None:
         if isinstance(message, ProgramEnd):
             self.loop.call_soon_threadsafe(self._finish, message)
-        elif isinstance(message, FileChunk) and message.name in (self.log.name, DISK):
+        elif isinstance(message, FileChunk) and message.name in (self.log.name, DISK, FILE):
             with (self._kept / message.name).open("ab") as file:
                 file.write(message.data)
 

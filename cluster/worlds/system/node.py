@@ -13,7 +13,8 @@ import msgspec
 
 from cluster.ledger import legible
 from cluster.systems.system import Node
-from cluster.trace import Logged, RoleChanged, Started
+from cluster.trace import Asserted, Logged, RoleChanged, Started
+from cluster.worlds.system import assertions
 from cluster.worlds.system.hosts import SystemHost
 from cluster.worlds.system.log_search import matching_lines
 
@@ -63,6 +64,9 @@ class NodeSlot:
         self.running_version = ""
         """The version of the newest process, see `Node.version`."""
         self.incarnations: list[Incarnation] = []
+        self.asserts = False
+        """Whether the harness gives its processes a file for assertions."""
+        self._asserted: set[tuple[str, str, str]] = set()
 
     def serve(self, began_ns: int) -> None:
         """Record a request that succeeded and began at `began_ns`; see `SystemConnection`."""
@@ -107,6 +111,20 @@ class NodeSlot:
             since = log.seek(max(since, end - LOG_READ_BYTES))
             text, newline, _ = log.read(end - since).rpartition(b"\n")
         return text.decode(errors="replace").splitlines(), since + len(text + newline)
+
+    def expect_assertions(self) -> str:
+        """Return the file for the assertions of the next process, as that sees it."""
+        self.asserts = True
+        assertions.make_empty(self.host.log.with_name(assertions.FILE))
+        return str(self.host.folder / assertions.FILE)
+
+    def new_assertions(self) -> Iterator[Asserted]:
+        """Yield what the process that has ended asserted, unless this node did so before."""
+        path, last = self.host.log.with_name(assertions.FILE), self.incarnations[-1]
+        for one in assertions.take(path, self.node.name, last.number, last.ended_ns):
+            if (key := (one.message, one.rule, one.outcome)) not in self._asserted:
+                self._asserted.add(key)
+                yield one
 
     def keep_command(self, command: Sequence[str], environment: Mapping[str, str]) -> None:
         """Write the command of the newest start into the node's folder."""

@@ -17,7 +17,7 @@ from cluster.trace import Event, Fault, Stopped, VersionStarted, WorkLost
 from cluster.worlds.isolated.first import LEFT_RUNNING
 from cluster.worlds.process.node import log_tail
 from cluster.worlds.process.timeline import WallTimeline
-from cluster.worlds.system import readiness
+from cluster.worlds.system import assertions, readiness
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.node import NodeSlot, started
@@ -127,6 +127,8 @@ class NodeProcesses(WallTimeline):
             # output as a protocol, as Maelstrom's does; then a missing flush is the node's bug.
             if not self.system.launcher(slot.node):
                 environment.setdefault("PYTHONUNBUFFERED", "1")
+            if self.system.assertions and assertions.VARIABLE not in environment:
+                environment[assertions.VARIABLE] = slot.expect_assertions()
             incarnation = slot.begin()
             await slot.host.launch(
                 self._hosts.command(command, self.system.install),
@@ -154,6 +156,7 @@ class NodeProcesses(WallTimeline):
         incarnation.ended_ns = at_ns - self.start_ns
         tail = log_tail(slot.host.log, incarnation.log_start)
         slot.went_to_background |= incarnation.number == 1 and LEFT_RUNNING in tail
+        self._trace += slot.new_assertions() if slot.asserts else ()
         self._trace.append(
             Stopped(
                 at_ns=incarnation.ended_ns,

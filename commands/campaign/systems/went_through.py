@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from cluster.systems.system import System
+from harness.checkers.run.assertions import never_met
 
 
 def went_through(
@@ -58,6 +59,7 @@ def went_through(
                 "no node was left behind while the others took writes",
             ),
         ]
+    rows += [("", 0, never) for never in never_met(facts)]
     return {what: count for what, count, _ in rows if count}, [
         never for _, count, never in rows if not count
     ]
