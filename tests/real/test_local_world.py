@@ -128,14 +128,14 @@ def test_a_crash_point_armed_on_a_dead_node_strikes_at_its_next_start(tmp_path):
         await lab.start(node)
         assert await lab.wait_exit(node, 30 * SECOND) == -signal.SIGKILL
         await lab.start(node)
-        await lab.sleep(100 * MS)
+        await lab.catch_up(node)
         assert lab.running(node)
         with pytest.raises(UnknownCrashPoint):
             await lab.arm(node, CrashOrder(point="eng.nowhere"))
         await lab.arm(node, CrashOrder(point="eng.before_apply"))
         await lab.disarm(node)
         assert (await lab.put(leader, "a", 3)).status == "ok"
-        await lab.sleep(100 * MS)
+        await lab.catch_up(node)
         assert lab.running(node)
 
     in_lab(Lab(tmp_path / "run"), scenario)

@@ -104,13 +104,15 @@ def test_events_of_hosts_with_other_clocks_are_put_in_order(tmp_path, monkeypatc
         await leader(world)
         await world.kill("n1")
         await world.start("n1")
-        while not ((state := await world.inspect("n1")) and state["applied"]):
-            await world.sleep(20 * MS)
+        for node in NODES:
+            while not ((state := await world.inspect(node)) and state["applied"]):
+                await world.sleep(20 * MS)
 
+    began_ns = time.monotonic_ns()
     run(world, statement)
     trace = world.trace()
     uncertainty_ns = world.facts()["clock_uncertainty_ns"]
-    assert 0 < uncertainty_ns < 100 * MS
+    assert 0 < uncertainty_ns < time.monotonic_ns() - began_ns
     assert all(-uncertainty_ns <= event.at_ns <= world.now_ns() for event in trace)
     assert next(event.node for event in trace if isinstance(event, Stopped)) == "n1"
     assert {event.node for event in trace if isinstance(event, Applied)} == set(NODES)

@@ -39,14 +39,26 @@ class Lab(LocalWorld):
         self._connections: dict[str, NodeConnection] = {}
 
     async def leader(self, among: tuple[str, ...] = (), group: int = 0) -> str:
-        """The leader that a majority follows; waits for one."""
+        """The leader that a majority follows; waits for one.
+
+        It has applied its log: the first entry of its term would pass an armed crash point too.
+        """
         asked = among or self.nodes
         while True:
             states = [await self.inspect(node, group) for node in asked]
             followed = [state["leader"] for state in states if state is not None]
-            for node in asked:
-                if followed.count(node) > len(self.nodes) // 2:
+            for node, state in zip(asked, states, strict=True):
+                idle = state is not None and state["applied"] == state["last_index"]
+                if idle and followed.count(node) > len(self.nodes) // 2:
                     return node
+            await self.sleep(20 * MS)
+
+    async def catch_up(self, node: str) -> None:
+        """Wait until `node` has applied all that the leader has."""
+        while True:
+            ahead, state = await self.inspect(await self.leader()), await self.inspect(node)
+            if ahead and state and state["applied"] == ahead["last_index"]:
+                return
             await self.sleep(20 * MS)
 
     async def call(self, node: str, kind: str, group: int = 0, **body: Any) -> Reply:
