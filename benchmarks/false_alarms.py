@@ -21,7 +21,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from commands.campaign.search.many_seeds import SearchMode, search
 from commands.cli.scenarios import USUAL
 from harness.scenario import Scenario
-from workloads.catalogue import WORKLOADS
+from workloads.catalogue import ON_REFERENCE
 
 SHOWN_MAX = 10
 
@@ -62,7 +62,7 @@ def main() -> None:
     parser.add_argument("--json", action="store_true", help="end with one JSON object")
     options = parser.parse_args()
     rows = []
-    for workload in options.only.split(",") if options.only else WORKLOADS:
+    for workload in options.only.split(",") if options.only else ON_REFERENCE:
         row = measure(workload, options.first, options.seeds, options.jobs)
         rows.append(row)
         print(

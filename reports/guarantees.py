@@ -28,6 +28,8 @@ _ROWS: Final = (
     ("counter", "reads of the counter matched its additions", "{counter_reads:read}"),
     ("bank", "the total of all accounts stayed the same", "{bank_reads:read}"),
     ("fenced-lock", "fencing tokens only grew", "{lock_grants:grant}"),
+    ("watch", "watchers got every change once and in order", "{watch_events:event}"),
+    ("registers", "no write was lost; reads may be stale", "{registers_read_in_the_end:key}"),
     ("long-fork", "readers agreed on the order of writes", "{fork_reads:read}"),
     ("timestamp reads", "reads saw the version of their timestamp", "{reads_at_timestamps:read}"),
     ("session", "sessions kept their guarantees", "{session_accesses:operation}"),

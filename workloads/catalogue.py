@@ -22,6 +22,7 @@ from workloads import (
     register,
     registry,
     session,
+    watch,
     write_read,
 )
 from workloads import set as growing_set
@@ -49,6 +50,7 @@ class WorkloadEntry(msgspec.Struct, frozen=True):
     """Whether its nodes have data keys."""
     one_group: str = ""
     """Why it needs nodes with one Raft group; `""` if it runs on several."""
+    systems_only: bool = False
 
 
 _CRASHES = ("crash-replay", "kill", "power", "pause", "partition", "snapshot")
@@ -92,5 +94,9 @@ WORKLOADS: dict[str, WorkloadEntry] = {
         session, one_group="reads at single nodes have no common order between groups"
     ),
     "set": entry_of(growing_set),
+    "watch": entry_of(watch, systems_only=True),
     "wr": entry_of(write_read),
 }
+
+ON_REFERENCE = tuple(name for name, entry in WORKLOADS.items() if not entry.systems_only)
+"""Those that ship and run on the reference cluster."""

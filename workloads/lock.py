@@ -85,6 +85,7 @@ class _Load(msgspec.Struct, frozen=True):
     break_percent: int
     held: tuple[int, ...] = ()
     number: int = 1
+    write_percent: int = 40
 
     def operation(self, context: Context) -> Answer:
         """See `Generator`."""
@@ -97,7 +98,7 @@ class _Load(msgspec.Struct, frozen=True):
         value: Any = None
         if token == NOBODY and percent < self.break_percent:
             f = "release"
-        elif token != NOBODY and percent < 40:
+        elif token != NOBODY and percent < self.write_percent:
             f, value, number = "write", [token, number], number + 1
         elif token != NOBODY:
             f, value = "release", token
@@ -126,6 +127,11 @@ class _Load(msgspec.Struct, frozen=True):
         held = [self._token(other) for other in range(max(thread + 1, len(self.held)))]
         held[thread] = token
         return msgspec.structs.replace(self, held=tuple(held))
+
+
+def load_without_writes(options: Mapping[str, Any]) -> Generator:
+    """Return the load for a lock that protects no resource of its own system."""
+    return _Load(options["break_percent"], write_percent=0)
 
 
 OPTIONS: dict[str, Any] = {"break_percent": Percent, "insists": bool}

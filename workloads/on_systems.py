@@ -7,17 +7,22 @@ cluster.
 """
 
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
 import msgspec
 
 from cluster.systems.system import System
+from harness.check.durable_registers import DurableRegisters
 from harness.check.run_checker import Linearizability
 from harness.checkers.checker import Checker
+from harness.checkers.objects.bank import Bank, balances_of
 from harness.checkers.objects.counter_sums import CounterSums
+from harness.checkers.objects.fenced_lock import FencedLock
 from harness.checkers.objects.revisions import Revisions
 from harness.checkers.objects.set_full import SetFull
+from harness.checkers.objects.watch import Watch
 from harness.checkers.raft.unexpected_exits import UnexpectedExits
 from harness.checkers.run.assertions import Assertions
 from harness.checkers.run.circumstances import WithCircumstances
@@ -49,9 +54,13 @@ from harness.history.operation import (
 )
 from harness.runner.test import Workload
 from harness.runner.timeouts import ClientTimeouts, RecoveryLimits, recovery_limits
+from workloads import watch
 from workloads.drain import DrainedQueue, drain
+from workloads.lock import load_without_writes
+from workloads.operation_mix import NumbersUsed
 from workloads.system_client import Carry, Clients, NodeCaller, SystemClient, Unsuccessful
 from workloads.system_loads import (
+    RetiringRegisters,
     counter_load,
     readers,
     set_load,
@@ -143,6 +152,36 @@ async def _queue(caller: NodeCaller, operation: Operation) -> Any:
     return await caller.ask("dequeue")
 
 
+async def _bank(caller: NodeCaller, operation: Operation) -> Any:
+    """Carry out an operation on accounts that begin at 0, so that none has to be created."""
+    value = operation.value
+    if operation.f == "transfer":
+        await caller.ask("transfer", value["from"], value["to"], value["amount"])
+        return value
+    found = balances_of(await caller.ask("balances", reads=True) or {})
+    return dict.fromkeys(value, 0) | {key: _as_written(found[key], "balances") for key in found}
+
+
+async def _lock(caller: NodeCaller, operation: Operation) -> Any:
+    if operation.f != "acquire":
+        call = ["release", operation.value]
+        method, *arguments = (
+            call if operation.f == "release" else ["fenced_write", *operation.value]
+        )
+        if await caller.ask(method, *arguments) is False:
+            raise Unsuccessful("fail", "the token was refused")
+        return operation.value
+    token = await caller.ask("acquire")
+    if token is None or token is False:
+        raise Unsuccessful("fail", "the lock is held")
+    if type(token) is not int:
+        raise TypeError(f"the client's method acquire returned {token!r}, not a token, an int")
+    if caller.is_final:  # the clients of the other nodes wait for it
+        with suppress(Unsuccessful):
+            await caller.ask("release", token)
+    return token
+
+
 async def _any(caller: NodeCaller, operation: Operation) -> Any:
     """Carry out an operation of a user's workload: the method has its name, the value is given."""
     arguments = () if operation.value is None else (operation.value,)
@@ -168,19 +207,24 @@ def _isolation(promise: str) -> Checker:
     return Isolation((promise,))
 
 
-def _linearizable(promise: str) -> Checker:
-    _check_promise(promise, ("linearizable",))
-    return Linearizability("register")
+def _registers(promise: str) -> Checker:
+    _check_promise(promise, ("linearizable", "durable"))
+    return Linearizability("register") if promise == "linearizable" else DurableRegisters()
+
+
+def _only(promise: str, checker: Checker) -> dict[str, Any]:
+    """Return the fields of an `OnSystem` that has one promise."""
+
+    def checker_of(given: str) -> Checker:
+        _check_promise(given, (promise,))
+        return checker
+
+    return {"promise": promise, "checker": checker_of}
 
 
 def _elements(promise: str) -> Checker:
     _check_promise(promise, ("linearizable", "durable"))
     return SetFull(linearizable=promise == "linearizable")
-
-
-def _count(promise: str) -> Checker:
-    _check_promise(promise, ("linearizable",))
-    return CounterSums()
 
 
 def _deliveries(promise: str) -> Checker:
@@ -228,7 +272,7 @@ _REGISTER = OnSystem(
     methods=("read", "write", "cas"),
     carry=_register,
     promise="linearizable",
-    checker=_linearizable,
+    checker=_registers,
     stimuli={"operations_judged": 1},
     may_fail=("cas",),
     least={"cas_percent": 10},
@@ -241,6 +285,21 @@ _SET = OnSystem(
     checker=_elements,
     stimuli={"elements_stable": 1},
     load=set_load,
+)
+
+_LOCK = OnSystem(
+    methods=("acquire", "release", "fenced_write"),
+    carry=_lock,
+    **_only("fencing-tokens", FencedLock()),
+    without=("linearizable",),
+    stimuli={"lock_grants": 2},
+    fixed={"break_percent": 0},
+    may_fail=("write", "release"),
+    final=lambda _: each_thread({"f": "acquire"}),
+)
+
+_WATCH = OnSystem(
+    methods=("write", "delete", "watch"), carry=watch.carry, **_only("every-event", Watch())
 )
 
 ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
@@ -257,8 +316,7 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
         OnSystem(
             methods=("increment", "count"),
             carry=_counter,
-            promise="linearizable",
-            checker=_count,
+            **_only("linearizable", CounterSums()),
             without=("linearizable",),
             stimuli={"counter_reads": 1},
             load=counter_load,
@@ -287,8 +345,35 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
             _SET, methods=("read", "write"), carry=_set_of_keys, fixed={"read_percent": 0}
         ),
     ),
+    "bank": (
+        OnSystem(
+            methods=("transfer", "balances"),
+            carry=_bank,
+            **_only("constant-total", Bank(0, negative_balances=True)),
+            stimuli={"bank_reads": 1, "bank_transfers": 1},
+        ),
+    ),
+    "lock": (
+        _LOCK,
+        msgspec.structs.replace(_LOCK, methods=("acquire", "release"), load=load_without_writes),
+    ),
+    "watch": (
+        _WATCH,
+        msgspec.structs.replace(_WATCH, methods=("write", "watch"), fixed={"delete_percent": 0}),
+    ),
 }
 """Workload -> its variants, the best first."""
+
+
+def _with_stale_reads(variant: OnSystem, options: Mapping[str, Any]) -> OnSystem:
+    """Return a variant of ``register`` for the promise ``durable``."""
+    load = RetiringRegisters(options, NumbersUsed())
+    return msgspec.structs.replace(
+        variant,
+        without=("linearizable",),
+        load=lambda _: load,
+        final=lambda _: load.final_reads(),
+    )
 
 
 def variant_for(workload: str, methods: Collection[str]) -> OnSystem:
@@ -338,6 +423,8 @@ def on_system(
     the time of its first start. With `clients` the workload gets readers, and what their methods
     allow.
     """
+    if variant.carry is _register and promise == "durable":
+        variant = _with_stale_reads(variant, workload.options)
     limits = limits or recovery_limits(System, first_start_ns)
     timeouts = ClientTimeouts(timeout_ns) if isinstance(timeout_ns, int) else timeout_ns
     final = workload.final_generator if variant.final is None else variant.final(timeouts.final_ns)

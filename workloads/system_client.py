@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 import msgspec
 
 from cluster.worlds.world import Mailbox, World
-from harness.checkers.run.rejoin import damaged_nodes
+from harness.checkers.run.rejoin import broken_nodes, damaged_nodes
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from harness.runner.timeouts import ClientTimeouts
@@ -74,12 +74,13 @@ class Unsuccessful(Exception):
 
 class _Tried:
     """Elements that processes have tried to add, for systems that cannot list them; how many calls
-    in a row have failed at each node; and where they succeed.
+    in a row have failed at each node; where they succeed; and the revisions of watched changes.
     """
 
     def __init__(self) -> None:
         self.sent: dict[Any, None] = {}
         self.refused: deque[Any] = deque(maxlen=REFUSED_READ)
+        self.revisions: list[int] = []
         self.failures: Counter[str] = Counter()
         self._newest = ""
         self._successes = self._changes = 0
@@ -112,12 +113,16 @@ class NodeCaller:
         self.node = self._home = node
         self.revision = 0
         """That of the last call; 0: it returned none."""
+        self.watched = 0
+        """The revision after which its watch goes on."""
+        self.patience_ns = clients.agree_ns
+        """How long a node may take to catch up after the faults."""
         self._clients = clients
         self._thread = process % (clients.threads + clients.readers)
         self._is_reader = self._thread >= clients.threads
         self._was_refused = False
         self.tried = tried
-        self._world = world
+        self.world = world
         self._connection = self._connect()
         self._timeouts = timeouts
 
@@ -131,12 +136,23 @@ class NodeCaller:
         self.revision = value if numbered and method in (*_WRITES, "newest_revision") else 0
         return value
 
+    @property
+    def is_final(self) -> bool:
+        """Whether the load is over."""
+        return self._timeouts.is_final
+
+    def require_healthy_node(self) -> None:
+        """Fail if the node need not catch up, so that waiting for it proves nothing."""
+        excused = [*broken_nodes(self.world.trace()), *given_up(self.world)]
+        if self._timeouts.is_hopeless or self.node in excused:
+            raise Unsuccessful("fail", "the node is behind, and need not catch up")
+
     async def compare(self) -> dict[str, Any]:
         """See `compare_nodes`."""
         if self._timeouts.is_hopeless:
             raise Unsuccessful("fail", "most nodes did not come back")
         writes = "write" in self._clients.methods
-        return await compare_nodes(self._world, self._clients.agree_ns, writes=writes)
+        return await compare_nodes(self.world, self._clients.agree_ns, writes=writes)
 
     def move_on(self) -> None:
         """After a failure, go on at another node if asking this one is in vain.
@@ -149,9 +165,9 @@ class NodeCaller:
         server = self.tried.only_server()
         if server and (is_final or (self._was_refused and not self._stays())):
             node = self._home if node == server else server
-        lost = [*damaged_nodes(self._world.trace()), *given_up(self._world)] if is_final else []
+        lost = [*damaged_nodes(self.world.trace()), *given_up(self.world)] if is_final else []
         if node in lost:
-            others = [one for one in self._world.nodes if one not in lost] or [node]
+            others = [one for one in self.world.nodes if one not in lost] or [node]
             node = others[self.tried.failures.total() % len(others)]
         if node != self.node:
             self.close()
@@ -159,7 +175,7 @@ class NodeCaller:
             self._connection = self._connect()
 
     def _stays(self) -> bool:
-        return self._is_reader or self._thread < len(self._world.nodes)
+        return self._is_reader or self._thread < len(self.world.nodes)
 
     async def read_all(self, keys: Sequence[str]) -> list[Any]:
         """Read many keys over several connections. Raises what the first failed read raises."""
@@ -168,7 +184,7 @@ class NodeCaller:
             return [await self.ask("read", key, reads=True) for key in keys]
         found: dict[str, Any] = {}
         failed: list[Exception] = []
-        ended: Mailbox[None] = self._world.mailbox()
+        ended: Mailbox[None] = self.world.mailbox()
 
         async def read(part: Sequence[str]) -> None:
             connection = self._connect()
@@ -184,7 +200,7 @@ class NodeCaller:
                 ended.put(None)
 
         for number in range(readers):
-            self._world.spawn(read(keys[number::readers]))
+            self.world.spawn(read(keys[number::readers]))
         for _ in range(readers):
             await ended.get(None)
         if failed:
@@ -212,16 +228,16 @@ class NodeCaller:
         self._was_refused = reply.definite
         self.tried.failures[self.node] += 1
         if self.tried.failures[self.node] > FAILURES_AT_ONCE:
-            await self._world.sleep(BACKOFF_NS)
+            await self.world.sleep(BACKOFF_NS)
         definite = reply.definite or reads
         raise Unsuccessful("fail" if definite else "info", f"{reply.code}: {reply.message}")
 
     def _connect(self) -> SystemConnection:
-        return cast("SystemConnection", self._world.connect(self.node))
+        return cast("SystemConnection", self.world.connect(self.node))
 
     def _now_ns(self) -> int:
         """Return the time, which only the timeouts of final operations depend on."""
-        return self._world.now_ns() if self._timeouts.is_final else 0
+        return self.world.now_ns() if self._timeouts.is_final else 0
 
     def close(self) -> None:
         """Close the connection."""

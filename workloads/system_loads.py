@@ -1,8 +1,8 @@
 """What the load on a system has besides that of its workload: a reader at each node, and spare
 writes.
 
-Two loads differ from those on the reference cluster: the set's, which must stay cheap in long runs,
-and the counter's, whose repeats no trace reveals.
+Three loads differ from those on the reference cluster: the set's, which must stay cheap in long
+runs, the counter's, whose repeats no trace reveals, and that of registers with stale reads.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from harness.generator import (
     cycle,
     each_thread,
     generator,
+    numbered,
 )
 from harness.generator.base import Wrapper
 from harness.history.operation import REVISION, SPARE_DELETE, SPARE_WRITE, Operation
@@ -38,6 +39,8 @@ _PAUSE_IN_READS = 10
 _SMALL_SET = 200
 _AMOUNTS = 10_007
 _SCATTER = 6_185
+_WRITES_OF_A_KEY, _KEYS_AT_THAT_PACE, _LATER_WRITES_OF_A_KEY = 4, 500, 40
+_SEEN_KEPT = 20
 
 
 class _Reader(msgspec.Struct, frozen=True):
@@ -128,3 +131,56 @@ def counter_load(options: Mapping[str, Any]) -> Generator:
         return NextOperation("add", _AMOUNTS + pow(_SCATTER, number, _AMOUNTS), 1)
 
     return Mix(make, NumbersUsed())
+
+
+class RetiringRegisters(msgspec.Struct, frozen=True):
+    """The load of registers whose reads may be stale. Only a final read proves a write lost, and
+    only if none came after it, so each key is left alone after a few writes.
+
+    `seen` has the newest [key, value] that were written, for compare-and-sets.
+    """
+
+    options: Mapping[str, Any]
+    reached: NumbersUsed
+    number: int = 1
+    seen: tuple[tuple[str, int], ...] = ()
+
+    def operation(self, context: Context) -> Answer:
+        """See `Generator`."""
+        process = context.some_free_process()
+        if process is None:
+            return PENDING
+        key = f"r{_oldest_key(self.number) + context.random.below(self.options['keys'])}"
+        percent = context.random.below(100) - self.options["read_percent"]
+        value: Any
+        f, value = ("read", None) if percent < 0 else ("write", self.number)
+        if 0 <= percent < self.options["cas_percent"] and (old := dict(self.seen).get(key)):
+            f, value = "cas", [old, self.number]
+        operation = Operation(time_ns=context.time_ns, process=process, f=f, value=[key, value])
+        return operation, msgspec.structs.replace(self, number=self.number + (f != "read"))
+
+    def update(self, context: Context, event: Operation) -> Generator:
+        """See `Generator`."""
+        self.reached.number = max(self.reached.number, self.number)
+        if event.type != "ok" or event.f not in ("write", "cas"):
+            return self
+        key, value = event.value
+        written = (key, value[1] if event.f == "cas" else value)
+        return msgspec.structs.replace(self, seen=(*self.seen[-_SEEN_KEPT:], written))
+
+    def final_reads(self) -> Generator:
+        """Return the generator in which each thread reads every key that was used."""
+
+        def read(key: int) -> Generatorish:
+            is_used = key < _oldest_key(self.reached.number) + self.options["keys"]
+            return {"f": "read", "value": [f"r{key}", None]} if is_used else None
+
+        return each_thread(numbered(read))
+
+
+def _oldest_key(number: int) -> int:
+    """Return the oldest key in use after `number` writes. Later ones last longer, or the final
+    reads would take longer than the load.
+    """
+    later = max(0, number - _WRITES_OF_A_KEY * _KEYS_AT_THAT_PACE)
+    return (number - later) // _WRITES_OF_A_KEY + later // _LATER_WRITES_OF_A_KEY

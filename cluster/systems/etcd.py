@@ -9,13 +9,13 @@ import asyncio
 import json
 from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from typing import Any
 
 from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
 
-_DEFINITE = ("too many requests", "not leader", "duplicate key")
+_DEFINITE = ("too many requests", "not leader", "duplicate key", "lease not found")
 """Errors of requests that were refused before they reached the log."""
 
 _VARIABLES = {
@@ -26,6 +26,11 @@ _VARIABLES = {
 """Variable -> its option; 0 leaves etcd's default. A release ignores a variable that it lacks, but
 no flag.
 """
+
+_LEASE_S = 1
+"""How long a holder that went silent keeps the lock."""
+_EVENTS_WAIT_S = 0.15
+"""How long a call of `watch` waits; etcd serves watchers that are behind ten times a second."""
 
 _BALLAST = 100
 """With the option ``slow``, each write first compares so many keys so many times."""
@@ -104,13 +109,15 @@ class Client:
     ) -> None:
         self._node = node
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
+        self._watcher = _Watcher(node)
         self._reads = {"serializable": serializable}
         self._value_bytes = value_bytes
         always = {**_below("b"), "target": "VERSION", "result": "GREATER", "version": 0}
         self._guards = [always] * _BALLAST if slow else []
 
     async def aclose(self) -> None:
-        """Close the connection."""
+        """Close the connections."""
+        self._watcher.close()
         if self._streams is not None:
             self._streams[1].close()
 
@@ -176,6 +183,31 @@ class Client:
             for (f, key, value), answer in zip(operations, answers, strict=True)
         ]
 
+    async def watch(self, prefix: str, after: int) -> Any:
+        """Return the next changes after a revision, or up to which they were compacted."""
+        return await self._watcher.events(prefix, after)
+
+    async def acquire(self) -> int:
+        """Create the lock's key under a lease, as etcd's own locks do; its revision is
+        the token.
+        """
+        try:
+            if (await self.ask("kv/range", {"key": _text("lock")})).get("kvs"):
+                raise Fail("the lock is held")
+            lease = (await self.ask("lease/grant", {"TTL": _LEASE_S}))["ID"]
+        except RuntimeError as error:
+            raise Fail(str(error)) from error
+        put = {"request_put": {"key": _text("lock"), "lease": lease}}
+        return _revision(await self._commit([put], _held_with(0)))
+
+    async def release(self, token: int) -> None:
+        """Give the lock back, if it is still held with `token`."""
+        await self._commit([{"request_delete_range": {"key": _text("lock")}}], _held_with(token))
+
+    async def fenced_write(self, token: int, value: int) -> None:
+        """Write what the lock protects, if it is still held with `token`."""
+        await self._commit([self._put("resource", value)], _held_with(token))
+
     async def newest_revision(self) -> int:
         """Return the revision of the store."""
         return _revision(await self.ask("kv/range", {"key": _text("none")}))
@@ -215,6 +247,78 @@ class Client:
         if not others:
             raise Fail("there is no other member")
         await self.ask("maintenance/transfer-leadership", {"targetID": min(others)})
+
+
+class _Watcher:
+    """A stream of events on a connection of its own. It stays open while each call goes on where
+    the last one ended.
+    """
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
+        self._place: tuple[str, int] | None = None
+        self._unread = bytearray()
+
+    def close(self) -> None:
+        if self._streams is not None:
+            self._streams[1].close()
+        self._streams = self._place = None
+
+    async def events(self, prefix: str, after: int) -> Any:
+        if self._place != (prefix, after):
+            await self._open(prefix, after)
+        events: list[list[Any]] = []
+        end_s = asyncio.get_running_loop().time() + _EVENTS_WAIT_S
+        while not events and (lines := await self._lines(end_s)):
+            for message in map(json.loads, lines):
+                result = message.get("result") or {"canceled": True}
+                if result.get("canceled"):
+                    self.close()
+                    if oldest := int(result.get("compact_revision", 0)):
+                        return events or {"compacted": oldest - 1}
+                    raise ConnectionError(f"the watch ended: {message}")
+                events += map(_event, result.get("events", ()))
+        self._place = (prefix, events[-1][0] if events else after)
+        return events
+
+    async def _open(self, prefix: str, after: int) -> None:
+        self.close()
+        self._unread.clear()
+        self._streams = await asyncio.open_connection(self._node.address, self._node.port)
+        end = prefix[:-1] + chr(ord(prefix[-1]) + 1)
+        keys = {"key": _text(prefix), "range_end": _text(end), "start_revision": after + 1}
+        text = json.dumps({"create_request": keys})
+        # With HTTP/1.0 the messages come as plain lines.
+        request = f"POST /v3/watch HTTP/1.0\r\nContent-Length: {len(text)}\r\n\r\n{text}"
+        self._streams[1].write(request.encode())
+        head = await self._streams[0].readuntil(b"\r\n\r\n")
+        if head.split()[1] != b"200":
+            raise ConnectionError(f"the watch was refused: {head.splitlines()[0].decode()}")
+
+    async def _lines(self, end_s: float) -> Sequence[bytearray]:
+        """Return the whole lines that have come; none if there is none at the time `end_s`."""
+        assert self._streams is not None
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(end_s):
+                while data := await self._streams[0].read(1 << 20):
+                    self._unread += data
+                    if b"\n" in data:
+                        *lines, self._unread = self._unread.split(b"\n")
+                        return lines
+                raise ConnectionResetError("etcd closed the watch")
+        return []
+
+
+def _event(event: Any) -> list[Any]:
+    pair = event["kv"]
+    value = None if event.get("type") == "DELETE" else int(b64decode(pair["value"]))
+    return [int(pair["mod_revision"]), b64decode(pair["key"]).decode(), value]
+
+
+def _held_with(token: int) -> dict[str, Any]:
+    """Return the condition that the lock has `token`; 0: that it is free."""
+    return {"key": _text("lock"), "target": "CREATE", "create_revision": token}
 
 
 async def _response(reader: asyncio.StreamReader) -> tuple[bool, Any]:

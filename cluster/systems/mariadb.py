@@ -23,11 +23,12 @@ cp -a "$made/db" "$1/db"
 """Creates the database in memory and copies it: the installation waits for hundreds of fsyncs."""
 
 _TABLES = (
-    "create database reprise",
-    "create table reprise.registers (k varchar(255) primary key, v int)",
-    "create table reprise.elements (v int primary key)",
-    "create table reprise.lists (k int primary key, v mediumtext not null)",
+    "registers (k varchar(255) primary key, v int)",
+    "elements (v int primary key)",
+    "lists (k int primary key, v mediumtext not null)",
+    "accounts (k varchar(255) primary key, v int not null)",
 )
+_ADD = "insert into accounts values (%s, %s) on duplicate key update v = v + values(v)"
 _APPEND = "insert into lists values (%s, %s) on duplicate key update v = concat(v, ',', values(v))"
 
 
@@ -89,8 +90,7 @@ class MariaDB(Shipped):
 
     def setup(self, nodes: Sequence[Node]) -> None:
         with closing(Client(nodes[0], database=None)) as client:
-            for statement in _TABLES:
-                client.ask(statement)
+            client.setup()
 
     def client(self, node: Node) -> Client:
         return Client(node)
@@ -105,19 +105,19 @@ class Client:
     """One connection. Its methods block; none is tried again."""
 
     def __init__(
-        self, node: Node, database: str | None = "reprise", *, timeout_s: float = 3
+        self, node: Node, database: str | None = "reprise", *, timeout_s: float = 3, **login: Any
     ) -> None:
         """Connect as the user that has the name of `database`; None: as root, and to no database.
 
-        A statement may take `timeout_s`. Raises pymysql.OperationalError.
+        A statement may take `timeout_s`. `login` are arguments of ``pymysql.connect``, such as
+        ``user`` and ``password``. Raises pymysql.OperationalError.
         """
         import pymysql  # noqa: PLC0415 - an extra
 
+        self._database = database
         self._errors = pymysql.err.MySQLError
         self._connection = pymysql.connect(
-            host=node.address,
-            port=node.port,
-            user=database or "root",
+            **{"host": node.address, "port": node.port, "user": database or "root", **login},
             database=database,
             autocommit=True,
             ssl_disabled=True,  # else each connection loads all certificates, for 0.1 s
@@ -128,6 +128,13 @@ class Client:
     def close(self) -> None:
         """Close the connection."""
         self._connection.close()
+
+    def setup(self) -> None:
+        """Create the tables; without a database, in a new one with the name ``reprise``."""
+        if self._database is None:
+            self.ask("create database reprise")
+        for table in _TABLES:
+            self.ask(f"create table {'' if self._database else 'reprise.'}{table}")
 
     def ask(self, statement: str, *arguments: Any) -> tuple[int, Sequence[Sequence[Any]]]:
         """Run a statement; return the number of rows that it changed, and those that it found."""
@@ -179,6 +186,21 @@ class Client:
             self.ask("rollback")
             raise
         return done
+
+    def transfer(self, source: str, target: str, amount: int) -> None:
+        """Move `amount` in one transaction. The server adds, which every isolation level keeps."""
+        self.ask("begin")
+        try:
+            for account, change in sorted([(source, -amount), (target, amount)]):
+                self.ask(_ADD, account, change)
+            self.ask("commit")
+        except Fail:
+            self.ask("rollback")
+            raise
+
+    def balances(self) -> dict[str, int]:
+        """Return all balances."""
+        return {row[0]: row[1] for row in self.ask("select k, v from accounts")[1]}
 
 
 _DEFINITE = {

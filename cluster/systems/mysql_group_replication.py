@@ -240,6 +240,10 @@ class SplitClient(Client):
             return self._reader.txn(operations)
         return super().txn(operations)
 
+    def balances(self) -> dict[str, int]:
+        """Return the balances at the member."""
+        return self._reader.balances()
+
     def close(self) -> None:
         """Close both connections."""
         super().close()

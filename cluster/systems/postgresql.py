@@ -23,6 +23,7 @@ _TABLES = """
 create table if not exists registers (k text primary key, v int);
 create table if not exists elements (v int primary key);
 create table if not exists lists (k int primary key, v int[] not null);
+create table if not exists accounts (k text primary key, v int not null);
 """
 _PADDING = """
 alter table {table} add column padding text default repeat('x', {size});
@@ -33,6 +34,8 @@ _READ = "select v from lists where k = $1"
 _APPEND = (
     "insert into lists values ($1, $2) on conflict (k) do update set v = lists.v || excluded.v"
 )
+_BALANCE = "select v from accounts where k = $1"
+_SET_BALANCE = "insert into accounts values ($1, $2) on conflict (k) do update set v = excluded.v"
 
 
 _PREPARE = """
@@ -118,21 +121,22 @@ class Client:
         database: str = "postgres",
         *,
         slow: bool = False,
+        **login: Any,
     ) -> None:
-        """With `slow` a transaction waits in the server before each statement."""
+        """With `slow` a transaction waits in the server before each statement. `login` are
+        arguments of ``asyncpg.connect``, such as ``user`` and ``password``.
+        """
+        self._login = {"host": node.address, "port": node.port, "user": "postgres", **login}
         self._slow = slow
         self._database = database
-        self._node = node
         self._isolation = isolation
         self._connection: Any = None
 
     async def connect(self) -> None:
-        """Connect as the superuser."""
+        """Connect, by default as the superuser."""
         import asyncpg  # noqa: PLC0415 - an extra
 
-        self._connection = await asyncpg.connect(
-            host=self._node.address, port=self._node.port, user="postgres", database=self._database
-        )
+        self._connection = await asyncpg.connect(database=self._database, **self._login)
 
     async def aclose(self) -> None:
         """Drop the connection without waiting for the server."""
@@ -158,7 +162,7 @@ class Client:
         """Create the tables, whose rows are padded by `value_bytes`."""
         await self.connect()
         await self._connection.execute(_TABLES)
-        for table in ("registers", "elements", "lists") if value_bytes else ():
+        for table in ("registers", "elements", "lists", "accounts") if value_bytes else ():
             await self._connection.execute(_PADDING.format(table=table, size=value_bytes))
 
     async def checkpoint(self) -> None:
@@ -167,11 +171,11 @@ class Client:
 
     async def vacuum(self) -> None:
         """Remove old versions of rows."""
-        await self._ask("execute", "vacuum freeze registers, elements, lists")
+        await self._ask("execute", "vacuum freeze registers, elements, lists, accounts")
 
     async def rewrite(self) -> None:
         """Write the tables anew."""
-        await self._ask("execute", "vacuum full registers, elements, lists")
+        await self._ask("execute", "vacuum full registers, elements, lists, accounts")
 
     async def read(self, key: str) -> int | None:
         """Return the value of `key`."""
@@ -214,6 +218,27 @@ class Client:
         except Exception as error:
             raise _classified(error) from error
         return done
+
+    async def transfer(self, source: str, target: str, amount: int) -> None:
+        """Read two balances and write the new ones. Read committed would lose such updates, so
+        with it the server adds.
+        """
+        try:
+            async with self._connection.transaction(isolation=self._isolation.replace(" ", "_")):
+                for account, change in sorted([(source, -amount), (target, amount)]):
+                    if self._isolation == "read committed":
+                        await self._connection.execute(
+                            f"{_SET_BALANCE} + accounts.v", account, change
+                        )
+                    else:
+                        balance = await self._connection.fetchval(_BALANCE, account) or 0
+                        await self._connection.execute(_SET_BALANCE, account, balance + change)
+        except Exception as error:
+            raise _classified(error) from error
+
+    async def balances(self) -> dict[str, int]:
+        """Return all balances."""
+        return {row[0]: row[1] for row in await self._ask("fetch", "select k, v from accounts")}
 
     async def _ask(self, method: str, query: str, *arguments: Any) -> Any:
         try:

@@ -94,6 +94,7 @@ class SplitClient:
         self._primary, self._replica = primary, replica
         self.write, self.cas, self.add = primary.write, primary.cas, primary.add
         self.read, self.elements = replica.read, replica.elements
+        self.transfer, self.balances = primary.transfer, replica.balances
 
     async def txn(self, operations: list[list[Any]]) -> list[list[Any]]:
         """Carry out a transaction: at the replica if it only reads."""

@@ -32,7 +32,7 @@ from commands.cli.options import known
 from harness.records.failure_cause import causes_of, main_cause
 from harness.scenario import Scenario, load_scenario
 from harness.store import Store, open_run
-from workloads.catalogue import WORKLOADS
+from workloads.catalogue import ON_REFERENCE
 
 pytestmark = pytest.mark.slow
 
@@ -43,7 +43,7 @@ FAILING = Scenario(
 
 LONG_S = 10_000.0
 
-ON_THE_CLUSTER = sorted(WORKLOADS)
+ON_THE_CLUSTER = sorted(ON_REFERENCE)
 """Taken before any test has added a workload from a file."""
 
 

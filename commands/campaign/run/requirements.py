@@ -29,6 +29,11 @@ def check_requirements(scenario: Scenario) -> None:
     """Raise UserMistake if `scenario` cannot be planned or its world does not support what it
     needs.
     """
+    if WORKLOADS[scenario.workload].systems_only:
+        raise UserMistake(
+            f"the reference cluster does not have the workload {scenario.workload}: "
+            "name a system that does, such as --system etcd"
+        )
     check_options(scenario.options, scenario.workload, WORKLOADS[scenario.workload].options)
     check_listed_values(scenario.workload, scenario.options)
     if WORKLOADS[scenario.workload].encryption:

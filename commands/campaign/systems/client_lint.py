@@ -180,6 +180,14 @@ async def _dequeued(caller: _Caller, number: int) -> int:
     return -await _queued(caller, number)
 
 
+async def _prepare_transfer(_caller: _Caller, _number: int) -> list[Any]:
+    return ["a0", "a1", _AMOUNT]
+
+
+async def _transferred(caller: _Caller, _number: int) -> int:
+    return int(dict(await caller.ask("balances") or {}).get("a1", 0)) // _AMOUNT
+
+
 METHODS: Mapping[str, _Probe] = {
     "write": _Probe(("read",), _prepare_write, _written, _write_old),
     "cas": _Probe(("read", "write"), _prepare_cas, _written, _write_old),
@@ -188,6 +196,7 @@ METHODS: Mapping[str, _Probe] = {
     "txn": _Probe((), _prepare_append, _appended),
     "enqueue": _Probe(("dequeue",), _prepare_add, _queued),
     "dequeue": _Probe(("enqueue",), _prepare_dequeue, _dequeued),
+    "transfer": _Probe(("balances",), _prepare_transfer, _transferred),
 }
 """The methods that change something; see docs/systems.md."""
 

@@ -9,7 +9,7 @@ import pytest
 
 from commands.cli import main
 from commands.cli.exit_codes import Exit
-from workloads.catalogue import WORKLOADS
+from workloads.catalogue import ON_REFERENCE
 
 MODELS = {
     "register": {"linearizable": ["register", "--independent"]},
@@ -61,7 +61,7 @@ def again(run: str, folder: Path, capsys: pytest.CaptureFixture, asked: list[str
 
 def test_every_workload_of_clients_has_a_model() -> None:
     """Registry, data keys and versions are judged by more than their history."""
-    assert {*MODELS, "lifecycle", "mvcc", "registry"} == {*WORKLOADS}
+    assert {*MODELS, "lifecycle", "mvcc", "registry"} == {*ON_REFERENCE}
 
 
 @pytest.mark.slow

@@ -15,7 +15,7 @@ from commands.campaign.search.profiles import KEY_PROFILES, PROFILES, VERSION_PR
 from commands.cli.options import _changes, known
 from harness.checkers.run.named_faults import NamedFaults
 from harness.scenario import PROFILE, Scenario, load_scenario
-from workloads.catalogue import WORKLOADS
+from workloads.catalogue import ON_REFERENCE, WORKLOADS
 
 NO_SETTINGS = {EXACT, CLOSING, "operations", "disk"}
 """Options that list operations, and one that only real nodes have."""
@@ -50,7 +50,7 @@ def test_every_profile_can_be_planned(workload: str, profiles: tuple[tuple[int, 
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("workload", WORKLOADS)
+@pytest.mark.parametrize("workload", ON_REFERENCE)
 def test_every_option_is_drawn(workload: str) -> None:
     """A setting that a user can choose and no seed has is not tested; a new option must be drawn
     too.

@@ -4,11 +4,11 @@ import pytest
 
 from commands.campaign.run.simulation import simulate
 from harness.scenario import Scenario
-from workloads.catalogue import WORKLOADS
+from workloads.catalogue import ON_REFERENCE
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("workload", sorted(WORKLOADS))
+@pytest.mark.parametrize("workload", sorted(ON_REFERENCE))
 @pytest.mark.parametrize("seed", [3, 4])
 def test_every_fault_works_without_a_follower(workload, seed):
     """Every fault finds a node to hit, or does nothing."""

@@ -12,7 +12,7 @@ from harness.checkers.evidence import EVIDENCE_MAX
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from reports.guarantees import faults_phrase, guarantees
-from workloads.catalogue import WORKLOADS
+from workloads.catalogue import ON_REFERENCE
 
 
 def registry(*, valid: Any = True, **facts: Any) -> Summary:
@@ -45,7 +45,7 @@ def test_nothing_is_proved_beside_a_failure() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("workload", WORKLOADS)
+@pytest.mark.parametrize("workload", ON_REFERENCE)
 def test_every_workload_has_a_guarantee_of_its_own(workload: str) -> None:
     """Its evidence names a fact that its checker reports."""
     scenario = Scenario(workload=workload, nodes=3, time_limit_s=1.5, rate=40.0, seed=1)

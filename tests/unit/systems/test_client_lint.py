@@ -277,11 +277,12 @@ def test_a_client_that_returns_without_an_answer_is_caught() -> None:
 
 
 def test_every_method_that_changes_something_is_checked() -> None:
-    """The workloads call these; the others only read."""
+    """The workloads call these; the others only read, or their effect cannot be read back."""
     from workloads.on_systems import ON_SYSTEMS  # noqa: PLC0415 - compared with the catalogue
 
     called: set[str] = set()
     for ways in ON_SYSTEMS.values():
         for way in ways:
             called |= {*way.methods}
-    assert called - {"read", "elements", "count"} <= {*METHODS}
+    reads = {"read", "elements", "count", "balances", "watch"}
+    assert called - reads - {"acquire", "release", "fenced_write", "delete"} <= {*METHODS}

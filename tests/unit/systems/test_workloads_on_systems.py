@@ -9,6 +9,8 @@ import msgspec
 import pytest
 
 from cluster.requests import Reply, ok, refused, unknown
+from cluster.systems.etcd import Client as EtcdClient
+from cluster.systems.postgresql import Client as PostgreSQLClient
 from cluster.systems.redis import Client as RedisClient
 from cluster.systems.system import System
 from cluster.trace import Fault, Logged
@@ -78,9 +80,10 @@ def planned(workload: str, system: System, methods: Any, **fields: Any) -> Any:
     return plan_system(scenario, Tape(0), system, methods)
 
 
-def test_every_workload_here_runs_on_redis() -> None:
-    """The client of Redis has the methods of all of them."""
-    assert [variant_for(name, dir(RedisClient)) for name in ON_SYSTEMS]
+def test_every_workload_here_runs_on_a_shipped_system() -> None:
+    """The client of Redis has the methods of most."""
+    others = {"bank": PostgreSQLClient, "lock": EtcdClient, "watch": EtcdClient}
+    assert [variant_for(name, dir(others.get(name, RedisClient))) for name in ON_SYSTEMS]
 
 
 def test_missing_methods_are_named() -> None:

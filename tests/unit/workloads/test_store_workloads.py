@@ -19,14 +19,14 @@ from harness.generator import new_context
 from harness.history.operation import Operation
 from harness.scenario import Scenario
 from workloads.bank import BankClient
-from workloads.catalogue import WORKLOADS
+from workloads.catalogue import ON_REFERENCE, WORKLOADS
 from workloads.kv_client import INSISTING_MAX, KeyValueConnection
 from workloads.lock import LockClient
 from workloads.queue import QueueClient
 from workloads.session import SessionClient
 from workloads.transactions import TransactionClient, first_key, logged
 
-STORE = sorted(set(WORKLOADS) - {"lifecycle", "registry", "register", "set"})
+STORE = sorted(set(ON_REFERENCE) - {"lifecycle", "registry", "register", "set"})
 MAY_FAIL = {"cas", "transfer", "release", "write"}
 
 

@@ -1,0 +1,59 @@
+"""Checks registers whose reads may be stale, but whose acknowledged writes must stay.
+
+The operations are those of the workload ``register``. Writes, compare-and-sets and each node's last
+read of a key after the faults must be linearizable. Every other read may return any value that was
+written to its key before the read ended, or none.
+"""
+
+from collections.abc import Iterator
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.check.run_checker import Linearizability
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.evidence import EVIDENCE_MAX, finding, untested
+from harness.checkers.run.availability import CATCH_UP
+from harness.history.paired import Paired, paired, shown
+
+
+class DurableRegisters:
+    """Checks that no write is lost; see the module."""
+
+    name = "registers"
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`; the facts of linearizability, and ``registers_read_in_the_end``."""
+        operations = paired(run.history)
+        reads = [one for one in operations if one.f == "read" and one.ok]
+        healed = max((at for at, one in enumerate(run.history) if one.f == CATCH_UP), default=-1)
+        last = {
+            (run.history[one.returned].node, one.result[0]): one.returned
+            for one in reads
+            if one.called > healed
+        }
+        history, fresh = [*run.history], {*last.values()}
+        for one in reads:
+            if one.returned not in fresh:  # as a failed one it says nothing, and positions stay
+                history[one.returned] = replace(history[one.returned], type="fail")
+        verdict = Linearizability("register").check(replace(run, history=history))
+        facts = {**verdict.facts, "registers_read_in_the_end": len({key for _, key in last})}
+        evidence = [{**found, "checker": self.name} for found in verdict.evidence]
+        if invented := [*self._invented(operations, reads)]:
+            evidence = (invented + evidence if verdict.valid is False else invented)[:EVIDENCE_MAX]
+            return Verdict(valid=False, facts=facts, evidence=evidence)
+        if verdict.valid is True and not last:
+            return untested(self.name, facts, "no key was read after the last fault")
+        return Verdict(valid=verdict.valid, facts=facts, evidence=evidence)
+
+    def _invented(self, operations: list[Paired], reads: list[Paired]) -> Iterator[dict[str, Any]]:
+        written: dict[tuple[Any, Any], int] = {}
+        for one in operations:
+            if one.f in ("write", "cas") and one.possible:
+                key, value = one.argument
+                written.setdefault((key, value[1] if one.f == "cas" else value), one.called)
+        for read in reads:
+            key, value = read.result
+            if value is not None and written.get((key, value), read.returned) >= read.returned:
+                what = f"a read of {key} returned {value!r}, which no client had written there"
+                yield finding(self.name, "value-invented", what, **shown(read))

@@ -1,0 +1,102 @@
+"""The checkers of watches and of registers with stale reads, on histories made by hand."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from harness.checkers.run.availability import CATCH_UP
+from harness.history.operation import NEMESIS
+from reprise import Checker, DurableRegisters, Operation, Run, Watch
+
+Call = tuple[str, str, Any, Any]
+"""f, outcome, argument and result."""
+
+
+def invariants(checker: Checker, *calls: Call) -> list[str]:
+    """Return what the calls violate one after the other; ``stimulus``: too little happened."""
+    ends = [
+        {"process": NEMESIS, "type": "info", "f": f}
+        if f == CATCH_UP
+        else {"process": process, "type": kind, "f": f, "value": value, "node": "n1"}
+        for process, (f, outcome, argument, result) in enumerate(calls)
+        for kind, value in (("invoke", argument), (outcome, result))
+    ]
+    history = [Operation(index=at, time_ns=at, **end) for at, end in enumerate(ends)]
+    run = Run(nodes=("n1",), history=history, trace=[], options={}, final_state={})
+    verdict = checker.check(run)
+    assert (verdict.valid is True) == (not verdict.evidence)
+    return [found.get("invariant", "") for found in verdict.evidence]
+
+
+def watch(after: int, *events: list[Any], **more: int) -> Call:
+    return ("watch", "ok", None, {"after": after, "events": [*events], **more})
+
+
+A, GONE, B, UNSURE = [2, "k", 1], [3, "k", None], [5, "k", 2], [4, "k", 7]
+CHANGES: list[Call] = [
+    ("write", "ok", ["k", 1], ["k", 1, 2]),
+    ("delete", "ok", ["k", None], ["k", None, 3]),
+    ("delete", "ok", ["k", None], ["k", None, None]),
+    ("write", "info", ["k", 7], ["k", 7]),
+    ("write", "fail", ["k", 8], ["k", 8]),
+    ("write", "ok", ["k", 2], ["k", 2, 5]),
+    ("delete", "info", ["k", None], ["k", None]),
+]
+WATCHES = {
+    "all": ([watch(0, A, GONE, B, until=5)], []),
+    "in parts": ([watch(0, A), watch(2), watch(2, GONE, B)], []),
+    "after a compaction": ([watch(3, compacted=3), watch(3, B)], []),
+    "of unknown outcome": ([watch(3, UNSURE, B, [6, "k", None])], []),
+    "no event": ([watch(0)], ["stimulus"]),
+    "a gap": ([watch(0, A, B)], ["event-missing"]),
+    "a gap at a reconnect": ([watch(0, A), watch(2, B)], ["event-missing"]),
+    "a gap that a later watch shows": ([watch(3, B), watch(3, UNSURE)], ["event-missing"]),
+    "the last never comes": ([watch(0, A, GONE, until=5)], ["event-missing"]),
+    "swapped": ([watch(0, GONE, A)], ["events-in-order"]),
+    "twice": ([watch(0, A, A)], ["event-repeated"]),
+    "again after a reconnect": ([watch(0, A), watch(2, A, GONE)], ["event-repeated"]),
+    "at two revisions": ([watch(3, [4, "k", 1])], ["event-repeated"]),
+    "a refused write": ([watch(3, [4, "k", 8])], ["event-invented"]),
+    "another change": ([watch(0, [2, "k", 7])], ["event-invented"]),
+    "one delete too many": ([watch(5, [6, "k", None], [7, "k", None])], ["event-invented"]),
+    "before its write": (
+        [watch(5, [6, "k", 9]), ("write", "info", ["k", 9], ["k", 9])],
+        ["event-invented"],
+    ),
+}
+
+
+@pytest.mark.parametrize("case", WATCHES)
+def test_a_watch_has_each_change_once_and_in_order(case) -> None:
+    """A change of unknown outcome may be missing, until one watcher has it."""
+    watches, violated = WATCHES[case]
+
+    assert invariants(Watch(), *CHANGES, *watches) == violated
+
+
+def read(value: int | None) -> Call:
+    return ("read", "ok", ["k", None], ["k", value])
+
+
+WRITES = [("write", "ok", ["k", value], ["k", value]) for value in (1, 2)]
+HEALED = (CATCH_UP, "info", None, None)
+READS = {
+    "stale": ([read(1), read(None), HEALED, read(1), read(2)], []),
+    "lost": ([read(2), HEALED, read(1)], ["I32"]),
+    "lost before a cas": (
+        [("cas", "ok", ["k", [1, 3]], ["k", [1, 3]]), HEALED, read(3)],
+        ["I32"],
+    ),
+    "never written": ([read(9), HEALED, read(2)], ["value-invented"]),
+    "no final read": ([read(2), HEALED], ["stimulus"]),
+}
+
+
+@pytest.mark.parametrize("case", READS)
+def test_reads_may_be_stale_but_no_write_may_be_lost(case) -> None:
+    """Only the last read after the faults must be fresh."""
+    calls, violated = READS[case]
+
+    assert invariants(DurableRegisters(), *WRITES, *calls) == violated
