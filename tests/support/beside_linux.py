@@ -29,7 +29,7 @@ def drop_capabilities():
     checked(libc.capset((ctypes.c_uint * 2)(0x20080522, 0), (ctypes.c_uint * 6)()))
 """
 """What each program begins with."""
-_OWN_NETWORK = ["unshare", "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+OWN_NETWORK = ["unshare", "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
 
 
 async def printed(hosts, command) -> str:
@@ -40,6 +40,6 @@ async def printed(hosts, command) -> str:
 def on_both(code: str, folder: Path, *, own_network: bool = False) -> tuple[str, str]:
     """Return what `code` prints on Linux, where it runs in `folder`, and in the simulator."""
     command = python(TOOLS + code)
-    real = [*_OWN_NETWORK, *command] if own_network else command
+    real = [*OWN_NETWORK, *command] if own_network else command
     linux = subprocess.check_output(real, cwd=folder, text=True, umask=0o022).strip()
     return linux, simulated(printed, command)
