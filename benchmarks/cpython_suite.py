@@ -52,7 +52,7 @@ def main(module: str, first: int) -> None:
     for name in filter(OTHER_SOCKETS.match, dir(socket)):
         delattr(socket, name)
     sys.addaudithook(stay_on_loopback)
-    from test import support
+    from test import support  # noqa: PLC0415 - after that
 
     support.use_resources, support.verbose, report = [], 0, os.dup(1)
     tests = tests_of(unittest.defaultTestLoader.loadTestsFromName(f"test.{module}"))

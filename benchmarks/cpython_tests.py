@@ -25,7 +25,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from beside_linux import OWN_NETWORK
 from lockstep_lab import ending_of
 
-from cluster.worlds.lockstep.hosts import SUPERVISOR
+from cluster.worlds.lockstep.hosts import SUPERVISOR, SimulatedHosts
 
 MODULES = [
     *("test_socket", "test_select", "test_poll", "test_epoll", "test_selectors", "test_threading"),
@@ -49,7 +49,7 @@ def on_linux(command: list[str]) -> str:
         return log.read().decode(errors="replace")
 
 
-async def _run(hosts, command: list[str]) -> None:
+async def _run(hosts: SimulatedHosts, command: list[str]) -> None:
     SUPERVISOR.set_deadline(2 * MODULE_TIMEOUT_S * 10**9)
     hosts.hosts["n1"].run(command, timeout_s=MODULE_TIMEOUT_S)
 

@@ -7,6 +7,8 @@ START_NS = 1000 * SECOND_NS
 """The time of the world, and of monotonic clocks, when a simulation starts."""
 EPOCH_NS = 1_800_000_000 * SECOND_NS
 """What wall clocks add to the time of the world: every run takes place on 15 January 2027."""
+WALL_CLOCKS, MONOTONIC_CLOCKS = (0, 5, 8, 11), (1, 4, 6, 7, 9)
+"""Ids: CLOCK_REALTIME, CLOCK_MONOTONIC, and the other forms of each."""
 _MILLION = 1_000_000
 
 

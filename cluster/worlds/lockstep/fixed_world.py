@@ -13,12 +13,11 @@ from random import Random
 from struct import pack
 from uuid import UUID
 
-from cluster.worlds.lockstep.clocks import MILLISECOND_NS, SECOND_NS
+from cluster.worlds.lockstep.clocks import MILLISECOND_NS, SECOND_NS, WALL_CLOCKS
 from cluster.worlds.lockstep.guests import PAIR, Node, Thread
 from cluster.worlds.lockstep.linux import AT_CWD, BIND, PRIVATE, RECURSIVE, call, int32, mount
 from cluster.worlds.lockstep.scheduler import MONOTONIC, NOW, WALL
 from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, handles
-from cluster.worlds.lockstep.waits import WALL_CLOCKS
 
 _ROOT = "/tmp/simulation"  # noqa: S108 - in a mount namespace
 RUN, HIDDEN = f"{_ROOT}/run", f"{_ROOT}/supervisor"

@@ -82,10 +82,10 @@ class Process:
         self.futexes: dict[int, list[Thread]] = {}
         self.handle = os.pidfd_open(pid)
         self.memory = os.open(f"/proc/{pid}/mem", os.O_RDWR)
-        self.signal_descriptor, self.signals_read = -1, 0
-        """Its signalfd, and the mask of the signals that this gets."""
+        self.signals_read = 0
+        """The mask of the signals for which it may have a signalfd."""
         self.timers: dict[int, Any] = {}
-        """Its timers that are set, see `signals`."""
+        """Its POSIX timers by their ids, and its alarms under negative ones; see `timers`."""
         self.used_ns = 0
         """The processor time that it is told it has used; each thread has its own too."""
         self.suspends: Thread | None = None

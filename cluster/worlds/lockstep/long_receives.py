@@ -20,7 +20,7 @@ from cluster.worlds.lockstep.guests import Thread
 from cluster.worlds.lockstep.scheduler import NOW
 from cluster.worlds.lockstep.sockets import Sockets
 from cluster.worlds.lockstep.system_calls import NUMBERS, handles
-from cluster.worlds.lockstep.waits import READY, SIGNALLED, TIMED_OUT, Waits, time_at
+from cluster.worlds.lockstep.waits import INVALID, READY, SIGNALLED, TIMED_OUT, Waits, time_at
 
 _WAIT_FOR_ONE = 0x10000
 _PART_MAX = 1 << 18
@@ -85,8 +85,8 @@ class LongReceives:
     def _receive_many(self, thread: Thread, descriptor: int, vector: int, *more: int) -> None:
         count, flags, timeout = min(more[0] & 0xFFFFFFFF, messages.VECTOR_MAX), more[1], more[2]
         copy, key = thread.borrow(descriptor), (thread, vector)
-        if copy < 0 or borrowed(thread, descriptor) is None:
-            return
+        if copy < 0 or borrowed(thread, descriptor) is None or time_at(thread, timeout) == INVALID:
+            return  # the kernel refuses it
         until_ns = self._waits.after(thread, time_at(thread, timeout))
         got, until_ns = self._begun.get(key, (0, until_ns))
         blocks = os.get_blocking(copy) and not flags & MSG_DONTWAIT

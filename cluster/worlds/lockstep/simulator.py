@@ -18,9 +18,9 @@ from pathlib import Path
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.lockstep.server import POSITION, Ending
 from cluster.worlds.lockstep.supervisor import Simulation
+from cluster.worlds.lockstep.system_calls import PERSONALITY
 from cluster.worlds.platforms import no_simulator, require_simulator
 
-_FIXED_ADDRESSES = 0x40000
 _INTERRUPT_S, _END_TIMEOUT_S = 0.1, 3.0
 _ENVIRONMENT = {
     "PYTHONHASHSEED": "0",
@@ -41,7 +41,7 @@ class _Server:
         self.module, self.owner = module, os.getpid()
         self.socket, theirs = socket.socketpair()
         personality = ctypes.CDLL(None).personality
-        before = personality(_FIXED_ADDRESSES)
+        before = personality(PERSONALITY)
         if before < 0:
             raise no_simulator("it may not fix addresses; a container needs --privileged")
         try:

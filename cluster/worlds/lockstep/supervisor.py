@@ -21,12 +21,14 @@ from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS, addresses
 from cluster.worlds.isolated.program_host import Struck
 from cluster.worlds.lockstep import programs
 from cluster.worlds.lockstep.call_log import CallLog
+from cluster.worlds.lockstep.children_and_locks import ChildrenAndLocks
 from cluster.worlds.lockstep.clock_page import ClockPage
 from cluster.worlds.lockstep.clocks import SECOND_NS
 from cluster.worlds.lockstep.devices import make_network
 from cluster.worlds.lockstep.disk import Crashed, Disk
 from cluster.worlds.lockstep.files import Files
 from cluster.worlds.lockstep.fixed_world import RUN, Facts, FixedWorld
+from cluster.worlds.lockstep.futexes import Futexes
 from cluster.worlds.lockstep.guests import Node, Program, Thread
 from cluster.worlds.lockstep.links import CLIENTS, Links
 from cluster.worlds.lockstep.linux import read_file
@@ -35,6 +37,7 @@ from cluster.worlds.lockstep.long_receives import LongReceives
 from cluster.worlds.lockstep.moments import ArmedMoment
 from cluster.worlds.lockstep.names import Names
 from cluster.worlds.lockstep.network import Network
+from cluster.worlds.lockstep.pending_signals import interrupt
 from cluster.worlds.lockstep.recording import Recording
 from cluster.worlds.lockstep.scheduler import NOW, Scheduler, throw
 from cluster.worlds.lockstep.signals import Signals
@@ -42,9 +45,10 @@ from cluster.worlds.lockstep.socket_options import SocketOptions
 from cluster.worlds.lockstep.sockets import Sockets
 from cluster.worlds.lockstep.streams import Streams
 from cluster.worlds.lockstep.system_calls import NotModelled, handles
+from cluster.worlds.lockstep.timers import Timers
 from cluster.worlds.lockstep.tracer import Tracer
 from cluster.worlds.lockstep.transfers import Transfers
-from cluster.worlds.lockstep.waits import Waits, interrupt
+from cluster.worlds.lockstep.waits import Waits
 from cluster.worlds.process.node import log_tail
 
 _FIRST_DEADLINE_S = 600
@@ -133,7 +137,9 @@ class Supervisor:
         transfers = Transfers(sockets, files, streams.writes_outside)
         self.names = Names(files, world, page)
         parts = [streams, receives, transfers, SocketOptions(sockets.tcp)]
-        parts += [self.names, Facts(page.clock)]
+        self._timers = Timers(scheduler)
+        parts += [self.names, Facts(page.clock), self._timers]
+        parts += [Futexes(scheduler, waits), ChildrenAndLocks(scheduler, waits)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
         self.moment = ArmedMoment(scheduler, self.network, self.links, self._nodes, self._report)
         self._deadline: list[Any] = []
@@ -317,6 +323,7 @@ class Supervisor:
         """
         node = self._nodes[name]
         getattr(node.clock, method)(self.clock[NOW], *arguments)
+        self._timers.follow_clocks(node)
         interrupt(self._scheduler, node.threads())
 
     def limit(self, name: str, cpu_percent: int, open_files: int) -> None:

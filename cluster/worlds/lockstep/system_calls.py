@@ -79,8 +79,8 @@ this machine.
 """
 
 ABSENT = """
-rseq clone3 statx openat2 fchmodat2 copy_file_range io_setup io_uring_setup pidfd_open
-pidfd_send_signal futex_waitv perf_event_open bpf userfaultfd ptrace mbind set_mempolicy
+rseq clone3 statx openat2 fchmodat2 copy_file_range io_setup io_uring_setup
+futex_waitv perf_event_open bpf userfaultfd ptrace mbind set_mempolicy
 get_mempolicy move_pages migrate_pages ioprio_get sched_getattr sched_setattr name_to_handle_at
 add_key request_key keyctl adjtimex clock_adjtime setxattr lsetxattr fsetxattr removexattr
 lremovexattr fremovexattr landlock_create_ruleset cachestat map_shadow_stack statmount listmount
@@ -93,6 +93,11 @@ munlock munlockall
 """
 """These succeed and do nothing."""
 
+PERSONALITY = 0x4040000
+"""That of all guests: addresses are not drawn, and the kernel does not take real time off the
+timeout of a select or a ppoll.
+"""
+
 REAL_PAUSE = 0x5EE9F00D
 """With this as its unused sixth argument, the kernel carries out `pause`; see `debugging`."""
 
@@ -102,7 +107,7 @@ _X86_64 = 0xC000003E
 _STOP_ONLY_IF = {
     "epoll_wait": (3, _IF_SET, [0xFFFFFFFF]),  # it has a timeout
     "epoll_pwait": (3, _IF_SET, [0xFFFFFFFF]),
-    "fcntl": (1, _IF_EQUAL, [7, 38]),  # it waits for a lock
+    "fcntl": (1, _IF_EQUAL, [7, 38, 8, 15, 1024]),  # it waits for a lock, or asks for signals
     "mmap": (3, _IF_SET, [1]),  # MAP_SHARED
     "mprotect": (2, _IF_SET, [2]),  # PROT_WRITE
 }

@@ -24,11 +24,12 @@ from struct import Struct
 from cluster.worlds.lockstep import linux
 from cluster.worlds.lockstep.call_log import CallLog
 from cluster.worlds.lockstep.clock_page import ClockPage
+from cluster.worlds.lockstep.futexes import thread_exited
 from cluster.worlds.lockstep.guests import AT_CALL, AT_RETURN, RESULT, Process, Program, Thread
 from cluster.worlds.lockstep.linux import ptrace
+from cluster.worlds.lockstep.pending_signals import delivered, interrupt
 from cluster.worlds.lockstep.scheduler import NEVER, NOW, Scheduler
 from cluster.worlds.lockstep.system_calls import HARMLESS, NUMBERS, Handler, NotModelled, handles
-from cluster.worlds.lockstep.waits import interrupt, wake_futex
 from cluster.worlds.platforms import no_simulator
 
 _OPTIONS = 0x10009F
@@ -189,7 +190,7 @@ class Tracer:
         elif status >> 8 in _STOPPING:
             raise NotModelled(f"a program of {thread.node.name} is stopped by a signal")
         elif status >> 8 != signal.SIGSEGV or not self._page.answer_instruction(thread):
-            thread.signal = status >> 8
+            thread.signal = delivered(self._scheduler, thread, status >> 8)
 
     def _new_thread(self, tid: int, process: Process, *, lags: bool = False) -> Thread:
         thread = self._threads[tid] = Thread(tid, process)
@@ -210,7 +211,6 @@ class Tracer:
         if not flags & _THREAD:
             process = Process(tid, process.program)
             process.forked_by = parent.tid
-            process.signal_descriptor = parent.process.signal_descriptor
             process.signals_read = parent.process.signals_read
         child = self._new_thread(tid, process, lags=not flags & _THREAD and not suspends)
         child.clears = clears if flags & _CLEARS else 0
@@ -225,7 +225,7 @@ class Tracer:
         os.close(process.memory)  # that of the old program
         process.memory = os.open(f"/proc/{thread.tid}/mem", os.O_RDWR)
         process.futexes.clear()
-        process.signal_descriptor, process.signals_read = -1, 0
+        process.timers = {name: one for name, one in process.timers.items() if name < 0}
         self.executed[os.readlink(f"/proc/{thread.tid}/exe")] = None
         self._page.install(thread)
         self._release_parent(process)
@@ -238,7 +238,7 @@ class Tracer:
             self._reap(process)
         elif process.threads:
             # The kernel wakes those that join the thread, but they wait here and not there.
-            wake_futex(self._scheduler, thread, thread.clears, 1, shared=True)
+            thread_exited(self._scheduler, thread)
             first = process.threads[process.pid]
             if len(process.threads) == 1 and first.number == _EXIT:
                 self._scheduler.wake(first)
