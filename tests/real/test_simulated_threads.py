@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
+from pathlib import Path
 
 import pytest
 from beside_linux import printed
 from lockstep_lab import ending_of, simulated
+
+from cluster.worlds.lockstep import clock_page
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -68,3 +72,112 @@ def test_children_with_threads_get_the_signal_of_their_parents_death(number, tmp
     for seed in range(2):
         assert simulated(printed, command, seed=seed) == f"{number} 0"
     assert len({ending_of(printed, command).fingerprint for _ in range(3)}) == 1
+
+
+BLOCKED_FAULTS = """
+void handle(int _) { write(1, "handled", 7); _exit(0); }
+void *read_counter(void *_) {
+    sigset_t all, now;
+    sigfillset(&all);
+    pthread_sigmask(SIG_BLOCK, &all, 0);
+    unsigned long long first = __rdtsc(), second = __rdtsc();
+    pthread_sigmask(SIG_BLOCK, 0, &now);
+    dprintf(1, "%d %d %d ", first < second, sigismember(&now, SIGSEGV), sigismember(&now, SIGTRAP));
+    return 0;
+}
+int main() {
+    pthread_t thread;
+    signal(SIGSEGV, handle);
+    if (fork()) return wait(0) < 0;
+    pthread_create(&thread, 0, read_counter, 0);
+    pthread_join(thread, 0);
+    return *(volatile int *)8;
+}
+"""
+
+
+def test_rdtsc_in_a_thread_that_blocks_all_signals_leaves_handler_and_mask(tmp_path) -> None:
+    """The handler of SIGSEGV is that of the parent, and gets the real fault afterwards."""
+    command = compiled(BLOCKED_FAULTS, tmp_path)
+
+    assert simulated(printed, command) == on_linux(command) == "1 1 1 handled"
+
+
+SPINNERS = """
+#include <time.h>
+volatile int turn, lock, signalled;
+long rounds;
+unsigned doubled;
+void note(int _) { signalled = 1; }
+int read_turn() {
+    while (__sync_lock_test_and_set(&lock, 1)) {}
+    int seen = turn;
+    __sync_lock_release(&lock);
+    return seen;
+}
+void *answer(void *_) {
+    sigset_t all;
+    sigfillset(&all);
+    pthread_sigmask(SIG_BLOCK, &all, 0);
+    for (int mine = 1; mine < 6; mine += 2) { while (read_turn() != mine) {} turn++; }
+    return 0;
+}
+int main() {
+    pthread_t thread;
+    struct timespec now;
+    signal(SIGTRAP, note), signal(SIGALRM, note);
+    pthread_create(&thread, 0, answer, 0);
+    for (int mine = 0; mine < 6; mine += 2) { while (read_turn() != mine) {} turn++; }
+    pthread_join(thread, 0);
+    ualarm(5000, 0);
+    while (!signalled) __sync_add_and_fetch(&rounds, 1), __sync_add_and_fetch(&doubled, 2);
+    raise(SIGTRAP);
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    printf("%d turns, %u: %ld %ld", turn, doubled, rounds, now.tv_nsec);
+}
+"""
+
+
+def test_threads_that_spin_are_preempted_at_the_same_places_in_each_run(tmp_path) -> None:
+    """Two take turns through a spin lock, one with all signals blocked; one waits for a signal,
+    and counts its rounds.
+    """
+    command = compiled(SPINNERS, tmp_path)
+
+    assert on_linux(command).startswith("6 turns")
+    for seed in range(2):
+        first, second = (simulated(printed, command, seed=seed) for _ in range(2))
+        assert first.startswith("6 turns")
+        assert first == second
+
+
+COUNTERS = """
+#include <time.h>
+long count;
+int main() {
+    struct timespec before, after;
+    clock_gettime(CLOCK_MONOTONIC, &before);
+    asm volatile("1: incq %0; testl $0x10000000, %0; jz 1b" : "+m"(count));
+    count = -200000000;
+    asm volatile("3: incq %0; jnz 3b" : "+m"(count));
+    asm volatile("2: addsd %1, %0; comisd %2, %0; jb 2b" :: "x"(0.0), "x"(1.0), "x"(3e8));
+    clock_gettime(CLOCK_MONOTONIC, &after);
+    printf("%ld", (after.tv_sec - before.tv_sec) * 1000000000 + after.tv_nsec - before.tv_nsec);
+}
+"""
+
+
+def test_a_long_computation_whose_registers_repeat_is_not_preempted(tmp_path) -> None:
+    """Two loops count in memory, one in a vector register. Only the second reading takes time."""
+    assert simulated(printed, compiled(COUNTERS, tmp_path)) == "1"
+
+
+def test_the_code_of_the_clock_is_what_its_source_assembles_to(tmp_path) -> None:
+    """Each section of the source is a function; a failure shows the bytes to put in."""
+    source, built, found = Path(clock_page.__file__).with_suffix(".s"), tmp_path / "code.o", {}
+    subprocess.run(["as", source, "-o", built], check=True)
+    for name in re.findall(r"^\.section \.(\w+)", source.read_text(), re.MULTILINE):
+        subprocess.run(["objcopy", "-Obinary", f"-j.{name}", built, tmp_path / name], check=True)
+        found[name] = (tmp_path / name).read_bytes().hex()
+
+    assert found == {name: code.replace(" ", "") for name, code in clock_page.CODE.items()}

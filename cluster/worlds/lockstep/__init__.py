@@ -17,11 +17,13 @@ wait. The first guest is the *runner*, which has the clients and gives orders (`
 `tracer`         runs one thread to its next stop; forks, executions and exits
 `programs`       starts programs
 `clock_page`     the code by which guests read the clock; instructions that would read the real one
+`spins`          preempts a thread that waits in a loop; `cycles` recognises such loops
 `waits`          futexes, sleeps, polls, locks and children
 `signals`        signals, and timers that send them
 `streams`        reads and writes
 `sockets`        the system calls of sockets; `network` carries their bytes
 `files`, `names` the system calls of open files and of paths; `disk` and `mapped_files` keep a disk
+`asynchronous_io` requests that are submitted, and wait for the disk in place of their thread
 `closes`         which files a node has closed
 `moments`        faults that strike right after a system call; `world` has their side in the runner
 `fixed_world`    folders, /proc and randomness, as guests see them

@@ -2,7 +2,8 @@
 real one.
 
 The functions of each guest's vDSO jump to code in a page that all guests share with the supervisor.
-``rdtsc`` and ``cpuid`` are made to fault, and are answered here.
+``rdtsc`` is made to fault, because it reads real time; so is ``cpuid``, which offers ``rdrand``
+and tells the core. Both are answered here.
 """
 
 from __future__ import annotations
@@ -10,43 +11,53 @@ from __future__ import annotations
 import ctypes
 import mmap
 import os
+import signal
 from functools import cache
 from struct import iter_unpack, pack
 
 from cluster.worlds.lockstep import linux
 from cluster.worlds.lockstep.clocks import EPOCH_NS, START_NS
 from cluster.worlds.lockstep.fixed_world import HIDDEN
-from cluster.worlds.lockstep.guests import ARGUMENTS, POINTER, RESULT, STACK, Registers, Thread
-from cluster.worlds.lockstep.linux import ptrace, read_file
+from cluster.worlds.lockstep.guests import (
+    ARGUMENTS,
+    POINTER,
+    RESULT,
+    STACK,
+    TRAPPED,
+    Registers,
+    Thread,
+)
+from cluster.worlds.lockstep.linux import int32, libc, read_file
 from cluster.worlds.lockstep.scheduler import MONOTONIC, NOW, WALL
-from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled
+from cluster.worlds.lockstep.system_calls import NUMBERS, NotModelled, handles
 
 _FILE = f"{HIDDEN}/clock"
 _ADDRESS, _PAGE_BYTES = 0x70000000, 4096
 """Where guests have the page of code; that of the clock follows it."""
 _SCRATCH = _PAGE_BYTES + 64
 _RAX, _RBX, _RCX, _RDX = RESULT, 5, 11, 12
-_AT_RANDOM, _AT_VDSO, _TRAPPED, _FIXED, _SET_CPUID = 25, 33, 0x57F, 0x10, 0x1012
+_AT_RANDOM, _AT_VDSO, _FIXED, _SET_CPUID = 25, 33, 0x10, 0x1012
+_FAULT, _TRAP = 1 << signal.SIGSEGV - 1, 1 << signal.SIGTRAP - 1
+_ACTION_BYTES, _RDRAND = 32, 1 << 30
+ZEROS = range(_ADDRESS + _PAGE_BYTES // 2, _ADDRESS + _PAGE_BYTES)
+"""Addresses at which all guests find zeros."""
 
 _READ = (
-    "48ff0c2508100070 7f13"  # count down READINGS_LEFT; when none is left:
-    "488104250010007080bb0000 b818000000 0f05"  # add 48 µs to NOW, and call sched_yield
-    "488304250010007001"  # add 1 ns to NOW
-    "488b042500100070 4a0304c510100070"  # rax = NOW + MONOTONIC, or with r8 = 1 NOW + WALL
-    "31d2 b900ca9a3b 48f7f1"  # rax = seconds, rdx = nanoseconds
+    "48ff0c2508100070 7f13 488104250010007080bb0000 b818000000 0f05 488304250010007001 "
+    "488b042500100070 4a0304c510100070 31d2 b900ca9a3b 48f7f1"
 )
-_FUNCTIONS = {
+CODE = {
     "clock_gettime": f"4531c0 85ff 7405 83ff05 7503 41ffc0 {_READ} 488906 48895608 31c0 c3",
     "gettimeofday": (
         f"41b801000000 {_READ} 4885ff 7414 488907 4889d0 31d2 b9e8030000 48f7f1 48894708 31c0 c3"
     ),
     "time": f"41b801000000 {_READ} 4885ff 7403 488907 c3",
-    "getrandom": "48c7c0daffffff c3",  # ENOSYS
-    "getcpu": "b835010000 0f05 c3",  # the system call
+    "getrandom": "48c7c0daffffff c3",
+    "getcpu": "b835010000 0f05 c3",
+    "call": "0f05 cc",
+    "cpuid": "53 4989d0 89f8 89f1 0fa2 418900 41895804 41894808 4189500c 5b c3",
 }
-"""Machine code; ``objdump -D -b binary -m i386:x86-64`` shows it."""
-_CPUID = "53 4989d0 89f8 89f1 0fa2 418900 41895804 41894808 4189500c 5b c3"
-"""``void cpuid(leaf, subleaf, unsigned registers[4])``"""
+"""What the sections of ``clock_page.s`` assemble to, so that users need no assembler."""
 
 
 class ClockPage:
@@ -61,7 +72,10 @@ class ClockPage:
         start = _auxiliary("self")[_AT_VDSO]
         self._jumps: dict[int, bytes] = {}
         """Offset in the vDSO -> ``mov eax, address; jmp rax``."""
-        for name, code in _FUNCTIONS.items():
+        for name, code in CODE.items():
+            if name == "call":
+                self.call_address = _ADDRESS + self._pages.tell()
+                """Here guests have ``syscall; int3``."""
             if function := getattr(own, f"__vdso_{name}", None):
                 offset = (ctypes.cast(function, ctypes.c_void_p).value or 0) - start
                 self._jumps[offset] = pack("<BIH", 0xB8, _ADDRESS + self._pages.tell(), 0xE0FF)
@@ -78,21 +92,22 @@ class ClockPage:
         """Give the pages to a process that is stopped outside a system call and has only this
         thread.
         """
-        ptrace(linux.GET_REGISTERS, thread.tid, None, thread.pointer)
+        thread.read_registers()
         auxiliary = _auxiliary(str(thread.tid))
         if thread.registers[POINTER + 1] != 0x33 or _AT_VDSO not in auxiliary:
             raise NotModelled(f"{thread}: a program of 32 bits, or one without a vDSO")
         thread.poke(auxiliary[_AT_RANDOM], thread.node.entropy.randbytes(16))
         start, name = thread.registers[POINTER], thread.registers[STACK] - 256
         original = thread.peek(start, 3)
-        thread.poke(start, b"\x0f\x05\xcc")  # syscall; int3
+        thread.poke(start, bytes.fromhex(CODE["call"]))
         thread.poke(name, f"{_FILE}\0".encode())
         file = _inject(thread, "open", name, os.O_RDWR)
         flags = mmap.MAP_SHARED | _FIXED
         if _inject(thread, "mmap", _ADDRESS, 3 * _PAGE_BYTES, 7, flags, file, 0) != _ADDRESS:
             raise NotModelled(f"{thread}: the program cannot map the simulated clock")
         _inject(thread, "close", file)
-        _inject(thread, "arch_prctl", _SET_CPUID, 0)
+        if traps_cpuid() and _inject(thread, "arch_prctl", _SET_CPUID, 0):
+            raise NotModelled(f"{thread}: the program cannot be kept from real randomness")
         thread.poke(start, original)
         thread.set({})
         for offset, jump in self._jumps.items():
@@ -100,7 +115,7 @@ class ClockPage:
 
     def answer_instruction(self, thread: Thread) -> bool:
         """Carry out the instruction at which `thread` has faulted; False if it is none of ours."""
-        ptrace(linux.GET_REGISTERS, thread.tid, None, thread.pointer)
+        thread.read_registers()
         registers = thread.registers
         code = thread.peek(registers[POINTER], 3)
         if code[:2] == b"\x0f\xa2":
@@ -112,8 +127,52 @@ class ClockPage:
             changes = {_RDX: high, _RAX: low, **({_RCX: 0} if code[1] == 1 else {})}
         else:
             return False
-        thread.set({**changes, POINTER: registers[POINTER] + (3 if code[1] == 1 else 2)})
+        changes[POINTER] = registers[POINTER] + (3 if code[1] == 1 else 2)
+        if thread.process.on_fault and not _catches_faults(thread):
+            self._restore_handler(thread)
+        thread.set(changes)
         return True
+
+    @handles("rt_sigaction", timed=False)
+    def _note_handler(self, thread: Thread, number: int, action: int, *_: int) -> None:
+        """Keep the action for SIGSEGV, for `_restore_handler`."""
+        new = thread.peek(action, _ACTION_BYTES)
+        if int32(number) == signal.SIGSEGV and len(new) == _ACTION_BYTES:
+            thread.process.on_fault = new if thread.integer(action) > signal.SIG_IGN else b""
+
+    def _restore_handler(self, thread: Thread) -> None:
+        """Undo what the kernel does at a fault in a thread that blocks SIGSEGV: it removes the
+        handler, and unblocks the signal.
+        """
+        blocked = thread.blocked()
+        thread.block(~_TRAP)
+        thread.registers[POINTER] = self.call_address
+        action = self.show(thread.process.on_fault)
+        if _inject(thread, "rt_sigaction", signal.SIGSEGV, action, 0, 8):
+            raise NotModelled(f"{thread}: its handler of SIGSEGV cannot be put back")
+        thread.block(blocked | _FAULT)
+
+
+@cache
+def traps_cpuid() -> bool:
+    """Return whether this processor can make ``cpuid`` fault."""
+    # To allow the instruction, as it is already, fails just where it could not be forbidden.
+    return not libc.syscall(NUMBERS["arch_prctl"], _SET_CPUID, 1)
+
+
+def why_runs_may_differ() -> str:
+    """Return what keeps some programs from repeating on this machine; ``""``: nothing."""
+    if traps_cpuid() or not _own_cpuid(1, 0)[2] & _RDRAND:
+        return ""
+    return (
+        "this processor cannot trap cpuid, so a program that draws from rdrand or rdseed, as "
+        "std::random_device of C++ does, will not repeat"
+    )
+
+
+def _catches_faults(thread: Thread) -> bool:
+    status = read_file(f"/proc/{thread.tid}/status")
+    return bool(int(status.partition(b"SigCgt:\t")[2][:16], 16) & _FAULT)
 
 
 def _auxiliary(process: str) -> dict[int, int]:
@@ -125,15 +184,24 @@ def _inject(thread: Thread, name: str, *arguments: int) -> int:
     registers = Registers.from_buffer_copy(thread.registers)
     for place, value in zip((RESULT, *ARGUMENTS), (NUMBERS[name], *arguments), strict=False):
         registers[place] = value
-    ptrace(linux.SET_REGISTERS, thread.tid, None, registers)
+    thread.request(linux.SET_REGISTERS, None, registers)
     while True:
-        ptrace(linux.CONTINUE, thread.tid, None, None)
+        thread.request(linux.CONTINUE)
         status = os.waitpid(thread.tid, linux.ALL_THREADS)[1]
-        if status == _TRAPPED:
-            ptrace(linux.GET_REGISTERS, thread.tid, None, registers)
+        if status == TRAPPED:
+            thread.request(linux.GET_REGISTERS, None, registers)
             return int(registers[RESULT])
-        if not status >> 16:
+        if not status >> 16 and not thread.was_interrupted(status):
             raise NotModelled(f"{thread}: the program got a signal while it was loaded")
+
+
+def _own_cpuid(leaf: int, subleaf: int) -> list[int]:
+    code = mmap.mmap(-1, _PAGE_BYTES, flags=mmap.MAP_PRIVATE, prot=7)
+    code.write(bytes.fromhex(CODE["cpuid"]))
+    function = ctypes.CFUNCTYPE(None, ctypes.c_uint, ctypes.c_uint, ctypes.c_void_p)
+    answer = (ctypes.c_uint * 4)()
+    function(ctypes.addressof(ctypes.c_char.from_buffer(code)))(leaf, subleaf, answer)
+    return [*answer]
 
 
 @cache
@@ -141,14 +209,9 @@ def _cpuid(leaf: int, subleaf: int) -> tuple[int, int, int, int]:
     """Return the answer of this processor without RDRAND, RDSEED, RDPID and the number of
     the core.
     """
-    code = mmap.mmap(-1, _PAGE_BYTES, flags=mmap.MAP_PRIVATE, prot=7)
-    code.write(bytes.fromhex(_CPUID))
-    function = ctypes.CFUNCTYPE(None, ctypes.c_uint, ctypes.c_uint, ctypes.c_void_p)
-    answer = (ctypes.c_uint * 4)()
-    function(ctypes.addressof(ctypes.c_char.from_buffer(code)))(leaf, subleaf, answer)
-    a, b, c, d = answer
+    a, b, c, d = _own_cpuid(leaf, subleaf)
     if leaf == 1:
-        b, c = b & 0xFFFFFF, c & ~(1 << 30)
+        b, c = b & 0xFFFFFF, c & ~_RDRAND
     elif leaf == 7:
         b, c = b & ~(1 << 18), c & ~(1 << 22)
     elif leaf in (11, 31, 0x80000026):

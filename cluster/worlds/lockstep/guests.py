@@ -14,16 +14,17 @@ from cluster.worlds.lockstep.clocks import NodeClock
 from cluster.worlds.lockstep.linux import AT_CWD, GET_REGISTERS, SET_REGISTERS, int32, libc, ptrace
 from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, Handler, NotModelled
 
-RESULT, CALL, POINTER, STACK = 10, 15, 16, 19
-"""Places of the registers rax, orig_rax, rip and rsp."""
+RESULT, CALL, POINTER, FLAGS, STACK = 10, 15, 16, 18, 19
+"""Places of the registers rax, orig_rax, rip, eflags and rsp."""
 ARGUMENTS = (14, 13, 12, 7, 9, 8)
 """Places of the registers with the arguments of a system call."""
-AT_CALL, AT_RETURN = 0x7057F, 0x857F
-"""The status of a thread that the filter has stopped before a call, and of one after a call."""
+AT_CALL, AT_RETURN, TRAPPED, INTERRUPTED = 0x7057F, 0x857F, 0x57F, 0x137F
+"""The status of a thread that is stopped before a call, after one, by SIGTRAP and by SIGSTOP."""
 Registers = ctypes.c_long * 27
 PAIR = Struct("qq")
 """A timespec, a timeval or an iovec."""
 
+_GET_SIGNAL_MASK, _SET_SIGNAL_MASK = 0x420A, 0x420B
 _syscall, _GET_DESCRIPTOR = libc.syscall, NUMBERS["pidfd_getfd"]
 _PATH_MAX = 4096
 
@@ -90,6 +91,11 @@ class Process:
         """The processor time that it is told it has used; each thread has its own too."""
         self.suspends: Thread | None = None
         """The thread that waits in vfork for this process."""
+        self.on_fault = b""
+        """Its struct sigaction for SIGSEGV, if that has a handler; see `clock_page`."""
+        self.contexts: dict[int, Any] = {}
+        self.requests: dict[Thread, None] = {}
+        """Those of its `asynchronous_io`."""
         self.forked_by = 0
         """The id of the thread that made it, whose end may send it a signal (PR_SET_PDEATHSIG)."""
         program.node.processes[pid] = self
@@ -124,6 +130,7 @@ class Thread:
         "clears",
         "copies",
         "handler",
+        "interrupted",
         "node",
         "number",
         "parked",
@@ -165,6 +172,8 @@ class Thread:
         """The signal that it gets when it goes on."""
         self.signalled = False
         """Whether a signal may be pending for it."""
+        self.interrupted = False
+        """Whether a SIGSTOP from `spins` is pending for it, which it must not get."""
         self.streak = 0
         """How many calls it has made since it last waited."""
         self.clears = 0
@@ -207,6 +216,22 @@ class Thread:
         """Make a request of ptrace. Raises NotModelled if it fails."""
         if ptrace(request, self.tid, address, data):
             self.unreachable()
+
+    def blocked(self) -> int:
+        """Return the mask of the signals that it blocks."""
+        mask = ctypes.c_ulong()
+        self.request(_GET_SIGNAL_MASK, 8, ctypes.byref(mask))
+        return mask.value
+
+    def block(self, mask: int) -> None:
+        """Let it block these signals, and no others."""
+        self.request(_SET_SIGNAL_MASK, 8, ctypes.byref(ctypes.c_ulong(mask)))
+
+    def was_interrupted(self, status: int) -> bool:
+        """Return whether this stop is the one for which it is `interrupted`, and forget that."""
+        ours = self.interrupted and status == INTERRUPTED
+        self.interrupted &= not ours
+        return ours
 
     def unreachable(self) -> None:
         """Raise NotModelled after a request of ptrace has failed, unless we have ended the thread.

@@ -20,6 +20,7 @@ from cluster.worlds.isolated.first import LEFT_RUNNING
 from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS, addresses
 from cluster.worlds.isolated.program_host import Struck
 from cluster.worlds.lockstep import programs
+from cluster.worlds.lockstep.asynchronous_io import AsynchronousIO
 from cluster.worlds.lockstep.call_log import CallLog
 from cluster.worlds.lockstep.children_and_locks import ChildrenAndLocks
 from cluster.worlds.lockstep.clock_page import ClockPage
@@ -43,6 +44,7 @@ from cluster.worlds.lockstep.scheduler import NOW, Scheduler, throw
 from cluster.worlds.lockstep.signals import Signals
 from cluster.worlds.lockstep.socket_options import SocketOptions
 from cluster.worlds.lockstep.sockets import Sockets
+from cluster.worlds.lockstep.spins import Spins
 from cluster.worlds.lockstep.streams import Streams
 from cluster.worlds.lockstep.system_calls import NotModelled, handles
 from cluster.worlds.lockstep.timers import Timers
@@ -78,7 +80,9 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     copy of it in another place makes the same run.
     """
     spin_s: float = 20.0
-    """How much processor time guests may use while the simulated clock stands still."""
+    """How much processor time guests may use while the simulated clock stands still, and for how
+    many simulated seconds a thread may spin.
+    """
 
 
 class Stopped(Exception):
@@ -140,6 +144,8 @@ class Supervisor:
         self._timers = Timers(scheduler)
         parts += [self.names, Facts(page.clock), self._timers]
         parts += [Futexes(scheduler, waits), ChildrenAndLocks(scheduler, waits)]
+        self._spins = Spins(scheduler, page, self._draws("spins"), simulation.spin_s)
+        parts += [page, self._spins, AsynchronousIO(scheduler, waits, self.tracer.handler_of)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
         self.moment = ArmedMoment(scheduler, self.network, self.links, self._nodes, self._report)
         self._deadline: list[Any] = []
@@ -162,6 +168,10 @@ class Supervisor:
         self._clients.network = network
         self._world.show_named(self._simulation.named)
         self._page.install(self.tracer.adopt(runner, Program(self._clients, _runner_ended)))
+        with self._spins.watching(lambda: self._running):
+            self._run_threads()
+
+    def _run_threads(self) -> None:
         sent = self.network.sent.poll
         while True:
             self._running = self._scheduler.next_thread()

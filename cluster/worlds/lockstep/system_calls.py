@@ -57,11 +57,11 @@ fchmodat2 map_shadow_stack futex_wake futex_wait futex_requeue statmount listmou
 lsm_set_self_attr lsm_list_modules mseal
 """
 NAMES = {**dict(enumerate(_FROM_0.split())), **dict(enumerate(_FROM_424.split(), 424))}
-NAMES[1000] = "order"  # invented, for the runner
+NAMES |= {1000: "order", 1001: "preempted"}  # invented, for the runner and for `spins`
 NUMBERS = {name: number for number, name in NAMES.items()}
 
 HARMLESS = """
-close lseek munmap brk rt_sigaction rt_sigprocmask rt_sigreturn ioctl pread64 access pipe mremap
+close lseek munmap brk rt_sigprocmask rt_sigreturn ioctl pread64 access pipe mremap
 mincore madvise shmget shmat shmctl shmdt dup dup2 getpid clone fork
 vfork uname semget semctl getdents getcwd chdir fchdir readlink umask getrlimit getuid getgid setuid
 setgid geteuid getegid setpgid getppid getpgrp setsid setreuid setregid getgroups setgroups
@@ -79,7 +79,7 @@ this machine.
 """
 
 ABSENT = """
-rseq clone3 statx openat2 fchmodat2 copy_file_range io_setup io_uring_setup
+rseq clone3 statx openat2 fchmodat2 copy_file_range io_pgetevents io_uring_setup
 futex_waitv perf_event_open bpf userfaultfd ptrace mbind set_mempolicy
 get_mempolicy move_pages migrate_pages ioprio_get sched_getattr sched_setattr name_to_handle_at
 add_key request_key keyctl adjtimex clock_adjtime setxattr lsetxattr fsetxattr removexattr
@@ -110,6 +110,7 @@ _STOP_ONLY_IF = {
     "fcntl": (1, _IF_EQUAL, [7, 38, 8, 15, 1024]),  # it waits for a lock, or asks for signals
     "mmap": (3, _IF_SET, [1]),  # MAP_SHARED
     "mprotect": (2, _IF_SET, [2]),  # PROT_WRITE
+    "rt_sigaction": (0, _IF_EQUAL, [11]),  # SIGSEGV
 }
 """Call -> the argument that is tested, the test, and the values for which a guest stops."""
 

@@ -8,6 +8,7 @@ after a call        only on request (`Thread.then`), because it doubles the cost
 clone, fork, vfork  the new thread must not run before it is drawn
 execve              the new program needs the `clock_page` before its first instruction
 a signal            it is passed on, unless it is the fault of an instruction that we answer
+an interrupt        it has run long without a call, and `spins` looks whether it waits in a loop
 the end             its waiters are woken, and its parent learns of it only when we have seen it
 ==================  ================================================================================
 """
@@ -69,6 +70,10 @@ class Tracer:
             for name, method in vars(type(part)).items():
                 for number in getattr(method, "calls", ()):
                     self._handlers[number] = (getattr(part, name), method.timed)
+
+    def handler_of(self, name: str) -> Handler:
+        """Return the handler of a call."""
+        return self._handlers[NUMBERS[name]][0]
 
     def adopt(self, pid: int, program: Program) -> Thread:
         """Take over a child that has asked to be traced and stops itself. Raises WorldMissing if it
@@ -187,6 +192,8 @@ class Tracer:
             self._executed(thread)
         elif status >> 16:
             self._cloned(thread, suspends=status >> 16 == _VFORKED)
+        elif thread.was_interrupted(status):
+            return
         elif status >> 8 in _STOPPING:
             raise NotModelled(f"a program of {thread.node.name} is stopped by a signal")
         elif status >> 8 != signal.SIGSEGV or not self._page.answer_instruction(thread):
@@ -210,7 +217,7 @@ class Tracer:
             os.waitpid(tid, linux.ALL_THREADS)  # a new thread begins in a stop
         if not flags & _THREAD:
             process = Process(tid, process.program)
-            process.forked_by = parent.tid
+            process.forked_by, process.on_fault = parent.tid, parent.process.on_fault
             process.signals_read = parent.process.signals_read
         child = self._new_thread(tid, process, lags=not flags & _THREAD and not suspends)
         child.clears = clears if flags & _CLEARS else 0
@@ -226,6 +233,7 @@ class Tracer:
         process.memory = os.open(f"/proc/{thread.tid}/mem", os.O_RDWR)
         process.futexes.clear()
         process.timers = {name: one for name, one in process.timers.items() if name < 0}
+        process.on_fault, process.contexts = b"", {}
         self.executed[os.readlink(f"/proc/{thread.tid}/exe")] = None
         self._page.install(thread)
         self._release_parent(process)
@@ -277,6 +285,9 @@ class Tracer:
             return
         if self._log is not None and os.WIFSIGNALED(status):
             self._log.note(thread, f"was ended by signal {os.WTERMSIG(status)}")
+        for request in process.requests:
+            self._scheduler.remove(request)
+            request.release()
         os.close(process.handle)
         os.close(process.memory)
         del node.processes[process.pid]
