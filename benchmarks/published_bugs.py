@@ -66,7 +66,16 @@ SYMPTOMS: dict[str, Callable[[Failure], bool]] = {
     ),
     "etcd #14685": lambda run: run.is_ahead and "defragment" in run.faults,
     "etcd #17780": lambda run: (
-        "compact" in run.faults and not run.lost_a_write and "revision" in run.words
+        "compact" in run.faults
+        and not run.lost_a_write
+        and "watch" not in run.checkers
+        and "revision" in run.words
+    ),
+    "etcd #18089": lambda run: any(
+        int(delete) == int(after) + 1
+        for after, delete in re.findall(
+            r"compaction up to revision (\d+) missed the delete at \S+ \(revision (\d+)", run.words
+        )
     ),
     "PostgreSQL G2-item": lambda run: "G2-item" in run.words,
     "PySyncObj #201": lambda run: (  # a kill just after a snapshot loses writes in every release
@@ -78,7 +87,7 @@ SYMPTOMS: dict[str, Callable[[Failure], bool]] = {
 RELEASES = {
     "etcd-3.4.3": ("etcd", ["etcd #14370"]),
     "etcd-3.5.1": ("etcd", ["etcd #13766", "etcd #14685"]),
-    "etcd-3.4.23": ("etcd", ["etcd #17780"]),
+    "etcd-3.4.23": ("etcd", ["etcd #17780", "etcd #18089"]),
     "postgresql-12.3": ("postgresql", ["PostgreSQL G2-item"]),
     "pysyncobj-0.3.14": ("pysyncobj", ["PySyncObj #201"]),
     "nats-2.12.1": ("nats --nemesis all", ["NATS #7549"]),

@@ -299,7 +299,10 @@ _LOCK = OnSystem(
 )
 
 _WATCH = OnSystem(
-    methods=("write", "delete", "watch"), carry=watch.carry, **_only("every-event", Watch())
+    methods=("write", "delete", "watch", "compact"),
+    carry=watch.carry,
+    **_only("every-event", Watch()),
+    may_fail=("compact",),
 )
 
 ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
@@ -359,7 +362,14 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
     ),
     "watch": (
         _WATCH,
-        msgspec.structs.replace(_WATCH, methods=("write", "watch"), fixed={"delete_percent": 0}),
+        *(
+            msgspec.structs.replace(
+                _WATCH,
+                methods=tuple(one for one in _WATCH.methods if one not in lacking),
+                fixed={f"{one}_percent": 0 for one in lacking},
+            )
+            for lacking in (["compact"], ["delete"], ["compact", "delete"])
+        ),
     ),
 }
 """Workload -> its variants, the best first."""
@@ -391,6 +401,8 @@ def variant_for(workload: str, methods: Collection[str]) -> OnSystem:
     lacking = [
         ", ".join(method for method in variant.methods if method not in methods)
         for variant in reversed(ON_SYSTEMS[workload])
+        # One that only adds optional methods is no other way.
+        if not any({*other.methods} < {*variant.methods} for other in ON_SYSTEMS[workload])
     ]
     missing = " or ".join(dict.fromkeys(lacking))
     can = [name for name in ON_SYSTEMS if _runs(name, methods)]

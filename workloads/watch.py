@@ -1,9 +1,9 @@
 """Watches of a system: events come in order, and none is missing, repeated or invented.
 
-Clients write and delete a few keys; `harness.checkers.objects.watch` has the operations. A
-``watch`` goes on after the last event that its process got, or, with a number as its value, begins
-anew so many acknowledged changes back. At the end a watcher at each node must get all changes.
-The reference cluster has no watches.
+Clients write and delete a few keys, and ``compact`` their history; `harness.checkers.objects.watch`
+has the other operations. A ``watch`` goes on after the last event that its process got, or, with a
+number as its value, begins anew so many acknowledged changes back. At the end a watcher at each
+node must get all changes. The reference cluster has no watches.
 """
 
 from __future__ import annotations
@@ -30,7 +30,10 @@ _POLL_NS = SECOND_NS // 20
 
 
 async def carry(caller: NodeCaller, operation: Operation) -> Any:
-    """Carry out an operation with the methods `write`, `delete` and `watch` of a client."""
+    """Carry out an operation with the client's method of the same name."""
+    if operation.f == "compact":
+        await caller.ask("compact", reads=True)  # no checker asks whether it took effect
+        return None
     acknowledged = caller.tried.revisions
     if operation.f != "watch":
         key, value = operation.value
@@ -47,7 +50,10 @@ async def carry(caller: NodeCaller, operation: Operation) -> Any:
         return await _all_events(caller, max(acknowledged, default=0))
     if (back := operation.value) is not None:
         caller.watched = acknowledged[-1 - back] if back < len(acknowledged) else 0
-    return await _next_events(caller, caller.watched)
+    got = await _next_events(caller, caller.watched)
+    if "compacted" in got:
+        return got | await _next_events(caller, caller.watched)
+    return got
 
 
 async def _next_events(caller: NodeCaller, after: int) -> dict[str, Any]:
@@ -99,6 +105,7 @@ OPTIONS: dict[str, Any] = {
     "keys": Annotated[int, msgspec.Meta(ge=1, le=100)],
     "read_percent": Percent,
     "delete_percent": Percent,
+    "compact_percent": Percent,
 }
 
 
@@ -106,15 +113,16 @@ def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
     """Draw the options that the scenario leaves open."""
     return {
         "keys": (1, 3, 10)[draw.below(3)],
-        "read_percent": (3, 10)[draw.below(2)],
+        "read_percent": (5, 15)[draw.below(2)],
         "delete_percent": (20, 40)[draw.below(2)],
+        "compact_percent": (0, 2, 5, 10)[draw.below(4)],
         **options,
     }
 
 
 def workload(options: Mapping[str, Any]) -> Workload:
-    """Return the workload. Options: `keys` (how many), `read_percent` (watches), `delete_percent`;
-    the other operations are writes.
+    """Return the workload. Options: `keys` (how many), `read_percent` (watches), `delete_percent`,
+    `compact_percent`; the other operations are writes.
     """
 
     def make(random: RandomSource, number: int) -> NextOperation:
@@ -123,6 +131,8 @@ def workload(options: Mapping[str, Any]) -> Workload:
             return NextOperation("watch", _BACK[random.below(len(_BACK))])
         if percent < options["read_percent"] + options["delete_percent"]:
             return NextOperation("delete", [key, None])
+        if percent >= 100 - options["compact_percent"]:
+            return NextOperation("compact")
         return NextOperation("write", [key, number], 1)
 
     return Workload(

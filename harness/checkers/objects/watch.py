@@ -4,7 +4,8 @@ invented (the guarantees of etcd's watches).
 Operations: ``write`` [key, value] and ``delete`` [key, None], each completed with its revision as a
 third item (None: the delete found nothing). Every value is written once, and a revision has one
 change. ``watch`` is completed with {"after": revision, "events": [[revision, key, value], ...]},
-where the value of a delete is None. With "until" it must have all changes up to that revision.
+where the value of a delete is None. With "until" it must have all changes up to that revision;
+"compacted" says that it was told to go on there.
 
 Each watch names the revision at which it goes on, so one after a reconnect or a compaction is
 judged like any other. A change is known if it was acknowledged or if any watcher got it.
@@ -135,7 +136,8 @@ def _missing(watch: Paired, revisions: list[int], known: dict[int, _Change]) -> 
     due = revisions[bisect_right(revisions, after) : bisect_right(revisions, end)]
     if lacking := [revision for revision in due if revision not in got]:
         first = known[lacking[0]]
-        what = f"a watch after revision {after} missed {first}"
+        since = "a compaction up to revision" if "compacted" in watch.result else "revision"
+        what = f"a watch after {since} {after} missed {first}"
         what += f" and {len(lacking) - 1:,} more" if len(lacking) > 1 else ""
         later = min((revision for revision in got if revision > first.revision), default=0)
         what += f", and got revision {later}" if later else ", also long after the last fault"

@@ -285,4 +285,6 @@ def test_every_method_that_changes_something_is_checked() -> None:
         for way in ways:
             called |= {*way.methods}
     reads = {"read", "elements", "count", "balances", "watch"}
-    assert called - reads - {"acquire", "release", "fenced_write", "delete"} <= {*METHODS}
+    assert called - reads - {"acquire", "release", "fenced_write", "delete", "compact"} <= {
+        *METHODS
+    }
