@@ -103,6 +103,8 @@ class RunResult(_Judged):
     promise: str = ""
     promise_source: str = ""
     disk_rule: str = ""
+    may_not_repeat: str = ""
+    """Which programs the machine of a simulated run cannot make repeat, and why."""
     stepped_aside: list[str] = []
     """The checkers that were left out because the system does not promise what they check."""
 

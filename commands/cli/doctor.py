@@ -151,13 +151,15 @@ def _isolated_hosts() -> str:
 
 
 def _simulator() -> str:
+    from cluster.worlds.lockstep.clock_page import why_runs_may_differ
     from cluster.worlds.lockstep.simulator import try_simulator
 
     try:
         try_simulator()
     except WorldMissing as missing:
         raise WorldMissing(f"{missing}; use {missing.remedy}") from None
-    return "databases of others run in simulation (--system NAME --world sim)"
+    works = "databases of others run in simulation (--system NAME --world sim)"
+    return "; ".join(filter(None, [works, why_runs_may_differ()]))
 
 
 def _systems() -> str:

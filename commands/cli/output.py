@@ -211,6 +211,7 @@ def _promise(summary: Summary, *, verbose: bool) -> list[str]:
             "  disk:      loses at a power loss all or part of what was not fsynced; "
             f"file names by a model of {summary.disk_rule}"
         ),
+        *([f"  limit:     {summary.may_not_repeat}"] if summary.may_not_repeat else []),
         *(
             [f"  limit:     {SYNCFS}"]
             if _unsynced_files(summary) and summary.world != "sim"

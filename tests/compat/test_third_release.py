@@ -98,6 +98,17 @@ def test_the_json_of_commands_for_a_system_keeps_its_fields(store, capsys, requi
     assert missing_fields(commands, capsys) == {}
 
 
+@pytest.mark.real
+def test_the_replay_of_its_simulated_system_says_that_the_simulator_has_changed(
+    store, capsys, require
+):
+    """That is no defect, so it compares the verdicts."""
+    require("redis", "is simulated")
+
+    assert run_command(["replay", str(only(store / "set-redis") / "shrunk"), "--quiet"]) in (0, 2)
+    assert "because the simulator has changed (Reprise was 0.1.0+" in capsys.readouterr().out
+
+
 def test_its_runs_are_read_whole_and_rendered(store):
     """The results that are read are those in the file, simulated and in real time."""
     runs = {run.test_name: run for run in Store(store).runs()}

@@ -8,9 +8,12 @@ from pathlib import Path
 
 import pytest
 from beside_linux import printed
-from lockstep_lab import ending_of, simulated
+from lockstep_lab import ending_of, python, simulated
 
 from cluster.worlds.lockstep import clock_page
+from commands.campaign.systems import simulation
+from commands.cli import main
+from commands.cli.doctor import _simulator
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -172,6 +175,25 @@ def test_a_long_computation_whose_registers_repeat_is_not_preempted(tmp_path) ->
     assert simulated(printed, compiled(COUNTERS, tmp_path)) == "1"
 
 
+RANDOM_DEVICE = """
+library = ctypes.CDLL("libstdc++.so.6")
+device, token = ctypes.create_string_buffer(8192), (ctypes.c_char_p * 4)(b"default")
+ctypes.c_long.from_buffer(token, 8).value = len("default")
+initialise = "_M_initERKNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEE"
+library[f"_ZNSt13random_device7{initialise}"](device, token)
+print(*[library._ZNSt13random_device9_M_getvalEv(device) for _ in range(3)])
+"""
+
+
+def test_the_random_device_of_c_plus_plus_draws_from_the_seed() -> None:
+    """Also on a processor that cannot hide rdrand."""
+    command = python(f"import ctypes{RANDOM_DEVICE}")
+    first, again, other = (simulated(printed, command, seed=seed) for seed in (0, 0, 1))
+
+    assert first == again != other
+    assert len(set(first.split())) == len(set(on_linux(command).split())) == 3
+
+
 def test_the_code_of_the_clock_is_what_its_source_assembles_to(tmp_path) -> None:
     """Each section of the source is a function; a failure shows the bytes to put in."""
     source, built, found = Path(clock_page.__file__).with_suffix(".s"), tmp_path / "code.o", {}
@@ -181,3 +203,21 @@ def test_the_code_of_the_clock_is_what_its_source_assembles_to(tmp_path) -> None
         found[name] = (tmp_path / name).read_bytes().hex()
 
     assert found == {name: code.replace(" ", "") for name, code in clock_page.CODE.items()}
+
+
+def test_doctor_and_verdict_say_if_the_processor_cannot_hide_rdrand(
+    monkeypatch, capsys, tmp_path, require
+) -> None:
+    """The kernel's list of features says whether this one can; then it is told that it cannot."""
+    require("redis", "is simulated")
+    features = Path("/proc/cpuinfo").read_text().split()
+    run = "run set --system redis --world sim --nemesis none --time-limit 0.2 --quiet --store"
+
+    assert bool(clock_page.why_runs_may_differ()) == (
+        "rdrand" in features and "cpuid_fault" not in features
+    )
+    for module in (clock_page, simulation):
+        monkeypatch.setattr(module, "why_runs_may_differ", lambda: "it cannot trap cpuid")
+    assert _simulator().endswith("; it cannot trap cpuid")
+    assert main([*run.split(), str(tmp_path)]) == 0
+    assert "limit:     it cannot trap cpuid" in capsys.readouterr().out

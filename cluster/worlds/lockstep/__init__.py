@@ -17,6 +17,7 @@ wait. The first guest is the *runner*, which has the clients and gives orders (`
 `tracer`         runs one thread to its next stop; forks, executions and exits
 `programs`       starts programs
 `clock_page`     the code by which guests read the clock; instructions that would read the real one
+`random_device`  replaces the function of C++ that would read real randomness
 `spins`          preempts a thread that waits in a loop; `cycles` recognises such loops
 `waits`          futexes, sleeps, polls, locks and children
 `signals`        signals, and timers that send them

@@ -54,6 +54,7 @@ CODE = {
     "time": f"41b801000000 {_READ} 4885ff 7403 488907 c3",
     "getrandom": "48c7c0daffffff c3",
     "getcpu": "b835010000 0f05 c3",
+    "random_device": "50 4889e7 be04000000 31d2 b83e010000 0f05 8b0424 5a c3",
     "call": "0f05 cc",
     "cpuid": "53 4989d0 89f8 89f1 0fa2 418900 41895804 41894808 4189500c 5b c3",
 }
@@ -71,17 +72,21 @@ class ClockPage:
         own = ctypes.CDLL("linux-vdso.so.1", os.RTLD_LAZY | os.RTLD_NOLOAD)
         start = _auxiliary("self")[_AT_VDSO]
         self._jumps: dict[int, bytes] = {}
-        """Offset in the vDSO -> ``mov eax, address; jmp rax``."""
+        """Offset in the vDSO -> what is written there."""
+        self.addresses: dict[str, int] = {}
+        """Where guests have each piece of `CODE`."""
         for name, code in CODE.items():
-            if name == "call":
-                self.call_address = _ADDRESS + self._pages.tell()
-                """Here guests have ``syscall; int3``."""
+            self.addresses[name] = _ADDRESS + self._pages.tell()
             if function := getattr(own, f"__vdso_{name}", None):
                 offset = (ctypes.cast(function, ctypes.c_void_p).value or 0) - start
-                self._jumps[offset] = pack("<BIH", 0xB8, _ADDRESS + self._pages.tell(), 0xE0FF)
+                self._jumps[offset] = self.jump_to(name)
             self._pages.write(bytes.fromhex(code))
         self.clock = memoryview(self._pages)[_PAGE_BYTES:_SCRATCH].cast("q")
         self.clock[NOW], self.clock[WALL] = START_NS, EPOCH_NS
+
+    def jump_to(self, name: str) -> bytes:
+        """Return ``mov eax, address; jmp rax`` for a piece of `CODE`."""
+        return pack("<BIH", 0xB8, self.addresses[name], 0xE0FF)
 
     def show(self, data: bytes) -> int:
         """Return an address at which guests find `data`, until the next call of this method."""
@@ -146,7 +151,7 @@ class ClockPage:
         """
         blocked = thread.blocked()
         thread.block(~_TRAP)
-        thread.registers[POINTER] = self.call_address
+        thread.registers[POINTER] = self.addresses["call"]
         action = self.show(thread.process.on_fault)
         if _inject(thread, "rt_sigaction", signal.SIGSEGV, action, 0, 8):
             raise NotModelled(f"{thread}: its handler of SIGSEGV cannot be put back")
@@ -160,13 +165,14 @@ def traps_cpuid() -> bool:
     return not libc.syscall(NUMBERS["arch_prctl"], _SET_CPUID, 1)
 
 
+@cache
 def why_runs_may_differ() -> str:
     """Return what keeps some programs from repeating on this machine; ``""``: nothing."""
     if traps_cpuid() or not _own_cpuid(1, 0)[2] & _RDRAND:
         return ""
     return (
-        "this processor cannot trap cpuid, so a program that draws from rdrand or rdseed, as "
-        "std::random_device of C++ does, will not repeat"
+        "this processor cannot trap cpuid, so a program that uses rdrand itself, or the "
+        "std::random_device of a static libstdc++, does not repeat"
     )
 
 

@@ -10,6 +10,7 @@ OFFSETS       = NOW + 16                # MONOTONIC, then WALL
 
 SCHED_YIELD = 24
 GETCPU      = 309
+GETRANDOM   = 318
 ENOSYS      = 38
 
 # Reads the monotonic clock, or with r8 = 1 the wall clock: rax = seconds, rdx = nanoseconds.
@@ -70,6 +71,17 @@ ENOSYS      = 38
 .section .getcpu, "ax"                  # the vDSO would tell the real processor
     mov eax, GETCPU
     syscall
+    ret
+
+.section .random_device, "ax"           # returns 32 bits from the system call
+    push rax
+    mov rdi, rsp
+    mov esi, 4
+    xor edx, edx
+    mov eax, GETRANDOM
+    syscall
+    mov eax, [rsp]
+    pop rdx
     ret
 
 .section .call, "ax"                    # a call that the supervisor lets a guest make

@@ -139,7 +139,7 @@ class Spins:
         for _ in cycle if counts else ():  # the flags may be those of a counter
             step(thread)
         self._preempted, self._look_ns = (*thread.registers[:],), _LOOKS_NS[0]
-        thread.set({POINTER: self._page.call_address, RESULT: NUMBERS["preempted"]})
+        thread.set({POINTER: self._page.addresses["call"], RESULT: NUMBERS["preempted"]})
 
     @handles("preempted", timed=False)
     def _rest(self, thread: Thread, *_: int) -> None:

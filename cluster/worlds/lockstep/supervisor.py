@@ -39,6 +39,7 @@ from cluster.worlds.lockstep.moments import ArmedMoment
 from cluster.worlds.lockstep.names import Names
 from cluster.worlds.lockstep.network import Network
 from cluster.worlds.lockstep.pending_signals import interrupt
+from cluster.worlds.lockstep.random_device import RandomDevice
 from cluster.worlds.lockstep.recording import Recording
 from cluster.worlds.lockstep.scheduler import NOW, Scheduler, throw
 from cluster.worlds.lockstep.signals import Signals
@@ -147,6 +148,7 @@ class Supervisor:
         self._spins = Spins(scheduler, page, self._draws("spins"), simulation.spin_s)
         parts += [page, self._spins, AsynchronousIO(scheduler, waits, self.tracer.handler_of)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
+        self.tracer.use([RandomDevice(page, self.tracer.handler_of("mmap"))])
         self.moment = ArmedMoment(scheduler, self.network, self.links, self._nodes, self._report)
         self._deadline: list[Any] = []
         self.set_deadline(_FIRST_DEADLINE_S * SECOND_NS)

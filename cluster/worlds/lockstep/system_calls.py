@@ -108,7 +108,7 @@ _STOP_ONLY_IF = {
     "epoll_wait": (3, _IF_SET, [0xFFFFFFFF]),  # it has a timeout
     "epoll_pwait": (3, _IF_SET, [0xFFFFFFFF]),
     "fcntl": (1, _IF_EQUAL, [7, 38, 8, 15, 1024]),  # it waits for a lock, or asks for signals
-    "mmap": (3, _IF_SET, [1]),  # MAP_SHARED
+    "mmap": (3, _IF_SET, [1, 0x800]),  # MAP_SHARED, or MAP_DENYWRITE as the loader sets it
     "mprotect": (2, _IF_SET, [2]),  # PROT_WRITE
     "rt_sigaction": (0, _IF_EQUAL, [11]),  # SIGSEGV
 }

@@ -65,7 +65,7 @@ class Tracer:
         """The status of threads whose end was seen while we waited for another process."""
 
     def use(self, parts: Iterable[object]) -> None:
-        """Call the methods of `parts` that `handles` has marked."""
+        """Call the methods of `parts` that `handles` has marked, in place of earlier ones."""
         for part in (self, *parts):
             for name, method in vars(type(part)).items():
                 for number in getattr(method, "calls", ()):

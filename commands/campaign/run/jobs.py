@@ -71,6 +71,7 @@ _SHOWN = (
     "promise",
     "promise_source",
     "disk_rule",
+    "may_not_repeat",
 )
 """Parts of `_summary` that the summary of a simulated search has."""
 

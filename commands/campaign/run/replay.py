@@ -86,7 +86,7 @@ def replay(
         for name, version in old_versions.items()
         if now_versions.get(name, "gone") != version
     }
-    reasons = _reasons(other_versions, copy or ProgramCopy())
+    reasons = _reasons(other_versions, copy or ProgramCopy(), of_system=bool(scenario.system))
     if not reasons and "fingerprint" not in differs and "history" in differs:
         raise NotARunFolder(
             f"{folder.history} is damaged: the replay has the fingerprint of the run, "
@@ -115,14 +115,17 @@ def _bytes(path: Path) -> bytes:
         ) from None
 
 
-def _reasons(versions: dict[str, list[str]], copy: ProgramCopy) -> list[str]:
+def _reasons(versions: dict[str, list[str]], copy: ProgramCopy, *, of_system: bool) -> list[str]:
     """Return why a replay may differ from its run; `versions` are the old and the new ones."""
     named = {PROGRAM + Path(name).name for name in copy.changed}
     named |= {SYSTEM_FILE} if copy.changed else set()
+    named |= {"code"} if of_system else set()
     others = [
         f"{name} was {old}, is {new}" for name, (old, new) in versions.items() if name not in named
     ]
     reasons = [f"the program has changed ({listed(copy.changed)})"] if copy.changed else []
+    if of_system and "code" in versions:
+        reasons += ["the simulator has changed (Reprise was {}, is {})".format(*versions["code"])]
     reasons += [f"the versions differ ({listed(others)})"] if others else []
     return reasons or (["the program is in another folder"] if copy.is_moved else [])
 

@@ -17,6 +17,7 @@ import msgspec
 
 from cluster.worlds.activity import ACTIVITY
 from cluster.worlds.lockstep.call_log import first_different_call
+from cluster.worlds.lockstep.clock_page import why_runs_may_differ
 from cluster.worlds.lockstep.hosts import PASSED_ON
 from cluster.worlds.lockstep.server import Ending
 from cluster.worlds.lockstep.simulator import simulate
@@ -161,6 +162,8 @@ def simulate_system(
     finished = judge_system(plan, system, observed, digest.hexdigest())
     environment = finished.results.environment | _environment(scenario, ending)
     results = finished.results.replace(environment=environment, events=ending.calls)
+    if reason := why_runs_may_differ():
+        results = results.replace(may_not_repeat=reason)
     if folder is not None and results.valid is True:
         (folder.path / ACTIVITY).unlink(missing_ok=True)  # only a finding has a diagram
     again = run_simulator(scenario) if twice and results.valid is False else ending
@@ -202,7 +205,8 @@ def first_difference(scenario: Scenario) -> str:
     with tempfile.TemporaryFile("w+") as first, tempfile.TemporaryFile("w+") as second:
         for file in (first, second):
             run_simulator(scenario, calls=f"/proc/{os.getpid()}/fd/{file.fileno()}")
-        return first_different_call(first, second) or "two more runs made the same system calls"
+        found = first_different_call(first, second) or "two more runs made the same system calls"
+    return "; ".join(filter(None, [found, why_runs_may_differ()]))
 
 
 @cache
