@@ -247,13 +247,16 @@ def test_a_program_runs_as_its_user_and_changes_nothing_outside(tmp_path: Path) 
         ),
         ("import ctypes; ctypes.CDLL(None).syscall(999)", "system call 999 in thread 3 of n1"),
         ("while True: pass", "that thread spins"),
-        ("import os; os.mkfifo('pipe'); open('pipe')", "openat in thread 3 of n1 waits in a way"),
+        ("import sys; open(sys.argv[1])", "openat in thread 3 of n1 waits in a way"),
     ],
     ids=["known call", "unknown call", "spin", "blocked"],
 )
-def test_what_cannot_be_simulated_ends_the_run_with_its_name(code: str, reason: str) -> None:
-    """There is neither a result nor a hang."""
-    ending = ending_of(printed, python(code), spin_s=0.3)
+def test_what_cannot_be_simulated_ends_the_run_with_its_name(
+    code: str, reason: str, tmp_path: Path
+) -> None:
+    """There is neither a result nor a hang. Nobody in the simulation can open a real FIFO."""
+    os.mkfifo(fifo := tmp_path / "fifo")
+    ending = ending_of(printed, python(code, fifo), spin_s=0.3)
 
     assert ending.result is None
     assert reason in ending.obstacle

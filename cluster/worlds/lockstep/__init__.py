@@ -19,15 +19,17 @@ wait. The first guest is the *runner*, which has the clients and gives orders (`
 `clock_page`     the code by which guests read the clock; instructions that would read the real one
 `random_device`  replaces the function of C++ that would read real randomness
 `spins`          preempts a thread that waits in a loop; `cycles` recognises such loops
-`waits`          futexes, sleeps, polls, locks and children
-`signals`        signals, and timers that send them
+`waits`          sleeps and polls; `futexes`, `children_and_locks` and `fifos` have the other waits
+`signals`        sends signals; `pending_signals` says which thread gets one; `timers` has timers
 `streams`        reads and writes
 `sockets`        the system calls of sockets; `network` carries their bytes
 `files`, `names` the system calls of open files and of paths; `disk` and `mapped_files` keep a disk
 `asynchronous_io` requests that are submitted, and wait for the disk in place of their thread
 `closes`         which files a node has closed
 `moments`        faults that strike right after a system call; `world` has their side in the runner
-`fixed_world`    folders, /proc and randomness, as guests see them
+`fixed_world`    folders and devices, as guests see them; `proc_files` has /proc
+`facts`          clocks, randomness and the kernel's name; see also `cpu_clocks` and `file_status`
+`refusals`       what guests ask for and do not get; `socket_kinds` says which sockets they get
 `call_log`       the system calls of a run as text, and the first that differs between two runs
 `recording`      messages, disk calls and the times of logs, for the page of a stored run
 `debugging`      leaves a node stopped for a debugger

@@ -9,6 +9,7 @@ READINGS_LEFT = NOW + 8
 OFFSETS       = NOW + 16                # MONOTONIC, then WALL
 
 SCHED_YIELD = 24
+GET_TIME    = 228
 GETCPU      = 309
 GETRANDOM   = 318
 ENOSYS      = 38
@@ -30,7 +31,15 @@ ENOSYS      = 38
 .endm
 
 .section .clock_gettime, "ax"           # (clock, struct timespec *)
-    xor r8d, r8d
+    cmp edi, 7                          # rare clocks, and 2 and 3 of processor time: the call
+    ja 4f
+    lea eax, [rdi - 2]
+    cmp eax, 1
+    ja 5f
+4:  mov eax, GET_TIME
+    syscall
+    ret
+5:  xor r8d, r8d
     test edi, edi                       # CLOCK_REALTIME
     je 2f
     cmp edi, 5                          # CLOCK_REALTIME_COARSE

@@ -1,5 +1,7 @@
-"""The system calls with paths: those that change the names on a disk, and what guests learn about
-files.
+"""The system calls that open files, and that change the names on a disk.
+
+The supervisor makes a change in the guest's place, so that the model of the disk sees it. Where a
+handler does nothing, the path leads to no disk, or the kernel refuses the call.
 """
 
 from __future__ import annotations
@@ -7,21 +9,28 @@ from __future__ import annotations
 import errno
 import os
 import stat
-from struct import pack, unpack
+from collections.abc import Callable
+from contextlib import suppress
 
 from cluster.worlds.lockstep.clock_page import ClockPage
-from cluster.worlds.lockstep.clocks import EPOCH_NS, SECOND_NS, START_NS
 from cluster.worlds.lockstep.disk import Disk
+from cluster.worlds.lockstep.fifos import Fifos
+from cluster.worlds.lockstep.file_status import FileStatus, seen_from_here, with_folder
 from cluster.worlds.lockstep.files import Files
 from cluster.worlds.lockstep.fixed_world import RUN, FixedWorld
-from cluster.worlds.lockstep.guests import CALL, PAIR, Thread
-from cluster.worlds.lockstep.linux import AT_CWD, read_file
+from cluster.worlds.lockstep.guests import CALL, Thread
+from cluster.worlds.lockstep.linux import AT_CWD, int32, read_file
+from cluster.worlds.lockstep.scheduler import MONOTONIC, NOW
 from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, handles
 
-_NO_REPLACE, _REMOVE_FOLDER, _FOLLOW, _EMPTY_PATH = 1, 0x200, 0x400, 0x1000
-_UTIME_NOW, _UTIME_OMIT = (1 << 30) - 1, (1 << 30) - 2
+_NO_REPLACE, _EXCHANGE, _REMOVE_FOLDER, _FOLLOW, _EMPTY_PATH = 1, 2, 0x200, 0x400, 0x1000
+_PASSING_NAME = ".reprise-passing-name"
+"""A file has it for a moment in which nothing else happens. The rule of ext4 stores names in
+order, so no power loss leaves it.
+"""
 _NAMELESS = os.O_TMPFILE & ~os.O_DIRECTORY
 _CREATING = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+_CHANGING = stat.S_IWUSR | stat.S_IXUSR
 _OPENED_MAX = 50_000
 _OVERRIDES_MODES = 1 << 1
 """CAP_DAC_OVERRIDE."""
@@ -33,19 +42,31 @@ Place = tuple[Disk, str]
 class Names:
     """The handlers. A call whose name ends with ``at`` has a folder before each path."""
 
-    def __init__(self, files: Files, world: FixedWorld, page: ClockPage) -> None:
+    def __init__(
+        self,
+        files: Files,
+        world: FixedWorld,
+        page: ClockPage,
+        *,
+        status: FileStatus,
+        fifos: Fifos,
+        name_rule: str,
+    ) -> None:
         self._files, self._world, self._page = files, world, page
+        self._status, self._fifos, self._stores_in_order = status, fifos, name_rule == "ext4"
+        self._nameless: dict[tuple[Disk, int], int] = {}
+        """Disk and inode of a file from O_TMPFILE -> the boot in which it was made."""
         self.opened: dict[str, None] = {}
         """The paths outside the run's folder that guests have tried to open."""
 
     @handles("open", "openat", "creat", timed=False)
     def _open(self, thread: Thread, *_: int) -> None:
-        folder, address, flags = _with_folder(thread)[:3]
+        folder, address, flags = with_folder(thread)[:3]
         flags = _CREATING if NAMES[thread.number] == "creat" else flags
         path = thread.path(folder, address)
-        if path.startswith("/proc/") and (fixed := self._world.in_place_of(path, thread.node)):
-            shown = self._page.show(f"{fixed}\0".encode())
-            thread.rewrite({int(NAMES[thread.number] == "openat"): shown})
+        if ("/proc/" in path or path == "/etc/mtab") and self._open_in_proc(thread, path, flags):
+            return
+        if self._fifos.exist and self._fifos.opens(thread, path, flags):
             return
         if len(self.opened) < _OPENED_MAX and not path.startswith((RUN, "/proc/")):
             self.opened[path] = None
@@ -56,14 +77,74 @@ class Names:
             return
         place = self._place(path, follow=not flags & (os.O_EXCL | os.O_NOFOLLOW))
         if place is None:
-            return
-        if flags & _NAMELESS:
-            thread.answer(-errno.EOPNOTSUPP)
+            self._refuse_in_removed_folder(thread, folder, address)
+        elif flags & _NAMELESS:
+            self._open_nameless(thread, place, flags)
         elif not _mode(place):
             if flags & os.O_CREAT:
                 self._let_create(thread, place, "create")
         elif flags & os.O_TRUNC and not flags & os.O_EXCL and stat.S_ISREG(_mode(place)):
             self._open_and_truncate(thread, place, flags)
+
+    def _open_in_proc(self, thread: Thread, path: str, flags: int) -> bool:
+        """Let the kernel open our file in place of one in /proc. Return whether this is one."""
+        path = "/proc/mounts" if path == "/etc/mtab" else os.path.normpath("/" + path.lstrip("/"))
+        own = f"/proc/{thread.process.pid}/"
+        path = path.replace("/proc/self/", own)
+        path = path.replace("/proc/thread-self/", f"{own}task/{thread.tid}/")
+        if not path.startswith("/proc/"):
+            return False
+        fixed = self._world.in_place_of(
+            path, thread, self._page.clock[NOW] + self._page.clock[MONOTONIC]
+        )
+        if fixed is None:
+            thread.answer(-errno.ENOENT)
+        elif fixed:
+            self._open_instead(thread, fixed, flags)
+            if flags & os.O_ACCMODE:
+                thread.node.ignored[f"writing {path.replace(own, '/proc/self/')}"] = None
+        return fixed != ""
+
+    def _open_instead(
+        self, thread: Thread, path: str, flags: int, then: Callable[[int], None] | None = None
+    ) -> None:
+        name = NAMES[thread.number]
+        at, shown = int(name == "openat"), self._page.show(os.fsencode(path) + b"\0")
+        thread.rewrite({at: shown} if name == "creat" else {at: shown, at + 1: flags}, then)
+
+    def _open_nameless(self, thread: Thread, folder: Place, flags: int) -> None:
+        """For O_TMPFILE, create a file and remove its name. The volume keeps it until it is closed,
+        because it may get another.
+        """
+        disk, path = folder[0], os.path.join(folder[1], _PASSING_NAME)
+
+        def returned(descriptor: int) -> None:
+            if descriptor >= 0:
+                disk.volume.created("create", path)
+                self._files.touch(disk, inode := disk.volume.attributes(path).st_ino)
+                if flags & os.O_EXCL:
+                    disk.volume.unlink(path)
+                else:
+                    disk.volume.hide(path, _last_name(inode))
+                    disk.volume.next_operation()
+                    self._nameless[disk, inode] = disk.node.boots
+
+        if not stat.S_ISDIR(_mode(folder)) or not flags & os.O_ACCMODE or flags & os.O_CREAT:
+            return
+        if not self._stores_in_order:
+            thread.refuse("O_TMPFILE", errno.EOPNOTSUPP)
+            return
+        for its_disk, inode in [*self._nameless]:
+            its_disk.closes.seen_at.setdefault(inode, "")
+            if its_disk.closes.has_happened(inode):
+                self._forget_nameless(its_disk, inode)
+        creating = flags & ~os.O_TMPFILE | os.O_CREAT | os.O_EXCL
+        self._open_instead(thread, f"{disk.data}/{path}", creating, returned)
+
+    def _forget_nameless(self, disk: Disk, inode: int) -> None:
+        disk.closes.seen_at.pop(inode, None)
+        if self._nameless.pop((disk, inode)) == disk.node.boots:
+            disk.volume.unlink(_last_name(inode))
 
     def _open_and_truncate(self, thread: Thread, place: Place, flags: int) -> None:
         """Let the kernel open a file without O_TRUNC, and empty the file only if that succeeds."""
@@ -84,7 +165,7 @@ class Names:
 
     @handles("truncate")
     def _truncate_path(self, thread: Thread, address: int, size: int, *_: int) -> None:
-        place = self._place(thread.path(AT_CWD, address), follow=True)
+        place = self._place(_named(thread, AT_CWD, address), follow=True)
         if place is None or size < 0 or not stat.S_ISREG(_mode(place)):
             return
         if error := _why_not_writable(thread, place):
@@ -96,111 +177,125 @@ class Names:
     @handles("mkdir", "mkdirat", "mknod", "mknodat", "symlink", "symlinkat")
     def _make(self, thread: Thread, *_: int) -> None:
         name = NAMES[thread.number]
-        folder, address = _with_folder(thread, skip=int(name.startswith("symlink")))[:2]
+        folder, address, mode = with_folder(thread, skip=int(name.startswith("symlink")))[:3]
+        self._fifos.exist |= name.startswith("mknod") and stat.S_ISFIFO(mode & 0xFFFF)
         place = self._place(thread.path(folder, address))
-        if place is not None and not _mode(place):
+        if place is None:
+            self._refuse_in_removed_folder(thread, folder, address)
+        elif not _mode(place):
             self._let_create(thread, place, "mkdir" if name.startswith("mkdir") else "create")
+
+    def _refuse_in_removed_folder(self, thread: Thread, folder: int, address: int) -> None:
+        """The volume keeps a folder until its removal is durable, so the kernel would use it."""
+        with suppress(OSError):
+            found = os.stat(os.path.dirname(seen_from_here(thread, folder, address)))
+            disk = self._files.disks.get(found.st_dev)
+            if disk and stat.S_ISDIR(found.st_mode) and disk.volume.hidden_links(found.st_ino):
+                thread.answer(-errno.ENOENT)
 
     @handles("unlink", "unlinkat", "rmdir")
     def _remove(self, thread: Thread, *_: int) -> None:
-        folder, address, flags = _with_folder(thread)[:3]
+        folder, address, flags = with_folder(thread)[:3]
         name = NAMES[thread.number]
-        wants_folder = name == "rmdir" or (name == "unlinkat" and bool(flags & _REMOVE_FOLDER))
-        place = self._place(thread.path(folder, address))
-        if place is None or not (mode := _mode(place)) or stat.S_ISDIR(mode) != wants_folder:
+        flags = {"rmdir": _REMOVE_FOLDER, "unlink": 0}.get(name, int32(flags))
+        place = self._place(_named(thread, folder, address))
+        if place is None or flags & ~_REMOVE_FOLDER or not (mode := _mode(place)):
             return
         disk, path = place
-        end = disk.begin(thread.node, "rmdir" if wants_folder else "unlink", path)
-        remove = disk.volume.remove_directory if wants_folder else disk.volume.unlink
-        self._touch_parent(place)
-        self._files.carry_out(thread, end, lambda: remove(path))
+        if stat.S_ISDIR(mode) == bool(flags) and _may_change(thread, place):
+            end = disk.begin(thread.node, "rmdir" if flags else "unlink", path)
+            remove = disk.volume.remove_directory if flags else disk.volume.unlink
+            self._change(thread, end, lambda: remove(path), place)
 
     @handles("rename", "renameat", "renameat2")
     def _rename(self, thread: Thread, *arguments: int) -> None:
         flags = arguments[4] & 0xFFFFFFFF if NAMES[thread.number] == "renameat2" else 0
-        old, new = map(self._place, _two_paths(thread))
-        if old is None or new is None or old[0] is not new[0] or not _mode(old):
+        source, target = _two_paths(thread)
+        old, new = self._place(source), self._place(target)
+        if old is None or new is None or old[0] is not new[0] or not (moved := _mode(old)):
+            return
+        if not _may_change(thread, old, new) or (target[-1] == "/" and not stat.S_ISDIR(moved)):
             return
         disk, replaced = old[0], _mode(new)
-        if flags & ~_NO_REPLACE:
-            thread.answer(-errno.EINVAL)
-        elif not replaced or (not flags and stat.S_ISDIR(replaced) == stat.S_ISDIR(_mode(old))):
+        if flags == _EXCHANGE and self._stores_in_order:
+            self._exchange(thread, old, new)
+        elif flags & ~_NO_REPLACE:
+            thread.refuse(f"renameat2 with the flags {flags}", errno.EINVAL)
+        elif not replaced or (not flags and stat.S_ISDIR(replaced) == stat.S_ISDIR(moved)):
             end = disk.begin(thread.node, "rename", old[1], new[1])
-            disk.catch_up(disk.volume.attributes(old[1]).st_ino)
-            self._touch_parent(old)
-            self._touch_parent(new)
-            self._files.carry_out(thread, end, lambda: disk.volume.rename(old[1], new[1]))
+            disk.catch_up(inode := disk.volume.attributes(old[1]).st_ino)
+            self._status.changed(disk.number, inode)
+            self._change(thread, end, lambda: disk.volume.rename(old[1], new[1]), old, new)
+
+    def _exchange(self, thread: Thread, old: Place, new: Place) -> None:
+        disk, first, second = old[0], old[1], new[1]
+
+        def exchange() -> None:
+            for names in ((first, _PASSING_NAME), (second, first), (_PASSING_NAME, second)):
+                disk.volume.rename(*names)
+
+        is_nested = f"{first}/".startswith(f"{second}/") or second.startswith(f"{first}/")
+        if _mode(new) and not is_nested:
+            self._change(
+                thread, disk.begin(thread.node, "rename", first, second), exchange, old, new
+            )
 
     @handles("link", "linkat")
     def _link(self, thread: Thread, *arguments: int) -> None:
-        flags = arguments[4] if NAMES[thread.number] == "linkat" else 0
+        flags = int32(arguments[4]) if NAMES[thread.number] == "linkat" else 0
         source, target = _two_paths(thread)
-        old = self._place(source, follow=bool(flags & (_FOLLOW | _EMPTY_PATH)))
-        new = self._place(target)
-        if new is not None and (old is None or old[0] is not new[0]):
-            thread.answer(-errno.EXDEV)
-        elif old is not None and new is not None:
-            end = new[0].begin(thread.node, "link", new[1])
-            self._touch_parent(new)
-            self._files.carry_out(thread, end, lambda: new[0].volume.link(old[1], new[1]))
-
-    @handles("chmod", "fchmodat", "chown", "lchown", "fchownat", "fchmod", "fchown", timed=False)
-    def _set_attribute(self, thread: Thread, descriptor: int, *_: int) -> None:
-        is_open = NAMES[thread.number] in ("fchmod", "fchown")
-        path = thread.path(descriptor, 0) if is_open else thread.path(*_with_folder(thread)[:2])
-        if (place := self._place(path, follow=True)) and _mode(place):
-            place[0].volume.set_attribute(len, place[1])  # type: ignore[arg-type]  # the kernel sets it
-
-    @handles("utime", "utimes", "futimesat", "utimensat", timed=False)
-    def _set_times(self, thread: Thread, *_: int) -> None:
-        folder, address, times = _with_folder(thread)[:3]
-        place, name = self._place(thread.path(folder, address), follow=True), NAMES[thread.number]
-        if place is None or not _mode(place):
+        if flags & _EMPTY_PATH and not source:
+            source = f"/proc/{thread.tid}/fd/{int32(arguments[0])}"
+        new, follows = self._place(target), bool(flags & (_FOLLOW | _EMPTY_PATH))
+        if new is None or flags & ~(_FOLLOW | _EMPTY_PATH) or target[-1] == "/":
             return
-        seconds, part = PAIR.unpack(thread.peek(times + 16, 16).ljust(16, b"\0"))
-        if name == "utime":
-            seconds, part = thread.integer(times + 8), 0
-        disk, inode = place[0], place[0].volume.attributes(place[1]).st_ino
-        if not times or part == _UTIME_NOW:
-            self._files.touch(disk, inode)
-        elif part != _UTIME_OMIT:
-            disk.modified_ns[inode] = seconds * SECOND_NS + part * (
-                1 if name == "utimensat" else 1000
+        try:
+            found = os.stat(source, follow_symlinks=follows)
+        except OSError:
+            return
+        disk, old = new[0], self._place(source, follow=follows)
+        is_nameless = found.st_dev == disk.number and (disk, found.st_ino) in self._nameless
+
+        def link() -> None:
+            disk.volume.link(
+                old[1] if old and not is_nameless else _last_name(found.st_ino), new[1]
             )
+            self._status.changed(disk.number, found.st_ino)
+            if is_nameless:
+                self._forget_nameless(disk, found.st_ino)
 
-    @handles("stat", "lstat", "fstat", "newfstatat", timed=False)
-    def _status(self, thread: Thread, descriptor: int, *_: int) -> None:
-        """Installed files are shown as they are; all others get times and numbers that repeat."""
-        folder, address, result = _with_folder(thread)[:3]
-        is_open = NAMES[thread.number] == "fstat"
-        path = thread.path(descriptor, 0) if is_open else thread.path(folder, address)
+        if found.st_dev != disk.number:
+            thread.answer(-errno.EXDEV)
+        elif not is_nameless and (old is None or not _mode(old)):
+            thread.answer(-errno.EPERM if stat.S_ISDIR(found.st_mode) else -errno.ENOENT)
+        elif _may_change(thread, new):
+            self._change(thread, disk.begin(thread.node, "link", new[1]), link, new)
 
-        def returned(error: int) -> None:
-            if error:
-                return
-            device, inode, links, mode = unpack("QQQI", thread.peek(result, 28))
-            modified_ns = START_NS + EPOCH_NS
-            if disk := self._files.disks.get(device):
-                modified_ns = disk.modified_ns.get(inode, modified_ns)
-                hidden = disk.volume.hidden_links(inode)
-                links = 0 if hidden and stat.S_ISDIR(mode) else links - hidden
-            elif not stat.S_ISREG(mode) and not stat.S_ISDIR(mode):
-                inode = inode if device in self._world.devices else 1
-            elif device not in self._world.devices:
-                if links:
-                    return
-                inode = 1  # from memfd_create
-            thread.poke(result, pack("QQQ", self._world.devices.get(device, 1), inode, links))
-            thread.poke(result + 72, 3 * PAIR.pack(*divmod(modified_ns, SECOND_NS)))
+    def _change(
+        self, thread: Thread, end: Callable[[], None], change: Callable[[], None], *places: Place
+    ) -> None:
+        """Answer a call with the result of `change`, which modifies the folders of `places`."""
 
-        # The path of an open file whose name was removed says nothing about where the file is.
-        if not self._world.is_installed(path) or path == "/" or path.endswith(" (deleted)"):
-            thread.then = returned
+        def carry_out() -> None:
+            change()
+            for place in places:
+                self._touch_parent(place)
+
+        self._files.carry_out(thread, end, carry_out)
 
     def _place(self, path: str, *, follow: bool = False) -> Place | None:
         """Return where a path leads, with `follow` also through its last name; None: to no disk."""
         folder, _, name = path.rstrip("/").rpartition("/")
         if not path.startswith("/") or (name in (".", "..") and not follow):
+            return None
+        # `realpath` would let these lead through what is no folder.
+        if "/." in folder and not os.path.isdir(folder):
+            return None
+        if (
+            path[-1] == "/"
+            and os.path.lexists(bare := path.rstrip("/"))
+            and (not os.path.isdir(bare) or (os.path.islink(bare) and not follow))
+        ):
             return None
         real = os.path.realpath(path) if follow else f"{os.path.realpath(folder or '/')}/{name}"
         for disk in self._files.disks.values():
@@ -216,7 +311,8 @@ class Names:
         def returned(_result: int) -> None:
             if _mode(place):
                 disk.volume.created(operation, path)
-                self._files.touch(disk, disk.volume.attributes(path).st_ino)
+                self._files.touch(disk, inode := disk.volume.attributes(path).st_ino)
+                self._status.changed(disk.number, inode)
                 self._touch_parent(place)
             end()
 
@@ -235,21 +331,31 @@ class Names:
             self._files.touch(disk, disk.volume.attributes(parent).st_ino)
 
 
-def _with_folder(thread: Thread, skip: int = 0) -> tuple[int, ...]:
-    """Return the arguments after the first `skip`, beginning with the folder of a path."""
-    arguments = thread.arguments[skip:]
-    has_folder = NAMES[thread.number].endswith(("at", "at2")) and NAMES[thread.number] not in _PLAIN
-    return arguments if has_folder else (AT_CWD, *arguments)
+def _named(thread: Thread, folder: int, address: int) -> str:
+    """Like `Thread.path`; but an empty path is ``""``, and not its folder."""
+    return thread.path(folder, address) if thread.peek(address, 1).strip(b"\0") else ""
 
 
-_PLAIN = ("creat", "stat", "lstat", "fstat")
+def _last_name(inode: int) -> str:
+    return f"{_PASSING_NAME}-{inode}"
 
 
 def _two_paths(thread: Thread) -> tuple[str, str]:
     arguments = thread.arguments
     if NAMES[thread.number] in ("rename", "link"):
         arguments = (AT_CWD, arguments[0], AT_CWD, arguments[1])
-    return thread.path(*arguments[:2]), thread.path(*arguments[2:4])
+    return _named(thread, *arguments[:2]), _named(thread, *arguments[2:4])
+
+
+def _may_change(thread: Thread, *places: Place) -> bool:
+    """Return whether a thread may change the folders of these places."""
+    modes = [_mode((disk, path.rpartition("/")[0])) for disk, path in places]
+    return all(mode & _CHANGING == _CHANGING for mode in modes) or _overrides_modes(thread)
+
+
+def _overrides_modes(thread: Thread) -> bool:
+    status = read_file(f"/proc/{thread.tid}/status")
+    return bool(int(status.partition(b"CapEff:")[2].split()[0], 16) & _OVERRIDES_MODES)
 
 
 def _why_not_writable(thread: Thread, place: Place) -> int:
@@ -257,10 +363,8 @@ def _why_not_writable(thread: Thread, place: Place) -> int:
 
     All files of a disk belong to the guest, so only the bits of the owner count.
     """
-    if not _mode(place) & stat.S_IWUSR:
-        status = read_file(f"/proc/{thread.tid}/status")
-        if not int(status.partition(b"CapEff:")[2].split()[0], 16) & _OVERRIDES_MODES:
-            return errno.EACCES
+    if not _mode(place) & stat.S_IWUSR and not _overrides_modes(thread):
+        return errno.EACCES
     try:
         os.close(os.open(f"{place[0].data}/{place[1]}", os.O_WRONLY))
     except OSError as error:  # it is being executed

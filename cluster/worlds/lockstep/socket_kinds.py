@@ -7,6 +7,8 @@ namespaces do not confine all families, and asking for one makes the real kernel
 from __future__ import annotations
 
 import errno
+import os
+from contextlib import suppress
 from socket import (
     AF_INET,
     AF_INET6,
@@ -18,9 +20,11 @@ from socket import (
     SOCK_DGRAM,
     SOCK_STREAM,
 )
+from stat import S_ISSOCK
 
+from cluster.worlds.lockstep.file_status import seen_from_here
 from cluster.worlds.lockstep.guests import Thread
-from cluster.worlds.lockstep.linux import int32
+from cluster.worlds.lockstep.linux import AT_CWD, int32
 
 _KIND = 15
 """The other bits are flags."""
@@ -49,3 +53,16 @@ def refuses_socket(thread: Thread) -> bool:
             f"sockets of family {family}, type {kind & _KIND}, protocol {protocol}", error
         )
     return bool(error)
+
+
+def leads_outside(thread: Thread) -> bool:
+    """Answer a `connect` to a Unix socket among the installed files. Return whether it is one.
+
+    A server of the real machine listens there, and a read-only mount does not hide it.
+    """
+    with suppress(OSError):
+        path = seen_from_here(thread, AT_CWD, thread.arguments[1] + 2)
+        if S_ISSOCK(os.stat(path).st_mode) and os.statvfs(path).f_flag & os.ST_RDONLY:
+            thread.refuse("Unix sockets of the real machine", errno.ECONNREFUSED)
+            return True
+    return False

@@ -68,6 +68,18 @@ _SHARES_PORT = socket.SO_BROADCAST
 """Stands for SO_REUSEPORT of UDP: the kernel would choose the receiver by a random hash."""
 _TIMEOUTS = [(SOL_SOCKET, name) for name in (socket.SO_RCVTIMEO, socket.SO_SNDTIMEO, 66, 67)]
 """The last two are other names for the first."""
+_TIMESTAMPS = {(SOL_SOCKET, name) for name in (29, 35, 37, 63, 64, 65)}
+"""They would tell the real time."""
+_ONLY_KEPT = """
+TCP_CORK TCP_DEFER_ACCEPT TCP_FASTOPEN TCP_LINGER2 TCP_MAXSEG TCP_NOTSENT_LOWAT TCP_SYNCNT
+TCP_WINDOW_CLAMP SO_BINDTODEVICE SO_OOBINLINE SO_RCVLOWAT
+"""
+_WITHOUT_EFFECT = {
+    (IPPROTO_TCP if name.startswith("TCP") else SOL_SOCKET, getattr(socket, name)): name
+    for name in _ONLY_KEPT.split()
+}
+"""Options of TCP sockets that are read back, and on Linux change what a program sees."""
+_NAMES_OF_TCP = range(1, 47)
 _VALUE_MAX = 256
 
 
@@ -111,8 +123,10 @@ class SocketOptions:
     def _set(self, thread: Thread, descriptor: int, level: int, name: int, *more: int) -> None:
         option, one = (int32(level), int32(name)), self._sockets.of(thread, descriptor)
         self._sockets.have_timeouts |= option in _TIMEOUTS
+        if what := _ignored(thread, option, more[0], is_tcp=one is not None):
+            thread.node.ignored[what] = None
         if one is None:
-            if option in _GROUPS:
+            if option in _GROUPS or option in _TIMESTAMPS:
                 thread.answer(0)
             elif option == REUSE_PORT:
                 _stand_in(thread, descriptor)
@@ -134,8 +148,8 @@ class SocketOptions:
             return
         if option[0] == SOL_SOCKET and option not in _OF_SOCKET and option not in _FACTS:
             return
-        if not _has_level(one, option[0]):
-            thread.answer(-errno.EOPNOTSUPP)
+        if not _has_level(one, option[0]) or _is_unknown(option):
+            thread.answer(-(errno.ENOPROTOOPT if _is_unknown(option) else errno.EOPNOTSUPP))
             return
         data = _load(one, option)[: thread.integer(more[1], 4)]
         if option == _ERROR:
@@ -146,9 +160,28 @@ class SocketOptions:
         thread.answer(0)
 
 
+def _ignored(thread: Thread, option: Option, address: int, *, is_tcp: bool) -> str:
+    """Return the name of an option that is turned on to no effect, or ``""``."""
+    if option in _GROUPS:
+        return "multicast"
+    if option == LINGER and is_tcp and thread.integer(address + 4, 4):
+        name = "SO_LINGER with a time"
+    elif option == REUSE_PORT and not is_tcp:
+        name = "SO_REUSEPORT of UDP"
+    elif option in _TIMESTAMPS:
+        name = "timestamps of packets"
+    else:
+        name = _WITHOUT_EFFECT.get(option, "") if is_tcp else ""
+    return name if name and thread.integer(address, 4) else ""
+
+
 def _stand_in(thread: Thread, descriptor: int) -> None:
     if (unix := borrowed(thread, descriptor)) is not None and is_udp(unix):
         thread.rewrite({2: _SHARES_PORT})
+
+
+def _is_unknown(option: Option) -> bool:
+    return option[0] == IPPROTO_TCP and option[1] not in _NAMES_OF_TCP
 
 
 def _has_level(one: TcpSocket, level: int) -> bool:
@@ -159,7 +192,7 @@ def _has_level(one: TcpSocket, level: int) -> bool:
 
 def _store(one: TcpSocket, option: Option, data: bytes) -> int:
     """Set an option. Return the error, or 0."""
-    if not _has_level(one, option[0]):
+    if not _has_level(one, option[0]) or _is_unknown(option):
         return errno.ENOPROTOOPT
     if option == _CONGESTION:
         one.options[option] = data[:15].ljust(16, b"\0")

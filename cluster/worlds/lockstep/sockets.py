@@ -24,7 +24,7 @@ from cluster.worlds.lockstep.linux import int32
 from cluster.worlds.lockstep.network import Network
 from cluster.worlds.lockstep.scheduler import NEVER
 from cluster.worlds.lockstep.socket_addresses import ANY, ANY_6, LOOPBACK, LOOPBACK_6, Address
-from cluster.worlds.lockstep.socket_kinds import refuses_socket
+from cluster.worlds.lockstep.socket_kinds import leads_outside, refuses_socket
 from cluster.worlds.lockstep.socket_options import limit_sender, pass_timeouts_on
 from cluster.worlds.lockstep.system_calls import NUMBERS, handles
 from cluster.worlds.lockstep.tcp_sockets import (
@@ -237,7 +237,7 @@ class Sockets:
             if target is not None and unix is not None and is_udp(unix):
                 self._give_port(node, unix)
                 self._connects_datagrams |= self._network.node_at(target[0], node) is not node
-            elif unix is not None and unix.family == socket.AF_UNIX:
+            elif unix is not None and unix.family == socket.AF_UNIX and not leads_outside(thread):
                 self._connect_unix(thread, descriptor)
         elif target is None or thread.integer(pointer, 2) != one.family:
             thread.answer(-errno.EAFNOSUPPORT)

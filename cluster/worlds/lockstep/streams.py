@@ -15,6 +15,7 @@ from termios import FIONREAD
 
 from cluster.worlds.lockstep import messages
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
+from cluster.worlds.lockstep.facts import is_random, read_random
 from cluster.worlds.lockstep.files import Files
 from cluster.worlds.lockstep.fixed_world import FixedWorld
 from cluster.worlds.lockstep.guests import Thread
@@ -26,7 +27,6 @@ from cluster.worlds.lockstep.sockets import Sockets
 from cluster.worlds.lockstep.system_calls import NUMBERS, handles
 from cluster.worlds.lockstep.waits import READY, SIGNALLED, TIMED_OUT
 
-_RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
 _RECVFROM, _SENDTO, _SENDMSG = (NUMBERS[name] for name in ("recvfrom", "sendto", "sendmsg"))
 _SENDMMSG = NUMBERS["sendmmsg"]
 _VECTORED = frozenset(NUMBERS[name] for name in ("readv", "writev", "pwritev", "pwritev2"))
@@ -71,10 +71,8 @@ class Streams:
             self._world.renew_uuid(copy, found, thread.node)
         if kind in (S_IFREG, S_IFDIR) or not self._step(thread):
             return
-        if kind == S_IFCHR and found.st_rdev in _RANDOM_DEVICES:
-            address, size = _pieces(thread, address, size)[0]
-            thread.poke(address, data := thread.node.entropy.randbytes(min(size, 1 << 20)))
-            thread.answer(len(data))
+        if kind == S_IFCHR and is_random(found):
+            read_random(thread, _pieces(thread, address, size))
         elif not self._sockets.fails(thread, descriptor, found, reads=True):
             self._receive(thread, descriptor, copy, 0)
 

@@ -27,8 +27,11 @@ from cluster.worlds.lockstep.clock_page import ClockPage
 from cluster.worlds.lockstep.clocks import SECOND_NS
 from cluster.worlds.lockstep.devices import make_network
 from cluster.worlds.lockstep.disk import Crashed, Disk
+from cluster.worlds.lockstep.facts import Facts
+from cluster.worlds.lockstep.fifos import Fifos
+from cluster.worlds.lockstep.file_status import FileStatus
 from cluster.worlds.lockstep.files import Files
-from cluster.worlds.lockstep.fixed_world import RUN, Facts, FixedWorld
+from cluster.worlds.lockstep.fixed_world import RUN, FixedWorld
 from cluster.worlds.lockstep.futexes import Futexes
 from cluster.worlds.lockstep.guests import Node, Program, Thread
 from cluster.worlds.lockstep.links import CLIENTS, Links
@@ -41,6 +44,7 @@ from cluster.worlds.lockstep.network import Network
 from cluster.worlds.lockstep.pending_signals import interrupt
 from cluster.worlds.lockstep.random_device import RandomDevice
 from cluster.worlds.lockstep.recording import Recording
+from cluster.worlds.lockstep.refusals import Refusals
 from cluster.worlds.lockstep.scheduler import NOW, Scheduler, throw
 from cluster.worlds.lockstep.signals import Signals
 from cluster.worlds.lockstep.socket_options import SocketOptions
@@ -140,10 +144,12 @@ class Supervisor:
             recording=self.recording,
         )
         transfers = Transfers(sockets, files, streams.writes_outside)
-        self.names = Names(files, world, page)
+        status, fifos = FileStatus(files, world, page.clock), Fifos(scheduler, waits)
+        rule = simulation.name_rule
+        self.names = Names(files, world, page, status=status, fifos=fifos, name_rule=rule)
         parts = [streams, receives, transfers, SocketOptions(sockets.tcp)]
         self._timers = Timers(scheduler)
-        parts += [self.names, Facts(page.clock), self._timers]
+        parts += [self.names, status, Facts(page.clock), Refusals(), self._timers]
         parts += [Futexes(scheduler, waits), ChildrenAndLocks(scheduler, waits)]
         self._spins = Spins(scheduler, page, self._draws("spins"), simulation.spin_s)
         parts += [page, self._spins, AsynchronousIO(scheduler, waits, self.tracer.handler_of)]

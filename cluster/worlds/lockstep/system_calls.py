@@ -1,7 +1,7 @@
 """The system calls of x86-64 Linux, and the seccomp filter that stops guests at them. Pure.
 
-A call is `HARMLESS`, `ABSENT` or `IGNORED`, or a method `handles` it. Every other call ends the run
-as unknown, so a call that nobody thought of cannot lead to a pass.
+A call is `HARMLESS`, `REPLACED`, `ABSENT` or `IGNORED`, or a method `handles` it. Every other call
+ends the run as unknown, so a call that nobody thought of cannot lead to a pass.
 """
 
 from __future__ import annotations
@@ -61,35 +61,36 @@ NAMES |= {1000: "order", 1001: "preempted"}  # invented, for the runner and for 
 NUMBERS = {name: number for number, name in NAMES.items()}
 
 HARMLESS = """
-close lseek munmap brk rt_sigprocmask rt_sigreturn ioctl pread64 access pipe mremap
-mincore madvise shmget shmat shmctl shmdt dup dup2 getpid clone fork
-vfork uname semget semctl getdents getcwd chdir fchdir readlink umask getrlimit getuid getgid setuid
-setgid geteuid getegid setpgid getppid getpgrp setsid setreuid setregid getgroups setgroups
-setresuid getresuid setresgid getresgid getpgid setfsuid setfsgid getsid capget capset rt_sigpending
-sigaltstack personality statfs fstatfs sched_getparam sched_getscheduler sched_get_priority_max
-sched_get_priority_min prctl arch_prctl setrlimit gettid readahead getxattr lgetxattr fgetxattr
-listxattr llistxattr flistxattr epoll_create getdents64 set_tid_address fadvise64 clock_getres
-epoll_ctl inotify_init inotify_add_watch inotify_rm_watch readlinkat faccessat set_robust_list
-get_robust_list sync_file_range eventfd eventfd2 epoll_create1 dup3 pipe2 inotify_init1 preadv
-preadv2 prlimit64 seccomp memfd_create membarrier pkey_mprotect pkey_alloc pkey_free close_range
-faccessat2 mseal
+close lseek munmap brk rt_sigprocmask rt_sigreturn access pipe mremap mincore madvise shmget shmat
+shmdt dup dup2 getpid clone fork vfork semget getdents getcwd chdir fchdir readlink umask getrlimit
+getuid getgid setuid setgid geteuid getegid setpgid getppid getpgrp setsid setreuid setregid
+getgroups setgroups setresuid getresuid setresgid getresgid getpgid setfsuid setfsgid getsid capget
+capset rt_sigpending sigaltstack sched_getparam sched_getscheduler sched_get_priority_max
+sched_get_priority_min arch_prctl gettid readahead getxattr lgetxattr fgetxattr listxattr llistxattr
+flistxattr epoll_create getdents64 set_tid_address fadvise64 clock_getres epoll_ctl inotify_init
+inotify_rm_watch readlinkat faccessat set_robust_list get_robust_list sync_file_range eventfd
+eventfd2 epoll_create1 dup3 pipe2 inotify_init1 seccomp memfd_create membarrier pkey_mprotect
+pkey_alloc pkey_free close_range faccessat2 mseal
 """
-"""The kernel carries these out: they do not wait, change no disk and tell nothing of
-this machine.
+"""The kernel carries these out: they do not wait and change no disk, and what they tell of this
+machine does not change from run to run.
 """
+
+REPLACED = "rseq clone3 statx"
+"""These fail with ENOSYS, without a stop: they are frequent, and the C library makes older ones."""
 
 ABSENT = """
-rseq clone3 statx openat2 fchmodat2 copy_file_range io_pgetevents io_uring_setup
-futex_waitv perf_event_open bpf userfaultfd ptrace mbind set_mempolicy
-get_mempolicy move_pages migrate_pages ioprio_get sched_getattr sched_setattr name_to_handle_at
-add_key request_key keyctl adjtimex clock_adjtime setxattr lsetxattr fsetxattr removexattr
-lremovexattr fremovexattr landlock_create_ruleset cachestat map_shadow_stack statmount listmount
+openat2 fchmodat2 copy_file_range io_pgetevents io_uring_setup futex_waitv perf_event_open bpf
+userfaultfd ptrace mbind set_mempolicy get_mempolicy move_pages migrate_pages ioprio_get
+sched_getattr sched_setattr name_to_handle_at add_key request_key keyctl adjtimex clock_adjtime
+setxattr lsetxattr fsetxattr removexattr lremovexattr fremovexattr landlock_create_ruleset cachestat
+map_shadow_stack statmount listmount
 """
-"""These fail with ENOSYS, as on an old kernel; programs then use others."""
+"""These fail as on an old kernel; most programs then use others. See `refusals`."""
 
 IGNORED = """
-sched_setaffinity sched_setparam sched_setscheduler setpriority ioprio_set mlock mlock2 mlockall
-munlock munlockall
+sched_setaffinity sched_setparam sched_setscheduler ioprio_set mlock mlock2 mlockall munlock
+munlockall
 """
 """These succeed and do nothing."""
 
@@ -108,6 +109,13 @@ _STOP_ONLY_IF = {
     "epoll_wait": (3, _IF_SET, [0xFFFFFFFF]),  # it has a timeout
     "epoll_pwait": (3, _IF_SET, [0xFFFFFFFF]),
     "fcntl": (1, _IF_EQUAL, [7, 38, 8, 15, 1024]),  # it waits for a lock, or asks for signals
+    "ioctl": (1, _IF_SET, [0xAB00]),  # its type is not 0x54, of terminals and all descriptors
+    "prctl": (0, _IF_EQUAL, [26]),  # PR_SET_TSC
+    "setrlimit": (0, _IF_EQUAL, [0, 1]),  # RLIMIT_CPU, RLIMIT_FSIZE
+    "prlimit64": (1, _IF_EQUAL, [0, 1]),
+    "pread64": (3, _IF_EQUAL, [0]),  # it may read /dev/urandom; a stop for all would slow databases
+    "preadv": (3, _IF_EQUAL, [0]),
+    "preadv2": (3, _IF_EQUAL, [0, 0xFFFFFFFF]),
     "mmap": (3, _IF_SET, [1, 0x800]),  # MAP_SHARED, or MAP_DENYWRITE as the loader sets it
     "mprotect": (2, _IF_SET, [2]),  # PROT_WRITE
     "rt_sigaction": (0, _IF_EQUAL, [11]),  # SIGSEGV
@@ -146,7 +154,7 @@ def seccomp_filter(*, everything: bool) -> bytes:
         lines += [(_IF_EQUAL, 0, len(values) + 3, NUMBERS[name]), (_LOAD, 0, 0, 16 + 8 * argument)]
         lines += [(test, len(values) - at, 0, value) for at, value in enumerate(values)]
         lines += [(_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _STOP)]
-    results = {ABSENT: _FAIL | errno.ENOSYS, IGNORED: _FAIL, "" if everything else HARMLESS: _ALLOW}
+    results = {REPLACED: _FAIL | errno.ENOSYS, "" if everything else HARMLESS: _ALLOW}
     for names, result in results.items():
         for name in names.split():
             lines += [(_IF_EQUAL, 0, 1, NUMBERS[name]), (_RETURN, 0, 0, result)]
