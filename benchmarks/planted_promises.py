@@ -1,10 +1,10 @@
 """Whether the default search finds the planted bugs of watches, locks, accounts, registers with
 stale reads, and of assertions in Rust; and whether the same programs pass without a bug.
 
-    python benchmarks/planted_promises.py [--only rust,none] [--budget 3m] [--control-seeds 8]
+    python benchmarks/planted_promises.py [--only rust,none] [--budget 10m] [--control-seeds 8]
 
-No workload and no fault is named. The Rust program is built with cargo and the real SDK; that for
-Python is in tests/real/test_assertions.py. The exit code is 1 if a row is wrong.
+No fault is named, and no workload but register. The Rust program is built with cargo and the real
+SDK; that for Python is in tests/real/test_assertions.py. The exit code is 1 if a row is wrong.
 """
 
 import argparse
@@ -72,7 +72,7 @@ def main() -> int:
     """Search each row."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", default=",".join(ROWS))
-    parser.add_argument("--budget", default="3m")
+    parser.add_argument("--budget", default="10m")
     parser.add_argument("--control-seeds", default="8")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:

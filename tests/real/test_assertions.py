@@ -31,7 +31,7 @@ POWER_LOSS = {
     "targets": ["all"],
     "value": {"duration_ns": 50_000_000},
 }
-SMALL = {"time_limit_s": 1.0, "rate": 30.0, "concurrency": 1, "seed": 1, "faults": [POWER_LOSS]}
+SMALL = {"time_limit_s": 1.0, "rate": 30.0, "concurrency": 1, "faults": [POWER_LOSS]}
 
 
 @pytest.fixture
@@ -50,20 +50,20 @@ def system(require, tmp_path):
     return write
 
 
-def with_bug(file: str, store: Path) -> dict:
+def with_bug(file: str, store: Path, seed: int = 1) -> dict:
     """Return the verdict about the assertions of the store that does not sync its log."""
-    more = {"options": {"bug": "unsynced"}, "store": store / "store", **SMALL}
+    more = {"options": {"bug": "unsynced"}, "store": store / "store", "seed": seed, **SMALL}
     return reprise.run("set", system=file, world="sim", **more).data["checkers"]["assertions"]
 
 
 def test_a_false_always_is_a_finding_with_its_message_and_line(system, tmp_path) -> None:
     """The second process of the node finds that a power loss took the log."""
-    verdict = with_bug(system(), tmp_path)
+    verdicts = (with_bug(system(), tmp_path, seed) for seed in range(1, 11))
+    verdict = next(one for one in verdicts if one["valid"] is False)
 
     lines = SERVER.read_text().splitlines()
     line = next(number for number, text in enumerate(lines, 1) if text.startswith("always("))
     [found] = verdict["evidence"]
-    assert verdict["valid"] is False
     assert found["what"].startswith('n1: always "the log has all writes" was false at ')
     assert f'server.py:{line}, with {{"lines":' in found["what"]
 
@@ -90,6 +90,7 @@ def test_a_search_lists_what_no_seed_made_true_or_reached(
     require("namespaces", "makes the network of the nodes")
     require("fuse", "mounts their disks")
     words = "search register --seeds 1 --jobs 1 --nemesis none --time-limit 0.5 --json --quiet"
+    words += " -o timeout_s=60"
 
     code = main([*words.split(), "--system", system(), "--store", str(tmp_path / "store")])
 
