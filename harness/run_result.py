@@ -152,6 +152,10 @@ class Summary(RunResult):
     """Real-time runs that were not over when the budget was, and do not count."""
     wall_s: float = 0.0
     cpu_s: float = 0.0
+    cpu_parts: dict[str, float] = {}
+    """Of a simulated system: the CPU seconds of ``start-up``, and after that of ``supervisor``,
+    ``clients`` and ``nodes``.
+    """
     interrupted: bool = False
     coverage: str = ""
 

@@ -97,6 +97,8 @@ def print_summary(summary: Mapping[str, Any], *, verbose: bool = False) -> None:
     lines += _promise(summary, verbose=verbose)
     if verbose:
         lines += _counters(summary)
+        parts = [f"{name} {seconds:.1f} s" for name, seconds in summary.cpu_parts.items()]
+        lines += _wrapped("  CPU time:  ", ", ".join(parts))
     click.echo("\n".join([*lines, f"  report:    {summary.report}"]))
 
 

@@ -145,8 +145,15 @@ def program_openings(scope: Scope) -> list[str]:
 def draw_program_episode(opening: str, scope: Scope, random: RandomSource) -> Steps:
     """Return the steps of an episode. Openings with many faults get no more."""
     if opening in vars(_ProgramAuthor):
-        return [*getattr(_ProgramAuthor(scope, random), opening)(), "await-calm"]
-    return draw_episode(opening, scope, random)
+        steps = [*getattr(_ProgramAuthor(scope, random), opening)(), "await-calm"]
+    else:
+        steps = draw_episode(opening, scope, random)
+    return [_with_writes_max(step, scope.writes_max) for step in steps]
+
+
+def _with_writes_max(step: str, most: int) -> str:
+    verb, _, count = step.partition(" ")
+    return f"{verb} {min(most, int(count))}" if most and verb == "await-writes" else step
 
 
 def program_episodes(scope: Scope) -> Package:

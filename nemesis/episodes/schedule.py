@@ -29,6 +29,8 @@ EPISODES: Final = "episodes"
 """The name of the nemesis. It has all kinds of fault, so ``all`` does not include it."""
 END: Final = "episodes_end_s"
 """The option for the time after which an episode goes straight to its last step."""
+WRITES_MAX: Final = "episodes_writes_max"
+"""The option for the most writes that a step of a program's random episodes waits for."""
 
 _SEEDS: Final = 1_000_000
 _PARTIAL: Final = ("one-way", "deaf", "bridge", "majorities-ring", "one-link", "star")
@@ -39,7 +41,7 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
 
     `verbs` are the faults of `nemesis.episodes.steps.VERBS` that it can have. `tells_leader` says
     whether its leader is known, `starts_in_parts` whether some nodes can start while all others are
-    down. `end_ns`: see `END`; 0: there is none.
+    down. For `end_ns` and `writes_max` see `END` and `WRITES_MAX`; 0: there is none.
     """
 
     nodes: tuple[str, ...]
@@ -49,6 +51,7 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
     starts_in_parts: bool = True
     spares: tuple[str, ...] = ()
     end_ns: int = 0
+    writes_max: int = 0
 
     @property
     def fails_over(self) -> bool:

@@ -32,6 +32,8 @@ wait. The first guest is the *runner*, which has the clients and gives orders (`
 `refusals`       what guests ask for and do not get; `socket_kinds` says which sockets they get
 `call_log`       the system calls of a run as text, and the first that differs between two runs
 `recording`      messages, disk calls and the times of logs, for the page of a stored run
+`prepared`       the files that the commands of `prepare` leave, made once for many seeds
+`processor_time` where the processor time goes
 `debugging`      leaves a node stopped for a debugger
 `linux`          calls that Python lacks
 ===============  ===================================================================================

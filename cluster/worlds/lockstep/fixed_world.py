@@ -19,11 +19,11 @@ from cluster.worlds.lockstep.system_calls import NUMBERS
 
 _ROOT = "/tmp/simulation"  # noqa: S108 - in a mount namespace
 RUN, HIDDEN = f"{_ROOT}/run", f"{_ROOT}/supervisor"
-_TEMPORARY = ("/tmp", "/var/tmp", "/run", "/dev/shm")  # noqa: S108 - in a mount namespace
-_NAMED = re.compile(rf"(?<![\w.])({'|'.join(_TEMPORARY)})/(?=([^/\0]{{1,255}}))")
+TEMPORARY = ("/tmp", "/var/tmp", "/run", "/dev/shm")  # noqa: S108 - in a mount namespace
+_NAMED = re.compile(rf"(?<![\w.])({'|'.join(TEMPORARY)})/(?=([^/\0]{{1,255}}))")
 _NAME_MAY_END = re.compile(r"[\s:;,=\"']|\Z")
 """A name may also have such characters in it, so each possible end is tried."""
-_NOT_INSTALLED = (*_TEMPORARY, "/dev", "/proc", "/sys", "/etc/hosts", "/etc/resolv.conf")
+_NOT_INSTALLED = (*TEMPORARY, "/dev", "/proc", "/sys", "/etc/hosts", "/etc/resolv.conf")
 _READ_ONLY, _AT_RECURSIVE = 1, 0x8000
 _UUID_FILES_MAX = 1024
 _LINKS_TO_RUN = ("/var/run/", "/var/lock/")
@@ -61,7 +61,7 @@ class FixedWorld:
             len(settings),
         )
         mount("proc", "/proc", "proc")
-        folders = [path for path in _TEMPORARY if os.path.isdir(path) and not os.path.islink(path)]
+        folders = [path for path in TEMPORARY if os.path.isdir(path) and not os.path.islink(path)]
         self._real = {path: os.open(path, os.O_PATH) for path in folders}
         self.devices = {os.stat("/proc").st_dev: PROC_DEVICE}
         """Number of a device of the simulation -> the number that guests see."""

@@ -10,6 +10,7 @@ import pickle
 import select
 import signal
 import subprocess
+import time
 from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
@@ -83,6 +84,16 @@ class SimulatedHost(ProgramHost):
         super().__init__(name, address, folder=Path(RUN, "nodes", name), name_rule="ext4")
         self.disk: Any = SUPERVISOR.disks[name]
         self.tear_by(seed)
+
+    def run(self, command: Sequence[str], **given: Any) -> None:
+        """See `ProgramHost`; a command of `System.prepare` may have been run for all seeds."""
+        words = ascii((command, given))
+        duration_ns = SUPERVISOR.prepared.restore(self.name, words)
+        if duration_ns is None:
+            super().run(command, **given)
+            SUPERVISOR.prepared.keep(self.name, words)
+        else:
+            time.sleep(duration_ns / 1e9)  # or times in its files would be in the future
 
     def arm(self, crash: DiskCrash | None) -> None:
         self.disk.gate.arm(crash)

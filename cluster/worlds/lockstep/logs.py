@@ -31,6 +31,7 @@ class Logs:
 
     def __init__(self, nodes: Iterable[str], outside: str, folder: str) -> None:
         """`outside` leads to the real root folder; `folder` is the run's there, or ``""``."""
+        self.outside = outside
         self.of_nodes = [f"nodes/{node}/{LOG}" for node in sorted(nodes)]
         self._names = [*self.of_nodes, "clients.log", "runner.log"]
         self._places = [outside + place for place in (folder, *_DISKS) if place]

@@ -35,6 +35,7 @@ from cluster.worlds.lockstep.devices import make_network
 from cluster.worlds.lockstep.fixed_world import RUN, FixedWorld
 from cluster.worlds.lockstep.linux import call, libc, stand_for
 from cluster.worlds.lockstep.logs import Logs
+from cluster.worlds.lockstep.prepared import Kept
 from cluster.worlds.lockstep.scheduler import NOW
 from cluster.worlds.lockstep.supervisor import RunnerEnded, Simulation, Stopped, Supervisor
 from cluster.worlds.lockstep.system_calls import NotModelled
@@ -69,12 +70,15 @@ class Ending(msgspec.Struct, kw_only=True):
     executed: list[str] = []
     """The files that guests have executed, and the words of their commands."""
     opened: list[str] = []
-    """The paths that they have tried to open, if the run's files are kept."""
+    """The paths that they have tried to open, if files are kept."""
+    kept: dict[bytes, Kept] = {}
+    """Of a simulation that has filled an `Archive`."""
     load_ns: int = 0
     """The time since the load began; 0: it has not."""
     simulated_ns: int = 0
     calls: int = 0
-    cpu_s: float = 0.0
+    cpu_parts: dict[str, float] = {}
+    """See `ProcessorTime.parts`."""
     memory_bytes: int = 0
     """The most that the supervisor has used."""
     stopped: list[int] = []
@@ -83,6 +87,11 @@ class Ending(msgspec.Struct, kw_only=True):
     """If it has none: when they ended, since the load began. None: before that, or never."""
     release: Callable[[], None] | None = None
     """Ends the `stopped` processes."""
+
+    @property
+    def cpu_s(self) -> float:
+        """The processor time of supervisor and guests."""
+        return sum(self.cpu_parts.values())
 
 
 def serve(runner: Callable[[], None]) -> None:
@@ -191,6 +200,7 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
                 ending.crash = (obstacle.code, obstacle.output)
         finally:
             signal.setitimer(signal.ITIMER_REAL, 0)
+    ending.cpu_parts = supervisor.processor_time.parts()
     if simulation.debugged and ending.result is None and not ending.obstacle:
         node = supervisor.node(simulation.debugged)
         ending.stopped = hand_over(node, supervisor.tracer, outside)
@@ -205,10 +215,11 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
     ending.fingerprint, ending.executed = digest.hexdigest(), [*tracer.executed]
     ending.load_ns = now_ns - supervisor.began_ns if supervisor.began_ns else 0
     ending.simulated_ns, ending.calls = now_ns - START_NS, tracer.calls
-    own, guests = map(resource.getrusage, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
-    ending.cpu_s, ending.memory_bytes = sum(own[:2]) + sum(guests[:2]), own.ru_maxrss * 1024
+    ending.memory_bytes = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024
     if supervisor.recording:
         supervisor.recording.store(Path(RUN), supervisor.began_ns)
+    if supervisor.prepared.fills:
+        ending.kept, ending.opened = supervisor.prepared.kept, [*supervisor.names.opened]
     if simulation.folder:
         ending.opened = [*supervisor.names.opened]
         _copy_files(os.open(outside + simulation.folder, os.O_PATH))

@@ -42,6 +42,8 @@ from cluster.worlds.lockstep.moments import ArmedMoment
 from cluster.worlds.lockstep.names import Names
 from cluster.worlds.lockstep.network import Network
 from cluster.worlds.lockstep.pending_signals import interrupt
+from cluster.worlds.lockstep.prepared import Archive, Prepared
+from cluster.worlds.lockstep.processor_time import ProcessorTime
 from cluster.worlds.lockstep.random_device import RandomDevice
 from cluster.worlds.lockstep.recording import Recording
 from cluster.worlds.lockstep.refusals import Refusals
@@ -84,6 +86,8 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     """The folder of the user's files. Logs count for the fingerprint without its name, because a
     copy of it in another place makes the same run.
     """
+    archive: Archive | None = None
+    """What the commands that prepare nodes leave, see `prepared`."""
     spin_s: float = 20.0
     """How much processor time guests may use while the simulated clock stands still, and for how
     many simulated seconds a thread may spin.
@@ -127,8 +131,10 @@ class Supervisor:
         for name, node in self._nodes.items():
             node.network = make_network(node.address)
             world.add_device(self.disks[name].number)
+        self.prepared = Prepared(simulation.archive, logs.outside, self.disks, page.clock)
         self.links = Links(self._draws("network"))
         self._clients = Node(CLIENTS, BRIDGE_ADDRESS, simulation.seed)
+        self.processor_time = ProcessorTime(self._clients, self._nodes.values())
         self.network = Network(scheduler, self.links, [self._clients, *self._nodes.values()])
         waits, files = Waits(scheduler), Files(scheduler, [*self.disks.values()])
         sockets = Sockets(self.network, waits)
@@ -273,9 +279,16 @@ class Supervisor:
         """End the simulation."""
         raise Stopped(result)
 
+    def end_preparation(self) -> None:
+        """Run all further commands, because they may talk to a node. An archive is complete now."""
+        if self.prepared.fills:
+            raise Stopped(None)
+        self.prepared.kept = {}
+
     def begin(self, began_ns: int) -> None:
         """Note when the load began."""
         self.began_ns = began_ns
+        self.processor_time.begin_load()
         if self._log is not None:
             self._log.began_ns = began_ns
         if self._simulation.until_ns is not None:

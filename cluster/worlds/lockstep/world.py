@@ -52,6 +52,11 @@ class SimulatedWorld(SystemWorld):
         self.expect_end(round(start_s * SECOND_NS))
         await super().up()
 
+    async def start_together(self, nodes: Sequence[str], **changes: Any) -> None:
+        """See `SystemWorld`."""
+        SUPERVISOR.end_preparation()
+        await super().start_together(nodes, **changes)
+
     async def down(self) -> None:
         """See `World`."""
         await super().down()

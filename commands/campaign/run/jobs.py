@@ -23,7 +23,7 @@ from commands.campaign.extras import fetch_compiler
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.places import Say, ignore, prepare_place
 from commands.campaign.run.stages import LOAD, RECOVERY, report_stage
-from commands.campaign.run.storing import command_of, store_finished
+from commands.campaign.run.storing import command_of, store_finished, with_cpu_parts
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.dask_pool import dask_pool
 from commands.campaign.search.determinism_check import NotDeterministic
@@ -160,6 +160,8 @@ def run_seeds(
         stop_at_first=stop_at_first,
         store=store,
         start_time=start_time,
+        slow_seeds=not subject_of(scenario.system).quick_seeds,
+        seeds=seeds,
     )
     real = RealTimeRuns(partial(run_seed, start_time=start_time), store, start_time)
     began_s = time.monotonic()
@@ -315,7 +317,7 @@ def _summed_summary(scenario: Scenario, found: Search, folder: RunFolder) -> Sum
     )
     write_coverage(folder, found)
     _store_totals(summary)
-    return summary
+    return with_cpu_parts(summary, [brief.cpu_parts for brief in found.briefs])
 
 
 def write_coverage(folder: RunFolder, found: Search) -> None:

@@ -40,8 +40,8 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True):
     draws: dict[str, list[int]]
     replayable: bool = False
     """Whether ``reprise replay`` repeats it although it ran in real time."""
-    cpu_s: float = 0.0
-    """The processor time of the other processes of a simulation."""
+    cpu_parts: dict[str, float] = {}
+    """The processor time of the other processes of a simulation, by what it was used for."""
     used: Used = Used()
 
     def __post_init__(self) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
@@ -49,4 +50,12 @@ def store_finished(
     command = command_of(finished.scenario, folder, reach, replayable=finished.replayable)
     results = finished.results.replace(command=command, started=folder.start_time)
     store_run(msgspec.structs.replace(finished, results=results), folder)
-    return Summary.of(results).replace(run=str(folder.path), report=str(folder.report))
+    summary = Summary.of(results).replace(run=str(folder.path), report=str(folder.report))
+    return with_cpu_parts(summary, [finished.cpu_parts])
+
+
+def with_cpu_parts(summary: Summary, runs: Sequence[Mapping[str, float]]) -> Summary:
+    """Return `summary` with where the processor time of these runs went, if they tell."""
+    names = dict.fromkeys(name for run in runs for name in run)
+    parts = {name: round(sum(run.get(name, 0) for run in runs), 2) for name in names}
+    return summary.replace(cpu_parts=parts) if parts else summary

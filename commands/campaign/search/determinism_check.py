@@ -64,15 +64,15 @@ class Step(msgspec.Struct, frozen=True):
         return f"{self.stream} drew {self.value}" if self.stream else _event_words(self.value)
 
 
-def is_checked(share: float) -> Callable[[int], bool]:
-    """Return a function that selects the attempts to carry out twice: the first, then evenly the
-    fraction `share` (0 to 1).
+def is_checked(share: float, first: int = 0) -> Callable[[int], bool]:
+    """Return a function that selects the attempts to carry out twice: number `first`, and evenly
+    the fraction `share` (0 to 1).
     """
 
     def checked(number: int) -> bool:
         if share <= 0:
             return False
-        return number == 0 or int(number * share) != int((number - 1) * share)
+        return number == first or int(number * share) != int((number - 1) * share)
 
     return checked
 

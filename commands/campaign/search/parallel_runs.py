@@ -11,14 +11,14 @@ import shutil
 import time
 from collections import deque
 from collections.abc import Callable, Generator, Sequence
-from concurrent.futures import Future, wait
+from concurrent.futures import FIRST_COMPLETED, Future, wait
 from concurrent.futures.process import BrokenProcessPool
 from ctypes import c_bool
 from functools import partial
 from math import inf
 from multiprocessing.sharedctypes import RawValue
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, Protocol, cast
 
 import msgspec
 
@@ -41,6 +41,10 @@ from harness.store import RunFolder, Store
 _QUICK_S = 1.0
 """A run that takes less time is simulated again when it is to be stored."""
 _LATE_S = 1.0
+_SLOW_S = 10.0
+"""How long the results of a system's later seeds wait for that of an earlier one."""
+_AGAIN_FACTOR = 1.5
+"""A second run of a seed is expected to take at most so many times as long as the first."""
 
 _Started = tuple[Attempt, "Future[AttemptResult] | None"]
 
@@ -69,6 +73,8 @@ class RunBrief(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the run was carried out twice."""
     longer: bool = False
     """Whether it replaced a shorter one, see `Attempt.longer`."""
+    cpu_parts: dict[str, float] = {}
+    """See `Finished.cpu_parts`."""
 
 
 class AttemptResult(msgspec.Struct, frozen=True):
@@ -86,6 +92,13 @@ class AttemptResult(msgspec.Struct, frozen=True):
     took_s: float = 0.0
     unfinished: str | None = None
     """For a first run that the budget cut off: what it spent its time on, if that is known."""
+    confirmed: bool = False
+    """Whether it is a failure whose second run was the same."""
+
+
+def has_time_again(took_s: float, until: float) -> bool:
+    """Return whether a second run of a seed that took so long would end before `until`."""
+    return time.time() + _AGAIN_FACTOR * took_s < until
 
 
 def unfinished_result(attempt: Attempt, times: str, folder: str = "") -> AttemptResult:
@@ -133,9 +146,13 @@ class SeedRunner(Protocol):
         """Act on `result`, the last of `recorded` if it counts."""
 
 
-def _simulate(attempt: Attempt, *, checked: bool, until: float, holding: str = "") -> AttemptResult:
+def _simulate(
+    attempt: Attempt, *, checked: bool, until: float, holding: str = "", confirms: bool = False
+) -> AttemptResult:
     """Simulate `attempt`; if it is `checked`, twice if there is time. A slow run is stored in a new
     folder in `holding`, if that is given. Raises OutOfTime at `until`.
+
+    With `confirms` such a run is made again here if it fails: this process has a simulator ready.
     """
     times = StageTimes()
 
@@ -154,28 +171,33 @@ def _simulate(attempt: Attempt, *, checked: bool, until: float, holding: str = "
     except (RunFailed, SystemFailed) as failure:
         lost = RunBrief(attempt.scenario.seed, "unknown", "", {}, 0.0)
         return AttemptResult(attempt, lost, [], {}, failure=str(failure))
-    results = finished.results
+    results, confirmed = finished.results, False
     try:
         if checked:
             check_determinism(attempt, finished, interrupt)
+            confirmed = results.valid is False
+        elif confirms and held and results.valid is False and has_time_again(took_s, until):
+            confirmed = finish(attempt, interrupt).results.fingerprint == results.fingerprint
     except OutOfTime:
         checked = False
     plan = {name: drawn for name, drawn in finished.draws.items() if name in PLAN_STREAMS}
     cells = cells_of(finished.trace)
+    runs = 2 if checked or confirmed else 1
+    parts = {name: runs * seconds for name, seconds in finished.cpu_parts.items()}
     brief = RunBrief(
         seed=attempt.scenario.seed,
         valid=results.valid,
         fingerprint=results.fingerprint,
         facts=results.facts,
-        cpu_s=time.process_time() - began_s + finished.cpu_s * (2 if checked else 1),
+        cpu_s=time.process_time() - began_s + sum(parts.values()),
+        cpu_parts=parts,
         how=attempt.how,
         cause=cause_of(results),
         checked=checked,
         longer=longer,
     )
-    return AttemptResult(
-        attempt, brief, cells, plan, checkers=results.checkers, held=held, took_s=took_s
-    )
+    result = AttemptResult(attempt, brief, cells, plan, checkers=results.checkers)
+    return msgspec.structs.replace(result, held=held, took_s=took_s, confirmed=confirmed)
 
 
 def _finish(
@@ -209,27 +231,30 @@ def run_attempts(
     steered: bool = False,
     workers: Workers | None = None,
     holding: str = "",
+    confirms: bool = False,
+    has_budget: bool = False,
 ) -> Generator[AttemptResult, None, None]:
-    """Yield the results of attempts in order; `decide` returns the next attempt, None if there are
-    no more.
+    """Yield the results of attempts in order, but for slow seeds of a system; `decide` returns the
+    next attempt, None if there are no more.
 
     They run on `jobs` processes of this machine, or on `workers`, which stop with the last. The
     caller must have recorded a result when it asks for the next one. Attempts of a `steered` search
     depend on these records, so their number in progress is always the same. `until(attempt)` is the
     time (`time.time`) at which to end it. Raises OutOfTime then, after yielding what `_last` says;
-    also WorkerDied and NotDeterministic. For `holding` see `_simulate`.
+    also WorkerDied and NotDeterministic. For `holding` and `confirms` see `_simulate`.
     """
     # Only a run in another process can be ended while its checkers work.
-    has_pool = not workers and (jobs > 1 or bool(holding))
+    has_pool = not workers and (jobs > 1 or (has_budget and bool(holding)))
     stop = RawValue(c_bool) if has_pool else None
     own = worker_pool(jobs, stop) if has_pool else None
     pool = workers or own
     started: deque[_Started] = deque()
-    is_first = True
+    is_first, oldest_s = True, time.time()
 
     def call(attempt: Attempt) -> Callable[[], AttemptResult]:
         checked = is_checked(attempt.number)
-        return partial(_simulate, attempt, checked=checked, until=until(attempt), holding=holding)
+        run = partial(_simulate, attempt, checked=checked, until=until(attempt))
+        return partial(run, holding=holding, confirms=confirms)
 
     try:
         while True:
@@ -240,6 +265,11 @@ def run_attempts(
             if not started:
                 return
             attempt, future = started[0]
+            if not steered and (later := _overtaking(started, oldest_s, until(attempt))):
+                started.remove(later)
+                is_first = False
+                yield cast("Future[AttemptResult]", later[1]).result()
+                continue
             try:
                 reached = _result(attempt, future, until(attempt)) if future else call(attempt)()
             except OutOfTime as late:
@@ -248,7 +278,7 @@ def run_attempts(
                 yield from () if steered else _last([*started][1:], is_first=is_first)
                 raise
             started.popleft()
-            is_first = False
+            is_first, oldest_s = False, time.time()
             yield reached
     finally:
         if stop is not None and own is not None:
@@ -256,6 +286,19 @@ def run_attempts(
             end_pool(own, [future for _, future in started if future])
         elif workers is not None:
             workers.shutdown(wait=True, cancel_futures=True)
+
+
+def _overtaking(started: Sequence[_Started], since_s: float, until: float) -> _Started | None:
+    """Return an attempt that has ended while the oldest, awaited `since_s`, is slow and has not."""
+    attempt, oldest = started[0]
+    if oldest is None or subject_of(attempt.scenario.system).quick_seeds:
+        return None
+    wait([oldest], max(0, min(since_s + _SLOW_S, until) - time.time()))
+    futures = [future for _, future in started if future]
+    ended = wait(futures, None if until == inf else max(0, until - time.time()), FIRST_COMPLETED)
+    if oldest in ended.done:
+        return None
+    return next((one for one in started if one[1] in ended.done and not one[1].exception()), None)
 
 
 def _result(attempt: Attempt, future: Future[AttemptResult], until: float) -> AttemptResult:

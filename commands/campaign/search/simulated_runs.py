@@ -1,7 +1,8 @@
 """The seeds of a search in simulation. A run is stored by simulating it again.
 
-With a budget there may be no time for that, so slow runs are *held*: their worker stores them in a
-temporary folder, from which the few that are wanted move to the store.
+That is too slow for a system, and with a budget there may be no time for it. So slow runs are
+*held*: their worker stores them in a temporary folder, from which the few that are wanted move to
+the store.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from commands.campaign.search.parallel_runs import (
     AttemptResult,
     OutOfTime,
     RunBrief,
+    has_time_again,
     run_attempts,
     stored_unfinished,
 )
@@ -33,8 +35,7 @@ from commands.campaign.subjects.catalogue import subject_of
 from harness.errors import RunFailed
 from harness.store import Store
 
-_AGAIN_FACTOR = 1.5
-"""A second run of a seed is expected to take at most so many times as long as the first."""
+_FIRST_CHECKED = 20
 
 
 class SimulatedRuns:
@@ -51,8 +52,15 @@ class SimulatedRuns:
         stop_at_first: bool,
         store: Store | None = None,
         start_time: str = "",
+        slow_seeds: bool = False,
+        seeds: int | None = None,
     ) -> None:
-        self._checked, self._steered = is_checked(self_check), steered
+        """Of `slow_seeds` not the first is run twice, because that would delay every finding, but
+        a later one, at the latest the last of `seeds`.
+        """
+        first = min(seeds or _FIRST_CHECKED, _FIRST_CHECKED) - 1 if slow_seeds else 0
+        self._checked, self._steered = is_checked(self_check, first), steered
+        self._slow_seeds = slow_seeds
         self._stop_at_first = stop_at_first
         self._store, self._start_time = store, start_time
         self._budget = Budget(inf, inf)
@@ -67,9 +75,10 @@ class SimulatedRuns:
         budget: Budget,
         workers: Workers | None,
     ) -> Generator[AttemptResult, None, None]:
-        """Yield the results of attempts in the order of their numbers."""
+        """Yield the results of attempts, see `run_attempts`."""
         self._budget = budget
-        if self._store is not None and workers is None and budget.end_s < inf:
+        has_budget = budget.end_s < inf
+        if self._store is not None and workers is None and (has_budget or self._slow_seeds):
             # It is made with the first run that is held; most searches have none.
             self._holding = f"{tempfile.gettempdir()}/reprise-search-{secrets.token_hex(8)}"
         results = run_attempts(
@@ -80,6 +89,8 @@ class SimulatedRuns:
             steered=self._steered,
             workers=workers,
             holding=self._holding,
+            confirms=self._stop_at_first,
+            has_budget=has_budget,
         )
         with closing(results):
             try:
@@ -111,7 +122,7 @@ class SimulatedRuns:
         assert self._store is not None
         subject, held = subject_of(attempt.scenario.system), self._held.pop(attempt.number, None)
         folder = self._store.create(subject.run_name(attempt.scenario), self._start_time)
-        if held is None or (held.brief.valid is not True and self._has_time_for(held)):
+        if held is None or self._wants_again(held):
             finished = subject.searching.simulate_into(attempt.scenario, attempt.recorded, folder)
             return store_finished(finished, folder).run
         for file in Path(held.held).iterdir():
@@ -127,8 +138,9 @@ class SimulatedRuns:
         if self._holding:
             shutil.rmtree(self._holding, ignore_errors=True)
 
-    def _has_time_for(self, result: AttemptResult) -> bool:
-        return time.time() + _AGAIN_FACTOR * result.took_s < self._budget.cut_s
+    def _wants_again(self, held: AttemptResult) -> bool:
+        is_settled = held.brief.valid is True or held.confirmed
+        return not is_settled and has_time_again(held.took_s, self._budget.cut_s)
 
     def _fail_again(self, result: AttemptResult) -> None:
         """Raise the error of a run without a verdict; in the store it leaves its logs."""

@@ -24,7 +24,7 @@ from harness.runner.client import Nemesis
 from harness.scenario import NO_NEMESIS, PROFILE, Scenario
 from nemesis.catalogue import NEMESES, REFERENCE_ONLY, strikes_of
 from nemesis.episodes.program_schedule import last_episode
-from nemesis.episodes.schedule import END, EPISODES, Scope
+from nemesis.episodes.schedule import END, EPISODES, WRITES_MAX, Scope
 from nemesis.episodes.steps import VERBS
 from nemesis.fault_arguments import check_word
 from nemesis.package import Package
@@ -90,6 +90,7 @@ def _scope(scenario: Scenario, system: System, names: Collection[str]) -> Scope:
         tells_leader=kind.leader is not System.leader,
         starts_in_parts=kind.recover is System.recover and not system.in_order,
         end_ns=round(scenario.options.get(END, 0) * SECOND_NS),
+        writes_max=scenario.options.get(WRITES_MAX, 0),
     )
 
 

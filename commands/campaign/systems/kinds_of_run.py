@@ -15,7 +15,7 @@ import msgspec
 from cluster.systems.system import System
 from cluster.worlds.tape import Stream
 from harness.scenario import ALL_NEMESES, NO_NEMESIS, PROFILE, SURVIVABLE, Scenario
-from nemesis.episodes.schedule import EPISODES
+from nemesis.episodes.schedule import EPISODES, WRITES_MAX
 from nemesis.timed import TIMED
 
 Item = TypeVar("Item")
@@ -79,6 +79,15 @@ SIMULATED_SHARE, SIMULATED_HZ_MAX = 0.3, 1000.0
 """Of the drawn rates: a simulation costs processor time for each operation, and none
 for waiting.
 """
+BRIEF_HZ, BRIEF_WRITES = (20.0, 40.0, 40.0, 100.0), (10, 30, 100)
+"""For the same reason most simulated seeds are *brief*: they have at most one of these rates under
+faults, and their episodes go on after so many writes. A fault then costs fewer operations.
+"""
+BRIEF_S = {"full speed": 1.0, "quiet": 10.0, "dense": 6.0, TIMED: 6.0}
+BRIEF_CLUSTER_S, BRIEF_SINGLE_S = 6.0, 3.0
+"""The load of a brief seed, by its kind; of the other kinds, which have episodes, by its nodes."""
+LONG_AMONG = 8
+"""One simulated seed among so many is not brief, for bugs that need much data or time."""
 DAMAGE: Final = "damage"
 """With ``--nemesis all`` every third seed of a cluster has nothing but damaged files. Its values
 are large, because damage matters most to data that has left the log.
@@ -150,6 +159,9 @@ def draw_kind(
         options["slow"] = True
     if scenario.simulated and kind not in ("as named", "dense", "quiet"):
         fields["rate"] = min(SIMULATED_SHARE * fields["rate"], SIMULATED_HZ_MAX)
+    may_be_brief = kind not in ("as named", DAMAGE) and "time_limit_s" not in chosen
+    if scenario.simulated and may_be_brief and draw.below(LONG_AMONG):
+        _make_brief(kind, fields, options, pick(BRIEF_HZ), pick(BRIEF_WRITES))
     fields = {name: value for name, value in fields.items() if name not in chosen}
     if kind != "as named":
         options[PROFILE] = kind
@@ -161,3 +173,15 @@ def draw_kind(
         }
         fields["nemesis"] = nemesis.get(kind, [EPISODES, *scenario.nemesis])
     return msgspec.structs.replace(scenario, **fields, options={**options, **scenario.options})
+
+
+def _make_brief(
+    kind: str, fields: dict[str, Any], options: dict[str, Any], rate_hz: float, writes: int
+) -> None:
+    """Change the `fields` and `options` of a scenario, see `BRIEF_HZ`."""
+    with_episodes_s = BRIEF_CLUSTER_S if fields["nodes"] > 1 else BRIEF_SINGLE_S
+    fields["time_limit_s"] = BRIEF_S.get(kind, with_episodes_s)
+    if kind != "full speed":
+        fields["rate"] = min(fields["rate"], rate_hz)
+    if kind not in ("full speed", "dense", TIMED):
+        options[WRITES_MAX] = writes

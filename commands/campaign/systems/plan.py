@@ -26,7 +26,7 @@ from harness.generator import NOTHING, SECOND_NS, sleep
 from harness.runner.test import OVERTIME_NS
 from harness.runner.timeouts import ClientTimeouts, final_timeout_ns, recovery_limits
 from harness.scenario import PROFILE, SECONDS_MAX, Scenario
-from nemesis.episodes.schedule import END
+from nemesis.episodes.schedule import END, WRITES_MAX
 from nemesis.ready import ReadyNemesis
 from workloads.catalogue import WORKLOADS
 from workloads.on_systems import Clients, OnSystem, on_system, variant_for
@@ -82,6 +82,7 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
         PROMISE: str,
         NAME_RULE: NameRule,
         END: _Timeout,
+        WRITES_MAX: Annotated[int, msgspec.Meta(ge=0)],
         **dict.fromkeys(IMAGE_OPTIONS if scenario.world == "docker" else (), str),
         **TIMES,
         VERSIONS: Any,
@@ -179,6 +180,6 @@ def _options(scenario: Scenario, tape: Tape, variant: OnSystem, system: System) 
     least = {
         name: max(drawn[name], value) for name, value in variant.least.items() if name not in given
     }
-    others = {NAME_RULE, END, VERSIONS, FIRST_VERSIONS, *IMAGE_OPTIONS, *TIMES}
+    others = {NAME_RULE, END, WRITES_MAX, VERSIONS, FIRST_VERSIONS, *IMAGE_OPTIONS, *TIMES}
     options = {**drawn, **least, **variant.fixed}
     return {name: value for name, value in options.items() if name not in others}

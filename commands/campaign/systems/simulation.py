@@ -37,6 +37,7 @@ from commands.campaign.systems.catalogue import is_file, load_system
 from commands.campaign.systems.execution import judge_system, name_rule, store_scenario
 from commands.campaign.systems.observation import Observed
 from commands.campaign.systems.plan import plan_system, system_with_options
+from commands.campaign.systems.preparation import preparation_of
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
 from harness.errors import UserMistake
@@ -74,6 +75,25 @@ def run_simulator(
     """Simulate `scenario`; `wanted` are fields of `Simulation`. Raises UserMistake
     and RunFailed.
     """
+    simulate_plainly = partial(_simulate, recorded=None, interrupt=interrupt, load=False)
+    prepared = preparation_of(scenario, simulate_plainly)
+    archive = prepared.archive if prepared else None
+    ending = _simulate(scenario, recorded, interrupt, load=load, archive=archive, **wanted)
+    if ending.crash is not None:
+        raise client_crash(scenario.system, *ending.crash)
+    if prepared is not None:
+        prepared.add_to(ending, with_opened=bool(wanted.get("folder")))
+    return ending
+
+
+def _simulate(
+    scenario: Scenario,
+    recorded: Recorded,
+    interrupt: Callable[[], None] | None,
+    *,
+    load: bool,
+    **wanted: Any,
+) -> Ending:
     versions: dict[str, str] = {}
 
     def ask(command: Sequence[str]) -> str:
@@ -110,12 +130,7 @@ def run_simulator(
     )
     loaded = " reprise" if is_file(scenario.system) else ""  # or each run would import it
     with world_errors():
-        ending = simulate(
-            runner.__name__ + loaded, simulation, interrupt, partial(_report, scenario)
-        )
-    if ending.crash is not None:
-        raise client_crash(scenario.system, *ending.crash)
-    return ending
+        return simulate(runner.__name__ + loaded, simulation, interrupt, partial(_report, scenario))
 
 
 def _report(scenario: Scenario, simulated_ns: int, load_ns: int) -> None:
@@ -172,7 +187,7 @@ def simulate_system(
         results.evidence.append(finding(_Obstacle.name, "stimulus", what))
     opened = [path for path in (*ending.executed, *ending.opened) if path.startswith("/")]
     used = msgspec.structs.replace(finished.used, opened=opened)
-    return msgspec.structs.replace(finished, results=results, cpu_s=ending.cpu_s, used=used)
+    return msgspec.structs.replace(finished, results=results, cpu_parts=ending.cpu_parts, used=used)
 
 
 def client_methods(

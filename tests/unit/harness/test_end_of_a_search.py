@@ -54,3 +54,14 @@ def test_a_search_that_ends_does_not_wait_for_its_other_seeds() -> None:
 
     assert next(results).attempt.number == 0
     results.close()
+
+
+def test_the_results_of_a_system_do_not_wait_long_for_a_slow_seed(monkeypatch) -> None:
+    """The first seed never ends; far more than were started with it get their turn."""
+    monkeypatch.setattr("commands.campaign.search.parallel_runs._SLOW_S", 0.0)
+    scenario = Scenario(workload="set", system="redis")
+    attempts = (Attempt(number, scenario) for number in count())
+    workers = Scripted(None, *[True] * 50)
+    results = run_attempts(lambda: next(attempts), 2, lambda _: False, workers=workers)
+
+    assert [next(results).brief.seed for _ in range(50)] == [*range(1, 51)]

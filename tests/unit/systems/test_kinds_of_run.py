@@ -9,13 +9,16 @@ from typing import Any
 import pytest
 
 from cluster.systems.etcd import Etcd
+from cluster.worlds.tape import Stream
 from commands.campaign.search.many_seeds import SearchMode, fresh_attempt
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.faults import check_faults
-from commands.campaign.systems.kinds_of_run import CLUSTER_ROUND, SINGLE_ROUND
+from commands.campaign.systems.kinds_of_run import CLUSTER_ROUND, SIMULATED_ROUND, SINGLE_ROUND
 from commands.campaign.systems.went_through import went_through
 from harness.errors import UserMistake
 from harness.scenario import Scenario
+from nemesis.episodes.program_schedule import draw_program_episode
+from nemesis.episodes.schedule import WRITES_MAX, Scope
 
 WORKLOADS = ("register", "set")
 
@@ -96,3 +99,33 @@ def test_a_search_names_what_never_happened() -> None:
 
     assert happened == {"successful operations": 5, "restarts": 2, "calls of compact": 1}
     assert {"the leader never changed", "defragment never succeeded"} <= {*never}
+
+
+def test_most_simulated_seeds_are_brief_and_some_of_each_kind_are_not() -> None:
+    """Their episodes wait for few writes. A length that the user chose makes none brief."""
+    size = subject_of("etcd").usual_size("sim")
+    scenario = Scenario(workload="set", system="etcd", world="sim", **size)
+    drawn = [fresh_attempt(scenario, n, SearchMode(profiles=True)).scenario for n in range(800)]
+    chosen = SearchMode(profiles=True, chosen={"time_limit_s"})
+    episodes = [one for one in drawn if one.options["profile"] == "episodes"]
+    brief = [one for one in episodes if WRITES_MAX in one.options]
+    subject_of("etcd").check(brief[0])
+
+    assert 0.8 < len(brief) / len(episodes) < 0.95
+    assert max(one.rate * one.time_limit_s for one in brief) <= 600
+    for kind in SIMULATED_ROUND:
+        assert len({one.time_limit_s for one in drawn if one.options["profile"] == kind}) > 1
+    assert all(
+        WRITES_MAX not in fresh_attempt(scenario, n, chosen).scenario.options for n in range(20)
+    )
+
+
+def test_an_episode_waits_for_no_more_writes_than_its_scope_allows() -> None:
+    """Its other steps are the same."""
+    usual, brief = (
+        draw_program_episode("node_behind", scope, Stream("episode", 0))
+        for scope in (Scope(nodes=("n1", "n2", "n3"), writes_max=most) for most in (0, 7))
+    )
+
+    assert (usual[1:3], len(usual)) == (["await-writes 1000", "await-writes 5"], len(brief))
+    assert brief[:3] == [usual[0], "await-writes 7", "await-writes 5"]

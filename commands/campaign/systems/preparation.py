@@ -1,0 +1,88 @@
+"""Prepare the nodes of a simulated system once for all seeds of this process.
+
+`cluster.worlds.lockstep.prepared` says why that is a simulation of its own.
+"""
+
+from __future__ import annotations
+
+import os
+import tempfile
+import threading
+import weakref
+from collections.abc import Callable
+from contextlib import suppress
+
+import msgspec
+
+from cluster.systems.system import System
+from cluster.worlds.lockstep.prepared import Archive
+from cluster.worlds.lockstep.server import Ending
+from commands.campaign.systems.catalogue import load_system
+from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
+from harness.scenario import Scenario, dump_scenario
+
+_KEPT_MAX = 4
+_kept: dict[str, Preparation] = {}
+"""By their scenario and process, oldest first."""
+_lock = threading.Lock()
+
+
+class Preparation:
+    """What the commands of `System.prepare` have left, in a file without a name."""
+
+    def __init__(self, scenario: Scenario, simulate: Callable[..., Ending]) -> None:
+        descriptor, name = tempfile.mkstemp()
+        os.unlink(name)  # noqa: PTH108 - it is a string
+        weakref.finalize(self, os.close, descriptor)
+        file = f"/proc/{os.getpid()}/fd/{descriptor}"
+        self._ending = simulate(scenario, archive=Archive(file))
+        self._cpu_s = self._ending.cpu_s
+        self.archive = Archive(file, self._ending.kept)
+        self._used = [scenario.system, *self._ending.executed, *self._ending.opened]
+        self._versions = _versions_of(self._used)
+
+    def is_current(self) -> bool:
+        """Return whether the files that it has used are unchanged."""
+        return _versions_of(self._used) == self._versions
+
+    def add_to(self, ending: Ending, *, with_opened: bool) -> None:
+        """Let a run name the programs that made its files; the first one gets their time too."""
+        ending.executed = [*dict.fromkeys([*self._ending.executed, *ending.executed])]
+        if with_opened:
+            ending.opened = [*dict.fromkeys([*self._ending.opened, *ending.opened])]
+        ending.cpu_parts["start-up"] += self._cpu_s
+        self._cpu_s = 0.0
+
+
+def preparation_of(scenario: Scenario, simulate: Callable[..., Ending]) -> Preparation | None:
+    """Return the preparation for `scenario`; None if its system has none. `simulate` gets a
+    scenario and fields of `Simulation`.
+
+    A failed one keeps nothing, so the run itself meets the failure and reports it.
+    """
+    kind = load_system(scenario.system)
+    description = getattr(kind, "description", None)
+    if kind.prepare is System.prepare or not getattr(description, "prepare", True):
+        return None
+    shared = {*kind.options, VERSIONS, FIRST_VERSIONS} - {*kind.draws}
+    options = {name: scenario.options[name] for name in sorted(shared & {*scenario.options})}
+    plain = Scenario(workload="set", system=scenario.system, world=scenario.world, seed=0)
+    plain = msgspec.structs.replace(plain, nodes=scenario.nodes, options=options)
+    key = f"{os.getpid()} {os.getenv('PATH')} {dump_scenario(plain)}"
+    with _lock:
+        found = _kept.pop(key, None)
+        _kept[key] = found if found and found.is_current() else Preparation(plain, simulate)
+        if len(_kept) > _KEPT_MAX:
+            del _kept[next(iter(_kept))]
+        return _kept[key]
+
+
+def _versions_of(paths: list[str]) -> dict[str, tuple[int, int]]:
+    """Return size and time of the files among `paths`."""
+    versions = {}
+    for path in paths:
+        with suppress(OSError, ValueError):
+            if os.path.isfile(path) and not path.startswith(("/proc/", "/sys/")):  # noqa: PTH113 - faster
+                found = os.stat(path)  # noqa: PTH116 - as above
+                versions[path] = (found.st_size, found.st_mtime_ns)
+    return versions
