@@ -13,7 +13,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from random import Random
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from cluster.ledger import LedgerRecord, legible
 from cluster.worlds.host.power_disk.backing import Backing
@@ -29,8 +29,12 @@ from cluster.worlds.lockstep.fixed_world import HIDDEN, RUN, memory_folder
 from cluster.worlds.lockstep.guests import Node, Thread
 from cluster.worlds.lockstep.linux import BIND, mount
 from cluster.worlds.lockstep.mapped_files import MappedFile
+from cluster.worlds.lockstep.scheduler import throw
 
 _RECORDS_MAX = 20_000
+_LENT = -1
+_KEEP_PATHS = frozenset({"write", "truncate", "fsync", "fsync_dir"})
+"""The records of a ledger after which every file has the path that it had."""
 
 
 class Crashed(Exception):
@@ -39,20 +43,52 @@ class Crashed(Exception):
     """
 
 
+def _go_on() -> None:
+    """End an operation at which no crash is armed."""
+
+
 class _Ledger(Recorder):
-    """A ledger without the written data; `watcher` gets all arguments of each record."""
+    """A ledger without the written data; `watcher` gets each record with them."""
 
-    watcher: Callable[..., None] | None = None
+    def __init__(self) -> None:
+        super().__init__(_RECORDS_MAX)
+        self.watcher: Callable[..., None] | None = None
+        self.paths: dict[int, str] = {}
+        """Inode -> its only path, as far as that was looked up since a name has changed."""
 
-    def record(self, operation: str, path: str, **more: Any) -> None:
+    def record(
+        self,
+        operation: str,
+        path: str,
+        *,
+        inode: int = 0,
+        offset: int = 0,
+        length: int = 0,
+        source: str = "",
+        data: bytes = b"",
+    ) -> None:
+        if operation not in _KEEP_PATHS:
+            self.paths.clear()
         if self.watcher:
-            self.watcher(operation, path, **more)
-        more.pop("data", None)
-        super().record(operation, path, **more)
+            self.watcher(operation, path, offset, length, source, data)
+        Recorder.record(
+            self, operation, path, inode=inode, offset=offset, length=length, source=source
+        )
 
 
 class _Volume(Volume):
     """A volume whose files the kernel also opens, creates and maps."""
+
+    _lent = Handle.__new__(Handle)
+
+    def lend(self, descriptor: int, inode: int) -> int:
+        """Return a handle for a descriptor that stays the caller's, valid until the next call."""
+        lent = self._lent
+        lent.descriptor, lent.inode, lent.flags = descriptor, inode, 0
+        return _LENT
+
+    def _handle(self, handle: int) -> Handle:
+        return self._lent if handle == _LENT else super()._handle(handle)
 
     def adopt(self, descriptor: int) -> int:
         """Take over a descriptor of a real file that can read and write; return the handle."""
@@ -112,7 +148,7 @@ class Disk:
         backing = Backing(Path(source))
         os.makedirs(self.data)
         mount(backing.files, self.data, flags=BIND)
-        self._ledger, ext4 = _Ledger(_RECORDS_MAX), name_rule == "ext4"
+        self._ledger, ext4 = _Ledger(), name_rule == "ext4"
         self.volume = _Volume(backing, self._ledger, Device(), any_sync_stores_names=ext4)
         self.gate = CrashGate(print)
         self.mapped: dict[int, MappedFile] = {}
@@ -130,17 +166,25 @@ class Disk:
         path = os.readlink(f"/proc/self/fd/{descriptor}")
         return path[len(self.data) + 1 :] if path.startswith(self.data) else ""
 
+    def path_at(self, descriptor: int, found: os.stat_result) -> str:
+        """Like `path_of`, for a file with this status; asking /proc for every write is slow."""
+        path = self._ledger.paths.get(found.st_ino)
+        if path is None:
+            path = self.path_of(descriptor)
+            # With more links, or one that was removed, the path depends on the descriptor.
+            if found.st_nlink == 1 and path and not path.endswith(" (deleted)"):
+                self._ledger.paths[found.st_ino] = path
+        return path
+
     def begin(self, by: Node, operation: str, *paths: str) -> Callable[[], None]:
         """Count an operation, and return what to call after it. Both raise Crashed at the armed
         one.
         """
         crash = self.gate.meet(operation, *paths) if by is self.node else None
-
-        def end() -> None:
-            if crash is not None:
-                raise Crashed(crash, Strike(operation, legible(paths[-1])))
-
-        if crash is not None and not crash.after:
+        if crash is None:
+            return _go_on
+        end = partial(throw, Crashed(crash, Strike(operation, legible(paths[-1]))))
+        if not crash.after:
             end()
         return end
 
@@ -153,6 +197,31 @@ class Disk:
             yield handle
         finally:
             self.volume.release(handle)
+
+    def write(
+        self, copy: int, found: os.stat_result, flags: int, *, data: bytes, offset: int
+    ) -> int:
+        """Write through a guest's descriptor, which has these `flags` of open and keeps its
+        position. Return how many bytes were accepted. Raises OSError.
+        """
+        inode, path = found.st_ino, self.path_at(copy, found)
+        if inode in self.volume.emptied and inode not in self.closes.seen_at:
+            self.notice_closes(inode)
+        span = (offset, offset + len(data))
+        mapped = self.catch_up(inode, span) if self.mapped else None
+        if offset == found.st_size and not flags & os.O_DIRECT:
+            count = self.volume.write(path, self.volume.lend(copy, inode), data, offset)
+        else:
+            # The volume reads what it replaces and seeks for holes, and O_APPEND would make pwrite
+            # append. So it needs a descriptor of its own.
+            own = os.open(f"/proc/self/fd/{copy}", os.O_RDWR)
+            try:
+                count = self.volume.write(path, self.volume.lend(own, inode), data, offset)
+            finally:
+                os.close(own)
+        if mapped is not None:
+            mapped.copy(span)
+        return count
 
     def catch_up(self, inode: int, *span: Span) -> MappedFile | None:
         """Record what was written to a file through memory, in `span` or anywhere; return it if
@@ -171,7 +240,7 @@ class Disk:
             self.closes.seen_at[inode] = f"/proc/{thread.process.pid}/fd/{descriptor}"
 
     def notice_closes(self, written: int = 0) -> None:
-        """Record the closes that matter. Call it before a file is opened, changed or synced.
+        """Record the closes that matter. Call it before a file is opened, resized or synced.
 
         A file that was emptied by its path is looked for only once it is `written`.
         """
@@ -186,22 +255,29 @@ class Disk:
         self, thread: Thread, copy: int, flags: int, span: Span | None, *, write: bool = False
     ) -> None:
         """Begin to sync an open file or directory, as for the `flags` of open."""
-        self.end_syncs_of_killed()
-        self.notice_closes()
-        found, path = os.fstat(copy), self.path_of(copy)
+        if self.syncing:
+            self.end_syncs_of_killed()
+        if self.closes.seen_at:
+            self.notice_closes()
+        found = os.fstat(copy)
+        path = self.path_at(copy, found)
         if stat.S_ISDIR(found.st_mode):
             sync = self.volume.begin_directory_sync(path)
         else:
-            self.catch_up(found.st_ino, *([span] if span else []))
-            with self.opened(copy) as handle:
-                sync = self.volume.begin_sync(handle, data_only=flags != os.O_SYNC, span=span)
+            if self.mapped:
+                self.catch_up(found.st_ino, *([span] if span else []))
+            handle = self.volume.lend(copy, found.st_ino)
+            sync = self.volume.begin_sync(handle, data_only=flags != os.O_SYNC, span=span)
         self.syncing[thread] = _Syncing(sync, path, write)
         if self._ledger.watcher:
             self._ledger.watcher("sync_begins", path)
 
-    def end_sync(self, thread: Thread, path: str) -> None:
-        """End the sync of a thread, whose file has this `path` now. Raises OSError."""
+    def end_sync(self, thread: Thread, path: str, result: int) -> int:
+        """End the sync of a thread, whose file has this `path` now, and return the `result` of its
+        call. Raises OSError.
+        """
         self.volume.end_sync(path, self.syncing.pop(thread).sync)
+        return result
 
     def end_syncs_of_killed(self) -> None:
         """Let the syncs of killed threads store nothing, except for those of writes."""
@@ -220,7 +296,7 @@ class Disk:
         for inode, file in [*self.mapped.items()]:
             if not deleted_only or not os.fstat(file.descriptor).st_nlink:
                 self.catch_up(inode)
-                os.close(self.mapped.pop(inode).descriptor)
+                self.mapped.pop(inode).close()
 
     def settle(self) -> None:
         """Make everything durable."""

@@ -9,6 +9,7 @@ import os
 import stat
 from collections.abc import Callable
 from fcntl import F_GETFL, fcntl
+from functools import partial
 from mmap import MAP_ANONYMOUS, PROT_WRITE
 
 from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span
@@ -24,6 +25,7 @@ _SYNC_MIN_NS, _SYNC_SPREAD_NS = 500_000, 2 * MILLISECOND_NS
 _SLOW_CHECK_NS = 20 * MILLISECOND_NS
 """How soon a sync on a slow disk notices that this was healed."""
 _MS_INVALIDATE, _MS_SYNC = 2, 4
+_FSYNC = NUMBERS["fsync"]
 
 
 class Files:
@@ -64,26 +66,21 @@ class Files:
             offset = found.st_size
         elif moves:
             offset = os.lseek(copy, 0, os.SEEK_CUR)
-        path, span = disk.path_of(copy), (offset, offset + len(data))
-
-        def write() -> int:
-            disk.notice_closes(found.st_ino)
-            mapped = disk.catch_up(found.st_ino, span)
-            with disk.opened(copy) as handle:
-                count = disk.volume.write(path, handle, data, offset)
-            if mapped is not None:
-                mapped.copy(span)
+        end = disk.begin(thread.node, "write", disk.path_at(copy, found))
+        try:  # as in `carry_out`, whose function would add to every write
+            count = disk.write(copy, found, flags, data=data, offset=offset)
             if moves:
                 os.lseek(copy, offset + count, os.SEEK_SET)
             if flags & os.O_DSYNC and count:
                 written = (offset, offset + count)
                 disk.begin_sync(thread, copy, flags & os.O_SYNC, written, write=True)
             self.touch(disk, found.st_ino)
-            return count
-
-        self.carry_out(thread, disk.begin(thread.node, "write", path), write)
+        except OSError as error:
+            count = -(error.errno or errno.EIO)
+        end()
+        thread.answer(count)
         if thread in disk.syncing:
-            self._await_sync(thread, copy, thread.result)
+            self._await_sync(thread, copy, found, count)
 
     @handles("ftruncate", "fallocate")
     def _resize(self, thread: Thread, descriptor: int, *arguments: int) -> None:
@@ -124,9 +121,9 @@ class Files:
         if stat.S_IFMT(found.st_mode) not in (stat.S_IFREG, stat.S_IFDIR):
             return
         if self.on_disk(found):
-            flags = os.O_SYNC if thread.number == NUMBERS["fsync"] else os.O_DSYNC
+            flags = os.O_SYNC if thread.number == _FSYNC else os.O_DSYNC
             self.disks[found.st_dev].begin_sync(thread, copy, flags, None)
-            self._await_sync(thread, copy, 0)
+            self._await_sync(thread, copy, found, 0)
         else:
             thread.answer(0)
 
@@ -138,24 +135,22 @@ class Files:
                 disk.settle()
         thread.answer(0)
 
-    def _await_sync(self, thread: Thread, copy: int, result: int) -> None:
+    def _await_sync(self, thread: Thread, copy: int, found: os.stat_result, result: int) -> None:
         """Park a thread that has begun a sync for as long as the device takes; then end that."""
-        found = os.fstat(copy)
         disk, is_folder = self.disks[found.st_dev], stat.S_ISDIR(found.st_mode)
+        # Not a draw: that would shift the schedule of threads with every sync.
         usual_ns = thread.began_ns + _SYNC_MIN_NS + thread.began_ns**2 // 7919 % _SYNC_SPREAD_NS
 
-        def sync(path: str) -> int:
-            disk.end_sync(thread, path)
-            return result
-
         def go_on(*_: object) -> None:
-            now_ns, path = self._scheduler.clock[NOW], disk.path_of(copy)
-            until_ns = usual_ns + disk.volume.device.fsync_delay_ns(path)
+            # The file may have been renamed or linked meanwhile.
+            now_ns, path = self._scheduler.clock[NOW], disk.path_at(copy, os.fstat(copy))
+            device = disk.volume.device
+            until_ns = usual_ns + device.fsync_delay_ns(path) if device.faults else usual_ns
             if now_ns < until_ns:
                 self._scheduler.park(thread, min(until_ns, now_ns + _SLOW_CHECK_NS))
                 return
             end = disk.begin(thread.node, "fsync_dir" if is_folder else "fsync", path)
-            self.carry_out(thread, end, lambda: sync(path))
+            self.carry_out(thread, end, partial(disk.end_sync, thread, path, result))
             if thread.node.watcher:
                 thread.node.watcher(thread, "sync")
 
@@ -201,9 +196,8 @@ class Files:
             thread.copies[-1] = copy = os.dup(disk.mapped[inode].descriptor)
             disk.begin_sync(thread, copy, os.O_DSYNC, span)
             # Linux syncs what is mapped, and then fails if a part of the range is not.
-            self._await_sync(
-                thread, copy, 0 if _is_mapped(maps, address, length) else -errno.ENOMEM
-            )
+            result = 0 if _is_mapped(maps, address, length) else -errno.ENOMEM
+            self._await_sync(thread, copy, os.fstat(copy), result)
 
     def _mappings(
         self, maps: list[bytes], address: int, length: int

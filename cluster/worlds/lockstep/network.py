@@ -133,7 +133,7 @@ class Network:
     def collect(self, events: list[tuple[int, int]]) -> None:
         """Turn what guests have sent into packets; `events` are those of `sent`."""
         ends = [(self._ends[descriptor], what) for descriptor, what in events]
-        if len(ends) > 1:
+        if len(ends) > 1:  # the kernel's order need not repeat
             ends.sort(key=lambda pair: pair[0].serial)
         for end, what in ends:
             self._scheduler.changed[end.node] = None

@@ -55,17 +55,15 @@ class Recording:
                 Message(sent_ns, *link, port, len(data), data[:DATA_BYTES], delay_ns)
             )
 
-    def disk_call(
+    def disk_call(  # noqa: PLR0917 - names would slow down every write
         self,
         node: str,
         operation: str,
         path: str,
-        *,
         offset: int = 0,
         length: int = 0,
         source: str = "",
         data: bytes = b"",
-        **_: int,
     ) -> None:
         """Note a record of a disk's ledger."""
         details = (legible(path), offset, length, legible(source), bytes(data[:DATA_BYTES]))

@@ -7,10 +7,10 @@ from __future__ import annotations
 import errno
 import os
 import select
+import socket
 from fcntl import F_GETFL, fcntl, ioctl
 from functools import partial
-from socket import MSG_DONTWAIT, MSG_PEEK, MSG_WAITALL
-from stat import S_IFCHR, S_IFDIR, S_IFMT, S_IFREG
+from stat import S_IFCHR, S_IFDIR, S_IFMT, S_IFREG, S_IFSOCK
 from termios import FIONREAD
 
 from cluster.worlds.lockstep import messages
@@ -28,7 +28,7 @@ from cluster.worlds.lockstep.system_calls import NUMBERS, handles
 from cluster.worlds.lockstep.waits import READY, SIGNALLED, TIMED_OUT
 
 _RECVFROM, _SENDTO, _SENDMSG = (NUMBERS[name] for name in ("recvfrom", "sendto", "sendmsg"))
-_SENDMMSG = NUMBERS["sendmmsg"]
+_SENDMMSG, _PWRITEV2 = NUMBERS["sendmmsg"], NUMBERS["pwritev2"]
 _VECTORED = frozenset(NUMBERS[name] for name in ("readv", "writev", "pwritev", "pwritev2"))
 _AT_OFFSET = frozenset(NUMBERS[name] for name in ("pwrite64", "pwritev", "pwritev2"))
 _APPEND, _NO_APPEND, _DONT_CACHE = 0x10, 0x20, 0x80
@@ -39,6 +39,10 @@ _WRITE_FLAGS = {
     **dict.fromkeys((os.RWF_HIPRI, os.RWF_NOWAIT, _NO_APPEND, _DONT_CACHE), 0),
 }
 """Flag of pwritev2 that is accepted -> the flag of open that means the same."""
+MSG_DONTWAIT, MSG_PEEK, MSG_WAITALL = map(
+    int, (socket.MSG_DONTWAIT, socket.MSG_PEEK, socket.MSG_WAITALL)
+)
+"""As plain numbers: one ``&`` of Python's own flags costs as much as a system call."""
 _BYTES_MAX, _BUFFERED_BYTES = 1 << 28, 1 << 16
 
 
@@ -59,6 +63,16 @@ class Streams:
         self._long_receives, self._logs, self._recording = long_receives, logs, recording
         self._scheduler, self._sockets, self._files = scheduler, sockets, files
         self._step, self._world = scheduler.step, world
+        self._tcp = sockets.tcp.by_inode
+
+    def _is_plain_tcp(self, thread: Thread, copy: int, found: os.stat_result) -> bool:
+        """Return whether the kernel can make a read or a write as it is. Most calls are such: on a
+        connection that does not block and has no error, while no moment is armed.
+        """
+        one = self._tcp.get(found.st_ino)
+        if one is None or one.error or thread.node.watcher or S_IFMT(found.st_mode) != S_IFSOCK:
+            return False
+        return fcntl(copy, F_GETFL) & os.O_NONBLOCK != 0
 
     @handles("read", "readv", timed=False)
     def _read(self, thread: Thread, descriptor: int, address: int, size: int, *_: int) -> None:
@@ -69,7 +83,10 @@ class Streams:
         kind = S_IFMT(found.st_mode)
         if found.st_ino in self._world.uuid_files:
             self._world.renew_uuid(copy, found, thread.node)
+        # Reads of files take no time, or a run would depend on which libraries are installed.
         if kind in (S_IFREG, S_IFDIR) or not self._step(thread):
+            return
+        if self._is_plain_tcp(thread, copy, found):
             return
         if kind == S_IFCHR and is_random(found):
             read_random(thread, _pieces(thread, address, size))
@@ -82,7 +99,11 @@ class Streams:
         copy = thread.borrow(descriptor)
         if copy < 0:
             return
-        if not self._sockets.fails(thread, descriptor, found := os.fstat(copy), reads=True):
+        found = os.fstat(copy)
+        asks_for_sender = thread.number != _RECVFROM or arguments[3]
+        if not asks_for_sender and self._is_plain_tcp(thread, copy, found):
+            return
+        if not self._sockets.fails(thread, descriptor, found, reads=True):
             self._receive(thread, descriptor, copy, flags)
             if thread.runs and self._sockets.tcp.at(found):
                 _hide_sender(thread)
@@ -105,10 +126,11 @@ class Streams:
         copy = thread.borrow(descriptor)
         if copy < 0:
             return
-        found, flags = os.fstat(copy), fcntl(copy, F_GETFL)
+        found = os.fstat(copy)
         if S_IFMT(found.st_mode) != S_IFREG:
-            if not self._step(thread):
+            if not self._step(thread) or self._is_plain_tcp(thread, copy, found):
                 return
+            flags = fcntl(copy, F_GETFL)
             if self._sockets.fails(thread, descriptor, found, reads=False):
                 return
             read = partial(_gathered, thread, address, size)
@@ -120,7 +142,7 @@ class Streams:
                 self._watch(thread, descriptor, "send")
         elif not self._files.on_disk(found):
             self.writes_outside(thread, found)
-        elif flags & os.O_ACCMODE and self._step(thread):
+        elif (flags := fcntl(copy, F_GETFL)) & os.O_ACCMODE and self._step(thread):
             self._write_file(thread, copy, flags, _gathered(thread, address, size))
 
     def writes_outside(self, thread: Thread, found: os.stat_result) -> None:
@@ -131,13 +153,15 @@ class Streams:
 
     def _write_file(self, thread: Thread, copy: int, flags: int, data: bytes) -> None:
         """Write to a file on a disk, which was opened with `flags`."""
-        offset, has_flags = thread.arguments[3], thread.number == NUMBERS["pwritev2"]
+        offset, has_flags = thread.arguments[3], thread.number == _PWRITEV2
         if thread.number not in _AT_OFFSET:
             offset = -1
         elif offset < 0 and (offset, has_flags) != (-1, True):
             return  # the kernel refuses it
         asked = thread.arguments[5] & 0xFFFFFFFF if has_flags else 0
-        if asked & ~sum(_WRITE_FLAGS):
+        if not asked:
+            self._files.write(thread, copy, data, offset, flags)
+        elif asked & ~sum(_WRITE_FLAGS):
             thread.answer(-errno.EOPNOTSUPP)
         elif asked & _APPEND and asked & _NO_APPEND:
             thread.answer(-errno.EINVAL)
@@ -150,7 +174,12 @@ class Streams:
     @handles("sendto", "sendmsg", "sendmmsg")
     def _send(self, thread: Thread, descriptor: int, address: int, *more: int) -> None:
         copy = thread.borrow(descriptor)
-        if copy < 0 or self._sockets.fails(thread, descriptor, os.fstat(copy), reads=False):
+        if copy < 0:
+            return
+        found = os.fstat(copy)
+        if thread.number == _SENDTO and not more[2] and self._is_plain_tcp(thread, copy, found):
+            return
+        if self._sockets.fails(thread, descriptor, found, reads=False):
             return
         if thread.number == _SENDTO:
             flags, target, header = more[1], more[2], 0
@@ -184,7 +213,7 @@ class Streams:
     ) -> None:
         """Write for a guest whose descriptor blocks, and park it while there is no room."""
         copy = thread.borrow(descriptor)
-        os.set_blocking(copy, False)
+        os.set_blocking(copy, False)  # the guest shares this flag, but no guest runs meanwhile
         try:
             sent += os.write(copy, memoryview(data)[sent:])
         except BlockingIOError:
@@ -254,5 +283,7 @@ def _pieces(thread: Thread, address: int, size: int) -> list[tuple[int, int]]:
 
 
 def _gathered(thread: Thread, address: int, size: int) -> bytes:
-    pieces = _pieces(thread, address, size)
+    if thread.number not in _VECTORED:
+        return thread.peek(address, min(size, _BYTES_MAX))
+    pieces = messages.vector(thread, address, size)
     return b"".join([thread.peek(start, min(length, _BYTES_MAX)) for start, length in pieces])

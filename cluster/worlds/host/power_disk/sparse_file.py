@@ -6,7 +6,7 @@ import ctypes
 import errno
 import os
 import stat
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from cluster.power_loss import Undo
 from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span, whole_pages
@@ -33,6 +33,14 @@ def undo_of(descriptor: int, span: Span, size: int) -> list[Undo]:
             undo.append((at, until, size, b""))
         at = until
     return undo
+
+
+def data_spans(descriptor: int, span: Span) -> Iterator[Span]:
+    """Yield the parts of `span`, which is inside the file, that are no holes."""
+    at, end = span
+    while at < end and (at := _next_data(descriptor, at, end)) < end:
+        first, at = at, min(os.lseek(descriptor, at, os.SEEK_HOLE), end)
+        yield first, at
 
 
 def punch(descriptor: int, span: Span) -> None:
