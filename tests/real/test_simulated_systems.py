@@ -8,6 +8,7 @@ import json
 import os
 import re
 import shutil
+import tomllib
 from pathlib import Path
 
 import pytest
@@ -98,10 +99,12 @@ def test_a_replay_stops_at_a_time_and_leaves_disks_and_logs(copied, reprise) -> 
 
 
 def test_shrinking_ends_in_one_fault_and_a_test(copied, reprise) -> None:
-    """The result repeats exactly."""
+    """The result repeats exactly. Its load is one addition."""
     code, shrunk = reprise("shrink", copied)
 
     assert (code, shrunk["faults"], shrunk["complete"]) == (0, 1, True)
+    scenario = tomllib.loads((copied / "shrunk/scenario.toml").read_text())
+    assert [step["f"] for step in scenario["options"]["exact_operations"]] == ["add"]
     assert 'f = "power-loss"' in Path(shrunk["test"]).read_text()
     assert Path(shrunk["page"]).exists()
 

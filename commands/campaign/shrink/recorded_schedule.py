@@ -60,11 +60,11 @@ def schedule_of(plan: Plan, history: Sequence[Operation]) -> RecordedSchedule:
     """
     scenario = plan.scenario
     healed = healing_position(history)
-    load, last = _invoked(history[:healed]), _invoked(history[healed:])
+    last = _invoked(history[healed:])
     if scenario.workload in _LAST_READ:
         last = _until(last, _LAST_READ[scenario.workload])
     origin_ns = last[0].time_ns if last else 0
-    steps = [_step(operation, scenario.concurrency, 0, last=False) for operation in load]
+    steps = load_of(history, scenario.concurrency)
     steps += [_step(operation, scenario.concurrency, origin_ns, last=True) for operation in last]
     return RecordedSchedule(
         scenario=_fixed_scenario(plan),
@@ -77,6 +77,12 @@ def schedule_of(plan: Plan, history: Sequence[Operation]) -> RecordedSchedule:
             ]
         ),
     )
+
+
+def load_of(history: Sequence[Operation], threads: int) -> list[ExactStep]:
+    """Return the operations that so many client `threads` began before the healing."""
+    load = _invoked(history[: healing_position(history)])
+    return [_step(operation, threads, 0, last=False) for operation in load]
 
 
 def scenario_of(schedule: RecordedSchedule) -> Scenario:

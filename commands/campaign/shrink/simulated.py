@@ -3,7 +3,8 @@ exactly.
 
 The faults are written down with their times (`recorded_faults`), and then left out
 (`smaller_scenarios`). Each change moves all later system calls, so a candidate is tried with
-several seeds when nothing fails with the first. An interrupted job continues at the next call.
+several seeds when nothing fails with the first. At last the operations are written down too, and
+left out one by one. An interrupted job continues at the next call.
 """
 
 from __future__ import annotations
@@ -19,9 +20,16 @@ from typing import Any
 import msgspec
 
 from commands.campaign.run.outcome import Finished
+from commands.campaign.run.plan import EXACT
 from commands.campaign.shrink.descent import CannotShrink, OutOfTime, descend, how_it_ends
+from commands.campaign.shrink.recorded_schedule import load_of
 from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
-from commands.campaign.shrink.smaller_scenarios import smaller_scenarios, tighter_scenarios
+from commands.campaign.shrink.smaller_scenarios import (
+    smaller_scenarios,
+    tighter_scenarios,
+    with_fewer_nodes,
+)
+from commands.campaign.systems.catalogue import load_system
 from commands.campaign.systems.further_seeds import further_seeds
 from commands.campaign.systems.repeats import Failure
 from commands.campaign.systems.simulation import simulate_system
@@ -43,6 +51,8 @@ RATE_SEEDS = 10
 RATE_SHARE = 0.15
 """Fraction of the budget that is kept for them."""
 LOAD_MIN_S = 0.5
+LISTED_MAX = 200
+"""With more operations it would take too long to try each."""
 SIDE_BY_SIDE_S = 2.0
 """Runs that take longer are made several at a time."""
 
@@ -152,8 +162,34 @@ def _reduce(firsts: list[Scenario], trials: _Trials, found: Callable[[Finished],
     if failing is None:
         raise CannotShrink("the run does not fail alike any more; reprise replay says what differs")
     found(failing)
-    for seeds in SEEDS:
-        failing = descend(failing, partial(_candidates, seeds), trials.first, found)
+    if EXACT not in failing.scenario.options:
+        for seeds in SEEDS:
+            failing = descend(failing, partial(_candidates, seeds), trials.first, found)
+        steps = msgspec.to_builtins(load_of(failing.history, failing.threads))
+        listed = _with_seeds([_with_steps(failing.scenario, steps)], FIRST_SEEDS)
+        if len(steps) > LISTED_MAX or (failing := trials.first(listed)) is None:
+            return
+    _leave_out_operations(failing, trials, found)
+
+
+def _leave_out_operations(
+    failing: Finished, trials: _Trials, found: Callable[[Finished], None]
+) -> None:
+    """Leave out halves, quarters ... single ones of the listed operations, the oldest first."""
+    size = len(failing.scenario.options[EXACT])
+    while size:
+        start = 0
+        while start < len(steps := failing.scenario.options[EXACT]):
+            fewer = _with_steps(failing.scenario, [*steps[:start], *steps[start + size :]])
+            if (smaller := trials.first([fewer])) is None:
+                start += size
+            else:
+                found(failing := smaller)
+        size = (size + 1) // 2 if size > 1 else 0
+
+
+def _with_steps(scenario: Scenario, steps: list[Any]) -> Scenario:
+    return msgspec.structs.replace(scenario, options={**scenario.options, EXACT: steps})
 
 
 def _candidates(seeds: int, failing: Finished) -> Iterator[Scenario]:
@@ -167,6 +203,8 @@ def _smaller(scenario: Scenario) -> Iterator[Scenario]:
             yield msgspec.structs.replace(
                 scenario, time_limit_s=round(share * scenario.time_limit_s, 3)
             )
+    kind = load_system(scenario.system)
+    yield from with_fewer_nodes(scenario, [*kind.sizes, kind.nodes])
     yield from smaller_scenarios(scenario)
     yield from tighter_scenarios(scenario)
 

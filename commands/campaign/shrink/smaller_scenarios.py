@@ -1,5 +1,5 @@
-"""Smaller versions of a scenario with exact faults: fewer faults, less time, fewer clients and
-operations. Nothing is run here.
+"""Smaller versions of a scenario with exact faults: fewer faults, less time, fewer nodes, clients
+and operations. Nothing is run here.
 
 The largest reductions come first, and those that make later runs shorter. Source for leaving out
 ranges: delta debugging (Zeller & Hildebrandt 2002).
@@ -7,10 +7,12 @@ ranges: delta debugging (Zeller & Hildebrandt 2002).
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
 
 import msgspec
 
+from commands.campaign.run.shared_plan import node_names
 from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
 from nemesis.episodes.steps import with_fewer_steps
 
@@ -59,6 +61,31 @@ def tighter_scenarios(scenario: Scenario) -> Iterator[Scenario]:
         yield trimmed
     if scenario.concurrency > 1:
         yield msgspec.structs.replace(scenario, concurrency=scenario.concurrency // 2)
+
+
+def with_fewer_nodes(scenario: Scenario, sizes: Iterable[int]) -> Iterator[Scenario]:
+    """Yield versions with those of these numbers of nodes that are smaller, the smallest first.
+    Their faults no longer name the nodes that are gone.
+    """
+    for size in sorted({size for size in sizes if size < scenario.nodes}):
+        gone = node_names(scenario.nodes)[size:]
+        faults = [
+            msgspec.structs.replace(
+                fault,
+                targets=_without(fault.targets, gone),
+                value={name: _without(value, gone) for name, value in fault.value.items()},
+            )
+            for fault in scenario.faults
+            if not fault.targets or _without(fault.targets, gone)
+        ]
+        nemesis = [NO_NEMESIS] if scenario.faults and not faults else scenario.nemesis
+        yield msgspec.structs.replace(scenario, nodes=size, faults=faults, nemesis=nemesis)
+
+
+def _without(value: Any, nodes: Sequence[str]) -> Any:
+    if not isinstance(value, list):
+        return value
+    return [_without(item, nodes) for item in value if item not in nodes]
 
 
 def _at_leader(fault: FaultEntry) -> FaultEntry:

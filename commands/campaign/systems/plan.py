@@ -22,13 +22,15 @@ from harness.checkers.run.recovery import AWAIT_SERVICE
 from harness.checkers.run.unused_disks import UnusedDisks
 from harness.checkers.run.wall_clocks import WallClocks
 from harness.errors import UserMistake
-from harness.generator import NOTHING, SECOND_NS, sleep
+from harness.generator import NOTHING, SECOND_NS, Generator, sleep
 from harness.runner.test import OVERTIME_NS
 from harness.runner.timeouts import ClientTimeouts, final_timeout_ns, recovery_limits
 from harness.scenario import PROFILE, SECONDS_MAX, Scenario
 from nemesis.episodes.schedule import END, WRITES_MAX
 from nemesis.ready import ReadyNemesis
 from workloads.catalogue import WORKLOADS
+from workloads.exact import exact_load
+from workloads.listed_values import check_listed_values
 from workloads.on_systems import Clients, OnSystem, on_system, variant_for
 
 PROMISE = "promise"
@@ -56,7 +58,7 @@ TIMES: dict[str, Any] = {
 }
 """Attributes of a system that an option changes for one run, with their types."""
 
-OPTIONS = ("interval_s", PROFILE)
+OPTIONS = ("interval_s", PROFILE, EXACT)
 """Options of the cluster that other systems have as well."""
 
 
@@ -135,6 +137,9 @@ def plan_system(
     faults = system_faults(scenario, system, ready)
     # A stronger promise leaves no time to agree.
     settle = sleep(round(system.settle_s * SECOND_NS) if promise == "durable" else 0)
+    threads = scenario.concurrency + (0 if workload.readers is NOTHING else scenario.nodes)
+    if (listed := _listed_load(scenario, threads)) is not None:
+        workload = msgspec.structs.replace(workload, generator=NOTHING, readers=NOTHING)
     test = make_test(
         scenario,
         msgspec.structs.replace(workload, checkers=(*workload.checkers, UnusedDisks())),
@@ -144,17 +149,29 @@ def plan_system(
         clocks=WallClocks(
             jump_needed=len(faults.names) <= 1 and not faults.package.outlasts, readable=False
         ),
+        listed=listed,
         before_faults=[{"f": AWAIT_SERVICE}],
         after_healing=[{"f": CATCH_UP}, settle],
     )
     overtime_ns = _overtime_ns(scenario, system, limits.rejoin_ns, timeouts.final_ns)
-    threads = scenario.concurrency + (0 if workload.readers is NOTHING else scenario.nodes)
     test = msgspec.structs.replace(test, overtime_ns=overtime_ns, concurrency=threads)
     drawn = {
         "nemesis": faults.names,
         **{key: value for key, value in options.items() if key != "nodes"},
     }
     return SystemPlan(scenario=scenario, test=test, drawn=drawn, promise=promise, aside=aside)
+
+
+def _listed_load(scenario: Scenario, threads: int) -> Generator | None:
+    """Return the operations that the scenario lists for these `threads`, None if it lists none.
+    Raises UserMistake.
+    """
+    if EXACT not in scenario.options:
+        return None
+    check_listed_values(scenario.workload, scenario.options)
+    if any(step.get("last") for step in msgspec.to_builtins(scenario.options[EXACT])):
+        raise UserMistake(f"option {EXACT}: a system keeps its final reads; leave out `last`")
+    return exact_load(scenario.options[EXACT], threads, last=False)
 
 
 def _overtime_ns(scenario: Scenario, system: System, rejoin_ns: int, final_ns: int) -> int:
@@ -173,13 +190,11 @@ def _options(scenario: Scenario, tape: Tape, variant: OnSystem, system: System) 
         if given.get(name, value) != value:
             needed = ", ".join(variant.methods)
             raise UserMistake(f"option {name} must be {value} for a client that has only {needed}")
-    if EXACT in given:
-        raise UserMistake(f"option {EXACT} is for the reference cluster, not for systems")
     nodes = node_names(scenario.nodes)
     drawn = WORKLOADS[scenario.workload].swarm(tape.stream("plan"), {**given, "nodes": nodes})
     least = {
         name: max(drawn[name], value) for name, value in variant.least.items() if name not in given
     }
-    others = {NAME_RULE, END, WRITES_MAX, VERSIONS, FIRST_VERSIONS, *IMAGE_OPTIONS, *TIMES}
+    others = {NAME_RULE, END, WRITES_MAX, EXACT, VERSIONS, FIRST_VERSIONS, *IMAGE_OPTIONS, *TIMES}
     options = {**drawn, **least, **variant.fixed}
     return {name: value for name, value in options.items() if name not in others}

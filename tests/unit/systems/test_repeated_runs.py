@@ -10,7 +10,7 @@ import msgspec
 import pytest
 
 from commands.campaign.run.outcome import Finished
-from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
+from commands.campaign.shrink.smaller_scenarios import smaller_scenarios, with_fewer_nodes
 from commands.campaign.shrink.statistical import PROOF, fails_reliably, is_proved, shrink_system
 from commands.campaign.systems import repeats
 from commands.campaign.systems.repeats import Failure, recorded_failure, repeat_failure
@@ -337,3 +337,21 @@ def test_a_cause_is_more_than_a_verdict(failed_run: RunFolder, system: Any) -> N
     )
 
     assert not repeat_failure(other, times=1, progress=lambda _runs, _failed: None)["again"]
+
+
+def test_a_scenario_with_fewer_nodes_no_longer_names_the_others() -> None:
+    """A fault that hit only those is gone; roles stay."""
+    faults = [
+        FaultEntry(f="kill", when=At(time_s=1), targets=["n5"]),
+        FaultEntry(f="kill", when=At(time_s=2), targets=["n4", "n2", "leader"]),
+        FaultEntry(f="episode", when=At(time_s=3), value={"order": ["n4", "n1", "n3"]}),
+    ]
+    scenario = Scenario(workload="set", system="etcd", nodes=5, faults=faults)
+
+    one, three = with_fewer_nodes(scenario, (5, 3, 1, 3, 7))
+
+    assert (one.nodes, three.nodes) == (1, 3)
+    assert [(fault.targets, fault.value) for fault in three.faults] == [
+        (["n2", "leader"], {}),
+        ([], {"order": ["n1", "n3"]}),
+    ]
