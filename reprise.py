@@ -4,6 +4,7 @@
   `RedisClient`.
 * Runs: `run`, `search`, `replay`, `shrink`, `Result`, `Answer`, `load`, `load_nights`, `check`,
   `load_history`, `Operation`, `HarnessError`, `find_project`.
+* Crash states of any program: `explore`.
 * Workloads: `Workload`, and the generators of operations `any_of`, `cycle`, `delay`, `each_thread`,
   `limit`, `mix`, `phases`, `repeat`, `stagger`, `time_limit`, `until_ok`.
 * Checkers: `Checker`, `Run`, `Verdict`, `finding`, and those that ship: `Bank`, `CounterSums`,
@@ -19,7 +20,7 @@ from cluster.systems.redis import Client as RedisClient
 from cluster.systems.system import Fail, Node, System
 from cluster.worlds.world import World
 from commands.campaign.project.lookup import find_project
-from commands.cli.programs import Result, check, load, replay, run, search, shrink
+from commands.cli.programs import Result, check, explore, load, replay, run, search, shrink
 from harness.check.durable_registers import DurableRegisters
 from harness.check.run_checker import Linearizability
 from harness.checkers.checker import Checker, Run, Verdict
@@ -85,6 +86,7 @@ __all__ = [
     "cycle",
     "delay",
     "each_thread",
+    "explore",
     "find_project",
     "finding",
     "limit",

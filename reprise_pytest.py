@@ -8,19 +8,23 @@ from typing import Any
 
 import pytest
 
-from reprise_child import PROGRAM, Answer, call
+from reprise_child import PROGRAM, Answer, call, explore
 
 __tracebackhide__ = True
 _VERDICTS: dict[object, str] = {True: "valid", False: "invalid", "unknown": "unknown"}
 
 
 class ChaosResult:
-    """A run, or a search with its most interesting run. It is true only if it is valid."""
+    """A run, a search with its most interesting run, or an exploration. It is true only if it is
+    valid.
+    """
 
     def __init__(self, answer: Answer) -> None:
         self.text, self.data = answer.text, answer.data
         self.valid: bool | str = self.data["valid"]
-        self.findings, self.facts = self.data["evidence"], self.data["facts"]
+        explored = "causes" in self.data and "evidence" not in self.data
+        self.findings = self.data["causes" if explored else "evidence"]
+        self.facts = self.data["tried" if explored else "facts"]
         self.folder, self.report = Path(self.data["run"]), Path(self.data["report"])
 
     def __bool__(self) -> bool:
@@ -43,28 +47,42 @@ class Chaos:
         """
         return self._judged("search", expect, {"workload": workload, **given})
 
+    def explore(
+        self, run: Any, check: Any, prepare: Any = None, *, expect: bool | str = True, **given: Any
+    ) -> ChaosResult:
+        """Check every crash state of `run`; the arguments are those of `reprise.explore`."""
+        expected, steps = _expected(expect), {"run": run, "check": check, "prepare": prepare}
+        answer = explore({"store": self._defaults["store"], **steps, **given})
+        return _as_expected("exploration", expected, answer)
+
     def _judged(self, command: str, expect: object, given: dict[str, Any]) -> ChaosResult:
-        expected = _VERDICTS.get(expect, expect)
-        if expected not in _VERDICTS.values():
-            pytest.fail(f"expect: give 'valid', 'invalid' or 'unknown', not {expect!r}")
+        expected = _expected(expect)
         if str(given["workload"]).endswith(".toml") and "scenario" not in given:
             given["scenario"] = given.pop("workload")
         for name, value in given.items():
             if str(value).endswith((".py", ".toml")) and (self._folder / value).is_file():
                 given[name] = self._folder / value
-        answer = call(command, {**self._defaults, **given})
-        if not answer.data:
-            pytest.fail(f"reprise: {answer.text}")
-        result, text = ChaosResult(answer), answer.text
-        if (verdict := _VERDICTS[result.valid]) != expected:
-            if result:  # the console offers no replay of a pass
-                text += (
-                    f"\n  reproduce: {shlex.quote(PROGRAM)} "
-                    f"{result.data['command'].partition(' ')[2]}"
-                )
-            pytest.fail(f"expected {expected}, but the {command} is {verdict}\n{text}")
-        print(text)  # noqa: T201 - pytest shows it with -s and -rP
-        return result
+        return _as_expected(command, expected, call(command, {**self._defaults, **given}))
+
+
+def _expected(expect: object) -> object:
+    expected = _VERDICTS.get(expect, expect)
+    if expected not in _VERDICTS.values():
+        pytest.fail(f"expect: give 'valid', 'invalid' or 'unknown', not {expect!r}")
+    return expected
+
+
+def _as_expected(what: str, expected: object, answer: Answer) -> ChaosResult:
+    """Return the result of `answer`, or fail the test."""
+    if not answer.data:
+        pytest.fail(f"reprise: {answer.text}")
+    result, text = ChaosResult(answer), answer.text
+    if (verdict := _VERDICTS[result.valid]) != expected:
+        if result and (command := result.data["command"]):  # the console offers no replay of a pass
+            text += f"\n  reproduce: {shlex.quote(PROGRAM)} {command.partition(' ')[2]}"
+        pytest.fail(f"expected {expected}, but the {what} is {verdict}\n{text}")
+    print(text)  # noqa: T201 - pytest shows it with -s and -rP
+    return result
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -208,7 +208,7 @@ class Store:
         Further runs with the same start time get the suffix ``-2``, ``-3`` ... Raises UserMistake
         if a name cannot name a folder or the store cannot be written.
         """
-        path = self._new_folder(test_name, start_time)
+        path = self.new_folder(test_name, start_time)
         self.point_latest_at(path)
         return RunFolder(path)
 
@@ -221,7 +221,7 @@ class Store:
         evidence. After a later one it stays, but not as ``latest``.
         """
         is_first = not self.root.exists()
-        path = self._new_folder(test_name, start_time)
+        path = self.new_folder(test_name, start_time)
 
         def begin() -> None:
             self.point_latest_at(path)
@@ -268,7 +268,8 @@ class Store:
         """Return the newest run. Raises NotARunFolder if there is none."""
         return open_run(self.root / _LATEST)
 
-    def _new_folder(self, test_name: str, start_time: str) -> Path:
+    def new_folder(self, test_name: str, start_time: str) -> Path:
+        """Like `create`, for what is no run and never becomes ``latest``."""
         for what, name in (("test name", test_name), ("start time", start_time)):
             if not _NAME.match(name) or name == _LATEST:
                 raise UserMistake(

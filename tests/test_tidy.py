@@ -52,6 +52,8 @@ EDGES = {
     "cluster/worlds/docker/": "containers, the daemon, programs that build images",
     "cluster/worlds/host/archives.py": "real files",
     "cluster/worlds/host/clock_library.py": "builds the library; tells it when a drift began",
+    "cluster/worlds/host/crash_images/image_files.py": "real files",
+    "cluster/worlds/host/recording/": "traces a real program on real files",
     "cluster/worlds/host/files.py": "real files",
     "cluster/worlds/host/guard.py": "waits for the end of another process",
     "cluster/worlds/host/limits.py": "limits of real processes and disks",

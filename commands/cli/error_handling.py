@@ -28,9 +28,7 @@ from harness.version import VERSION
 COMMANDS: Final[dict[str, str]] = {
     "run": "Run a workload while faults are injected, and check the history.",
     "search": "Run many seeds to find one that fails.",
-    "explore": (
-        "Crash a node at every write of a program, or test every disk that a crash can leave."
-    ),
+    "explore": "Check every state in which a crash can leave the files of a program or server.",
     "replay": "Repeat a recorded run and compare it byte for byte.",
     "shrink": "Reduce a failing run to the smallest one that still fails.",
     "check": "Check a history recorded by this or another tool.",

@@ -1,8 +1,8 @@
 """``reprise explore``: test every case up to a bound, where ``search`` draws at random.
 
-``images`` starts a node from every disk that a power loss could leave; ``crashes`` runs every
-schedule in which two nodes crash; ``--system`` kills another program at every operation on its
-disk. All end with a summary of what was covered.
+``--run`` checks every crash state of any program, and ``--system`` those of a server. For the
+reference cluster, ``images`` starts a node from every disk that a power loss could leave, and
+``crashes`` runs every schedule in which two nodes crash. All say what they have covered.
 """
 
 from __future__ import annotations
@@ -57,9 +57,40 @@ _number_option: Final = partial(click.option, show_default=True, metavar="N")
 
 @click.group(name="explore", invoke_without_command=True, no_args_is_help=True)
 @click.option(
+    "--run",
+    type=click.UNPROCESSED,  # from Python it may be a function
+    metavar="COMMAND",
+    help="Record this program once. It keeps its files below {data}, and prints a line for each "
+    "write that it acknowledges.",
+)
+@click.option(
+    "--check",
+    type=click.UNPROCESSED,  # from Python it may be a function
+    metavar="COMMAND",
+    help="With --run: run this on each crash state in {data}. The file {output} has what --run had "
+    "printed until the crash. Any exit code but 0, a signal or a hang is a failure.",
+)
+@click.option(
+    "--prepare",
+    type=click.UNPROCESSED,  # from Python it may be a function
+    metavar="COMMAND",
+    help="With --run: run this first. What it leaves in {data} counts as durable.",
+)
+@click.option(
+    "--depth",
+    type=click.IntRange(1, 2),
+    metavar="N",
+    help="With --run: 2 starts it again on crash states, and crashes that run too.",
+)
+@click.option(
+    "--errors",
+    is_flag=True,
+    help="With --run: also let each write and sync fail in turn, with EIO or ENOSPC.",
+)
+@click.option(
     "--system",
     metavar="NAME|FILE",
-    help="Kill a node of this program at every write, fsync and rename, and start it again.",
+    help="Crash a node of this server at every write, fsync and rename, and start it again.",
 )
 @click.option(
     "--phase",
@@ -91,11 +122,14 @@ _number_option: Final = partial(click.option, show_default=True, metavar="N")
     type=DURATION,
     metavar="TIME",
     help=(
-        "With --system: begin no further crash after this time, such as 10m. "
-        "In a cluster 5m by default."
+        "Try no further crash after this time, such as 10m. By default 2m with --run, and 5m with "
+        "--system in a cluster or with --power."
     ),
 )
-@key_value_option(help="With --system: set an option of the system; repeatable.")
+@key_value_option(
+    help="Set an option of the system, or names=posix for a disk without the journal of ext4; "
+    "repeatable."
+)
 @store_option
 @output_options
 @click.pass_context
@@ -107,15 +141,33 @@ def command(
     option: tuple[tuple[str, Any], ...],
     **how: Any,
 ) -> int:
-    """Test every case up to a bound: disk images after a crash, schedules of two crashes, or
-    crashes of another program.
-    """
+    """Test every crash state of a program (--run) or of a server (--system). The commands do that
+    for the reference cluster.
+
+    \b
+    reprise explore --prepare './db init {data}' --run './db load {data}' \\
+        --check './db verify {data} {output}'
+    """  # noqa: D301 - click reads the backspace
+    of_program = {name: how.pop(name) for name in ("run", "check", "prepare", "depth", "errors")}
+    given = next((f"--{name}" for name, value in of_program.items() if value), "")
     if context.invoked_subcommand is not None:
-        if system is not None:
-            raise UserMistake("explore: --system and a command exclude each other")
+        if system is not None or given:
+            raise UserMistake(f"explore: {given or '--system'} and a command exclude each other")
         return Exit.VALID
+    if given:
+        from commands.cli.explore_program import explore_program
+
+        of_system = {"system": "--system", "phase": "--phase", "power": "--power", "at": "--at"}
+        for name, flag in {**of_system, "crashes_max": "--crashes"}.items():
+            if context.get_parameter_source(name) is click.core.ParameterSource.COMMANDLINE:
+                raise UserMistake(f"explore: {given} and {flag} exclude each other")
+            how.pop(name, None)
+        return explore_program(options=dict(option), **of_program, **how)
     if system is None:
-        raise UserMistake("explore: name a command (images, crashes) or a program with --system")
+        raise UserMistake(
+            "explore: name a command (images, crashes), a program with --run and --check, "
+            "or a server with --system"
+        )
     from commands.cli.explore_system import explore_one_system, explore_running_cluster
 
     phase = how.pop("phase")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -15,8 +16,9 @@ from harness.errors import RunFailed, UserMistake, allowed_names
 from harness.store import Store, open_run
 from reports.results.run_data import Result, load
 from reprise_child import Answer, call
+from reprise_child import explore as explore_in_fork
 
-__all__ = ["Result", "check", "load", "replay", "run", "search", "shrink"]
+__all__ = ["Result", "check", "explore", "load", "replay", "run", "search", "shrink"]
 
 
 def run(
@@ -78,8 +80,27 @@ def shrink(run: Result | str | Path, **given: Any) -> Answer:
     return _in_child("shrink", run=getattr(run, "folder", run), **given)
 
 
+def explore(
+    run: str | Callable[[Path], object],
+    check: str | Callable[[Path, str], object],
+    prepare: str | Callable[[Path], object] | None = None,
+    **given: Any,
+) -> Answer:
+    """Check every crash state of `run`, as ``reprise explore --run`` does. The answer is true if
+    all pass.
+
+    Each step is a command, or a function that gets the folder of the data; `check` also gets the
+    text of the output, and fails by raising an exception or returning False. Functions run in
+    forked children. `given` are `depth`, `errors`, `budget`, `names` and `store`.
+    """
+    return _answered(explore_in_fork({"run": run, "check": check, "prepare": prepare, **given}))
+
+
 def _in_child(command: str, **given: Any) -> Answer:
-    answer = call(command, given)
+    return _answered(call(command, given))
+
+
+def _answered(answer: Answer) -> Answer:
     if not answer.data:
         raise (UserMistake if answer.exit_code == Exit.MISTAKE else RunFailed)(answer.text)
     return answer

@@ -81,7 +81,17 @@ def command(
 
     The failing run of a system in real time is repeated several times, with its faults at
     their recorded times. Exit with 0 if it failed again at least once, else with 2.
+
+    For a cause of explore --run, check its image again. Exit with 0 if that fails, else with 2.
     """
+    from harness.records.crash_causes import cause_folder
+
+    if folder := cause_folder(run):
+        from commands.cli.explore_program import replay_cause
+
+        if world or times or any(values[name] for name in ("until_s", "calls_of", "debugged")):
+            raise UserMistake(f"{run} is a crash state, which is only checked: give no options")
+        return replay_cause(folder, json=json, quiet=quiet)
     from commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
     from commands.campaign.subjects.catalogue import subject_of_run
     from commands.campaign.subjects.repeating import Look

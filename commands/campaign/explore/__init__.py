@@ -1,3 +1,14 @@
-"""Exhaustive exploration of crashes: all pairs of crash points, and all disk images of a power
-loss.
+"""Exploration of crashes: every case up to a bound.
+
+=====================  =============================================================================
+`crash_states`         pure: the states of a recording, in the order in which they are tried
+`checked_states`       pure: tries each image once, and keeps the failures
+`causes`               pure: reduces failures to the fewest lost operations, and groups them
+`cause_stories`        pure: a cause in words, with the operations around it
+`program`              all of that for any program: ``explore --run``
+`operation_crashes`    for a single node of a system
+`cluster_crashes`      for a running cluster of a system, by real crashes
+`disk_images`          for a node of the reference cluster, with its `promises`
+`crash_pairs`          all schedules of two crashes of the reference cluster
+=====================  =============================================================================
 """

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import math
-import re
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
@@ -31,6 +30,7 @@ from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import end_clients, open_client
 from cluster.worlds.system.programs import command_of, find_program
 from cluster.worlds.world import DiskCrash
+from commands.campaign.explore.log_lines import last_error
 from commands.campaign.run.shared_plan import node_names
 from harness.checkers.checker import Valid
 from harness.errors import UserMistake
@@ -46,9 +46,6 @@ SLOWER = 10
 READY_MIN_S = 5.0
 """... and how long it may take in any case."""
 READY_INTERVAL_S = 0.05
-LINE_MAX = 240
-"""Characters of a quoted line of a log."""
-_ERROR = re.compile("error|exception|fail|fatal|panic", re.IGNORECASE)
 
 
 class CrashFinding(msgspec.Struct, frozen=True):
@@ -101,16 +98,6 @@ def crashes_of(records: Iterable[LedgerRecord], *, power: bool) -> list[tuple[Di
         else:
             changes += 1
     return list(crashes.values())
-
-
-def last_error(log: str) -> str:
-    """Return the last line of `log` that names an error, or else its last line; at most `LINE_MAX`
-    characters.
-    """
-    lines = [line.strip() for line in log.splitlines() if line.strip()]
-    errors = [line for line in lines if _ERROR.search(line)]
-    line = (errors or lines or [""])[-1]
-    return line if len(line) <= LINE_MAX else f"{line[:LINE_MAX]}..."
 
 
 def start_failure(name: str, nodes: int, problem: str, log: str) -> Exception:

@@ -14,12 +14,8 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.power_disk.crash_gate import CrashGate
 from cluster.worlds.host.power_disk.messages import Strike
 from cluster.worlds.world import DiskCrash
-from commands.campaign.explore.operation_crashes import (
-    LINE_MAX,
-    crashes_of,
-    last_error,
-    start_failure,
-)
+from commands.campaign.explore.log_lines import LINE_MAX, last_error
+from commands.campaign.explore.operation_crashes import crashes_of, start_failure
 from harness.errors import UserMistake
 
 LEDGER = [

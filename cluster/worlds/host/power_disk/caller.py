@@ -43,7 +43,7 @@ def span_to_sync(thread: int, inode: int) -> Span | None:
         return 0, 0
     if number == _MSYNC:
         address, length = (int(word, 16) for word in arguments[:2])
-        return _mapped(_maps(thread), inode, (address, address + length))
+        return mapped_span(_maps(thread), inode, (address, address + length))
     return None
 
 
@@ -83,7 +83,7 @@ def _system_call(thread: int) -> list[str]:
     return words
 
 
-def _mapped(maps: str, inode: int, addresses: Span) -> Span | None:
+def mapped_span(maps: str, inode: int, addresses: Span) -> Span | None:
     """Return the bytes of the file that are mapped at `addresses`."""
     spans = []
     for line in maps.split("\n")[:-1]:

@@ -28,7 +28,7 @@ def whole_pages(span: Span, page_bytes: int) -> Span:
 
 def outside(undo: Iterable[Undo], stored: Iterable[Span], length: int) -> list[Undo]:
     """Return what is left to undo once the spans `stored` and the file's `length` are durable."""
-    spans = _merged(stored)
+    spans = merged(stored)
     ends = [end for _, end in spans]
     left: list[Undo] = []
     for first, end, _, old in undo:
@@ -88,7 +88,7 @@ def _sectors(undo: Sequence[Undo], size: int) -> tuple[int, list[int]]:
     return unit, list(dict.fromkeys(order))
 
 
-def _merged(spans: Iterable[Span]) -> list[Span]:
+def merged(spans: Iterable[Span]) -> list[Span]:
     """Return the same bytes as sorted spans that do not touch each other."""
     merged: list[Span] = []
     for first, end in sorted(spans):

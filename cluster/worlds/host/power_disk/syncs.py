@@ -98,15 +98,19 @@ class Syncs:
         if self._ext4 and not size:
             self.emptied.add(file)
 
-    def renamed_over_another(self, file: int) -> None:
-        """Record this way to replace a file, after which ext4 flushes it (``auto_da_alloc``)."""
-        self._flush(file, self._renamed)
+    def renamed_over_another(self, file: int) -> bool:
+        """Record this way to replace a file, after which ext4 flushes it (``auto_da_alloc``).
 
-    def closed(self, file: int) -> None:
-        """Record a close. If the file was `emptied`, that is the other way to replace it."""
-        if file in self.emptied:
-            self.emptied.remove(file)
-            self._flush(file, self._closed)
+        Return whether it does: then no later commit comes without what the file holds now.
+        """
+        return self._flush(file, self._renamed)
+
+    def closed(self, file: int) -> bool:
+        """Do the same for a close. If the file was `emptied`, that is the other way."""
+        if file not in self.emptied:
+            return False
+        self.emptied.remove(file)
+        return self._flush(file, self._closed)
 
     def gone(self, file: int) -> None:
         """Forget a deleted file; its inode number may be reused."""
@@ -121,12 +125,14 @@ class Syncs:
         self.journal.clear()
         self.emptied.clear()
 
-    def _flush(self, file: int, flushes: list[Step]) -> None:
-        """Let the next commit store what the file holds now."""
-        if self._ext4 and self._content.needs_blocks(file):
-            if flushes and not flushes[0].waits:
-                flushes[:] = [step for step in flushes if step.waits]
-            flushes.append(self.timeline.later(file, partial(self._content.synced, file)))
+    def _flush(self, file: int, flushes: list[Step]) -> bool:
+        """Let the next commit store what the file holds now, if that needs new blocks."""
+        if not self._ext4 or not self._content.needs_blocks(file):
+            return False
+        if flushes and not flushes[0].waits:
+            flushes[:] = [step for step in flushes if step.waits]
+        flushes.append(self.timeline.later(file, partial(self._content.synced, file)))
+        return True
 
     def _commit_with(self, sync: Sync) -> Sync:
         sync.transaction = self.journal.close()

@@ -75,6 +75,13 @@ class UnsyncedNames:
         """A number that no change so far exceeds, and every later one does."""
         return self._numbers
 
+    @property
+    def changes(self) -> list[int]:
+        """The numbers of the changes that are not durable, in the order in which `survivors`
+        draws them.
+        """
+        return [*self._changes]
+
     def link(self, directory: int, name: str, inode: int) -> Link:
         """Return the link of `inode` that is called `name` in `directory` now."""
         names = self._links.setdefault(directory, {})

@@ -1,0 +1,16 @@
+"""Records what an unchanged program does to the files below one folder, and what it prints.
+
+The program runs on real files, under ptrace. `cluster.worlds.host.crash_images` makes the disks
+that a crash could have left from the record.
+
+===============  ===================================================================================
+`operations`     pure: what a recording holds
+`tracer`         follows threads and children, and stops them at system calls
+`calls`          what each system call means for the recording
+`files`          the files below the folder, and the operations on them so far
+`mappings`       writes through shared memory
+`stacks`         who has made a call; `native_stacks` and `python_stacks` serve it
+`source_lines`   turns a stack into files and lines
+`__main__`       records a process that is running already
+===============  ===================================================================================
+"""

@@ -1,0 +1,110 @@
+"""What a recording holds. Data only."""
+
+from __future__ import annotations
+
+from typing import Final, Literal
+
+import msgspec
+
+from cluster.ledger import legible
+
+Kind = Literal[
+    "create",
+    "mkdir",
+    "symlink",
+    "link",
+    "rename",
+    "unlink",
+    "rmdir",
+    "write",
+    "truncate",
+    "reserve",
+    "chmod",
+    "close",
+    "fsync",
+    "fsync_dir",
+    "sync",
+    "output",
+]
+SYNCS: Final = ("fsync", "fsync_dir", "sync")
+UNSEEN: Final = ("reserve", "chmod", "close")
+"""These matter to the rules of the disk, but a crash after them is like one before."""
+
+ROOT: Final = 1
+"""The number of the folder that is recorded."""
+HOLE: Final = -1
+"""In place of the position of data: zeros, without blocks."""
+
+Place = tuple[int, str]
+"""A folder, and a name in it."""
+Stack = tuple[tuple[tuple[str, int], ...], str]
+"""Program files with an address in each, and Python's own traceback; the innermost call first."""
+
+
+class Operation(msgspec.Struct, frozen=True, gc=False):
+    """One operation on `file`, a number that a file or folder keeps through renames.
+
+    `offset` and `length` are the bytes of a write or of a sync (length 0: the whole file); a
+    truncate sets the size to `offset`.
+    """
+
+    kind: Kind
+    file: int = 0
+    path: str = ""
+    """The name at that moment; of a rename the new one."""
+    source: str = ""
+    """The old name of a rename, or where a symbolic link leads."""
+    place: Place = (0, "")
+    """The name that comes or goes."""
+    old_place: Place = (0, "")
+    offset: int = 0
+    length: int = 0
+    data_at: int = HOLE
+    """Where the bytes of a write or an output are in `Recording.data`."""
+    mode: int = 0
+    data_only: bool = False
+    """Whether a sync is an fdatasync."""
+    mapped: bool = False
+    """Whether a write went through memory. The order of such writes in a row is not known."""
+    error: int = 0
+    """The error with which it was made to fail."""
+    stack: int = 0
+    """An index of `Recording.stacks`."""
+    at_ns: int = 0
+    """CLOCK_MONOTONIC before its caller went on."""
+
+    @property
+    def words(self) -> str:
+        """How it is shown, such as ``write db[0+512]``."""
+        path = legible(self.path) or "."
+        if self.kind == "write":
+            return f"write {path}[{self.offset}+{self.length}]" + " (mapped)" * self.mapped
+        if self.kind == "truncate":
+            return f"truncate {path} {self.offset}"
+        if self.kind == "rename":
+            return f"rename {legible(self.source)} {path}"
+        if self.kind in ("fsync", "fsync_dir"):
+            span = f"[{self.offset}+{self.length}]" if self.length else ""
+            return f"{'fdatasync' if self.data_only else 'fsync'} {path}{span}"
+        return self.kind if self.kind in ("sync", "output") else f"{self.kind} {path}"
+
+
+class Recording(msgspec.Struct, kw_only=True):
+    """One run. The operations before `start` make the files that it found, which are durable."""
+
+    operations: list[Operation]
+    start: int
+    data: str
+    """The path of the file with all bytes that were written or printed."""
+    stacks: list[Stack]
+    """The first one is empty."""
+    may_fail: list[int] = []
+    """The writes and syncs that can be made to fail, in the order in which they are counted."""
+    refused: list[str] = []
+    """System calls that were refused, because they cannot be recorded."""
+    uncertain: list[int] = []
+    """Files whose writer was killed in a call, so that their last change may be missing."""
+
+
+class TooLong(Exception):
+    """A recording has passed its limits; the text says which."""

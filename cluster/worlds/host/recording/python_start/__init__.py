@@ -1,0 +1,1 @@
+"""The folder that recorded Python programs get on their path; see `sitecustomize`."""

@@ -1,0 +1,162 @@
+"""A cause in words: what was kept and lost, where a sync belongs, and the operations around it."""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Callable, Hashable
+
+from cluster.ledger import legible
+from cluster.worlds.host.crash_images.losses import CrashState, image_of
+from cluster.worlds.host.crash_images.replayed_disk import ReplayedDisk
+from cluster.worlds.host.recording.operations import SYNCS, UNSEEN, Operation, Stack
+from commands.campaign.explore.causes import Reduced
+from harness.records.crash_causes import (
+    NOT_ATOMIC,
+    NOT_HANDLED,
+    NOT_SYNCED,
+    REORDERED,
+    CrashCause,
+    Line,
+)
+from nemesis.episodes.crash_points import file_kind
+
+_LOST_SHOWN, _OUTPUT_SHOWN = 4, 40
+_BEFORE, _OPERATIONS_SHOWN = 8, 60
+
+
+class Stories:
+    """Words for the operations of `disk`; `source_of` returns the lines of a stack."""
+
+    def __init__(self, disk: ReplayedDisk, source_of: Callable[[Stack], list[str]]) -> None:
+        self._disk, self._operations, self._source_of = disk, disk.operations, source_of
+
+    def kind_of(self, index: int) -> Hashable:
+        """Return what operations have in common that the same code makes on such a file."""
+        return (*self.rough_kind_of(index), *self._source(index)[:1])
+
+    def rough_kind_of(self, index: int) -> tuple[str, str]:
+        """Return the same without looking up the source."""
+        return self._operations[index].kind, file_kind(self._operations[index].path)
+
+    def cause(self, reduced: Reduced, lead: str = "after") -> CrashCause:
+        """Return the story of a failure, which begins with the word `lead`."""
+        state, story = reduced.state, self.crash(reduced.state, lead)
+        if not state.lost:
+            kind, advice = self._of_kill(state)
+            if reduced.mended_at:
+                story.append(self.line("and comes before", reduced.mended_at - 1))
+        elif state.part is not None and state.point - 1 == state.lost[0]:
+            kind = NOT_ATOMIC
+            advice = "no sync helps; let recovery notice a torn write, by a checksum for instance"
+        else:
+            kind, advice = self._of_loss(state)
+        return CrashCause(
+            kind=kind,
+            symptom=reduced.symptom,
+            story=story,
+            advice=advice,
+            failures=reduced.failures,
+            before_first_output=reduced.before_first_output,
+            minimal=reduced.minimal,
+            operations=self.around(state),
+        )
+
+    def after_error(self, reduced: Reduced, failed: int) -> CrashCause:
+        """Return the story of a failure that needs the error of the operation `failed`."""
+        cause, operation = self.cause(reduced), self._operations[failed]
+        error = self.line(f"after {errno.errorcode[operation.error]} at", failed)
+        cause.kind, cause.story = NOT_HANDLED, [error, *self.crash(reduced.state, "then")]
+        cause.advice = "acknowledge nothing that rests on a failed write"
+        if operation.kind in SYNCS:
+            cause.advice = (
+                "a failed sync loses its data, and a later one does not store it: "
+                "write it again, or stop"
+            )
+        cause.operations = self.around(reduced.state, since=failed)
+        return cause
+
+    def crash(self, state: CrashState, lead: str = "after") -> list[Line]:
+        """Return a crash in a few lines."""
+        last = state.point - 1
+        if state.point == self._disk.recording.start:
+            return [Line(f"{lead} a crash", "before the first operation")]
+        if state.part is not None and state.lost == (last,):
+            first, end = state.part
+            lost = Line("and loses", f"its bytes [{first}+{end - first}]")
+            return [self.line(f"{lead} a power loss that tears", last), lost]
+        if state.lost == (last,):
+            return [self.line(f"{lead} a power loss that loses", last)]
+        if not state.lost:
+            what = "power loss" if state.power else "kill"
+            return [self.line(f"{lead} a {what} that follows", last)]
+        verb = "follows" if self._operations[last].kind in ("output", *SYNCS) else "keeps"
+        part = "" if state.part is None else " a part of"
+        lines = [self.line(f"{lead} a power loss that {verb}", last)]
+        for number, index in enumerate(state.lost[:_LOST_SHOWN]):
+            lines.append(self.line("and" if number else f"but loses{part}", index))
+        if more := len(state.lost[_LOST_SHOWN:]):
+            lines.append(Line("and", f"{more} more"))
+        return lines
+
+    def line(self, label: str, index: int) -> Line:
+        """Return the line of an operation."""
+        operation = self._operations[index]
+        words = operation.words
+        if operation.kind == "output":
+            printed = self._disk.printed(operation).decode(errors="replace").strip()
+            text = legible(" / ".join(printed.splitlines()))
+            words = f'output "{text[:_OUTPUT_SHOWN]}{"..." * (len(text) > _OUTPUT_SHOWN)}"'
+        return Line(label, words, self._source(index), index + 1 - self._disk.recording.start)
+
+    def around(self, state: CrashState, since: int | None = None) -> list[Line]:
+        """Return the operations before a crash, each with what has become of it."""
+        undone, unsynced = image_of(self._disk, state).undone, set(self._disk.unsynced())
+        first = min([*state.lost, state.point if since is None else since]) - _BEFORE
+        every = range(max(self._disk.recording.start, first), state.point)
+        shown = [index for index in every if self._operations[index].kind not in UNSEEN]
+        if len(shown) > _OPERATIONS_SHOWN:
+            half = _OPERATIONS_SHOWN // 2
+            shown = sorted({*shown[:half], *state.lost[:half], *shown[-half:]})
+
+        def fate(index: int) -> str:
+            operation = self._operations[index]
+            if operation.error:
+                return "failed"
+            if index in undone:
+                return "torn" if state.part and index in state.lost else "lost"
+            if operation.kind in ("output", *SYNCS):
+                return "output" if operation.kind == "output" else "sync"
+            return "kept" if index in unsynced else "durable"
+
+        return [self.line(fate(index), index) for index in shown]
+
+    def _of_loss(self, state: CrashState) -> tuple[str, str]:
+        last, lost = self._operations[state.point - 1], self._operations[state.lost[-1]]
+        between = self._operations[state.lost[-1] : state.point]
+        reason = "no sync lies between them"
+        if any(operation.kind in SYNCS for operation in between):
+            reason = "no sync between them stores it"
+        cure = f"sync {_to_sync(lost)} after the {lost.kind}"
+        kind = NOT_SYNCED if last.kind == "output" else REORDERED
+        return kind, f"{reason}: {cure}"
+
+    def _of_kill(self, state: CrashState) -> tuple[str, str]:
+        if state.point == self._disk.recording.start:
+            return NOT_ATOMIC, "the check refuses the files with which the run begins"
+        if self._operations[state.point - 1].kind == "output":
+            advice = "even a kill loses it: write it before the output, where recovery finds it"
+            return NOT_SYNCED, advice
+        advice = (
+            "no sync helps; let recovery accept this state, or switch to the new one by a rename"
+        )
+        return NOT_ATOMIC, advice
+
+    def _source(self, index: int) -> list[str]:
+        return self._source_of(self._disk.recording.stacks[self._operations[index].stack])
+
+
+def _to_sync(operation: Operation) -> str:
+    """Return the file or folder whose sync would have stored `operation`."""
+    if operation.kind in ("write", "truncate"):
+        return legible(operation.path)
+    return f"the folder {legible(operation.path.rpartition('/')[0]) or '{data}'}"

@@ -1,0 +1,11 @@
+"""Every crash state of any program: ``explore --run``.
+
+==============  ====================================================================================
+`steps`         starts the commands or functions prepare, run and check
+`late_imports`  finds what libraries import only when they are used
+`workplace`     the folder in which one worker runs them
+`trials`        a worker's tasks: a check, a second run, a run with an error
+`workers`       a process for each core
+`exploration`   what is tried in which order, and the verdict
+==============  ====================================================================================
+"""

@@ -1,0 +1,209 @@
+"""Starts the steps of an exploration: shell commands, or functions in forked children."""
+
+from __future__ import annotations
+
+import os
+import select
+import signal
+import sys
+import traceback
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, NoReturn
+
+import msgspec
+
+Step = str | Callable[..., Any]
+_SHELL = "/bin/sh"
+_RESET = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGALRM)
+_IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)
+_NUMBER_BYTES = 8
+
+
+class Steps(msgspec.Struct, frozen=True, kw_only=True):
+    """What the user has given. Functions get the folder, and `check` also the text of the output.
+
+    A function may have the attribute ``enter``, which is called in its process before it.
+    """
+
+    run: Step
+    check: Step
+    prepare: Step = ""
+
+
+def words_for(step: Step) -> str:
+    """Return a command as it is, and a function as ``FILE:NAME``."""
+    if isinstance(step, str):
+        return step
+    function = getattr(step, "func", step)
+    file = getattr(getattr(function, "__code__", None), "co_filename", "")
+    return f"{file}:{getattr(function, '__qualname__', type(function).__name__)}"
+
+
+def filled(command: str, place: str) -> str:
+    """Return `command` with its paths. They have no character that a shell would read, so they are
+    one word in quotes and out of them.
+    """
+    return command.replace("{data}", f"{place}/data").replace("{output}", f"{place}/output")
+
+
+class Commands:
+    """Starts a command again and again, each time in a session of its own, with output to `log`."""
+
+    def __init__(self, command: str, place: str, log: int) -> None:
+        self._words = ["sh", "-c", filled(command, place)]
+        self._environment = dict(os.environb)
+        self._actions: list[Any] = [(os.POSIX_SPAWN_OPEN, 0, os.devnull, os.O_RDONLY, 0)]
+        self._actions += [(os.POSIX_SPAWN_DUP2, log, 1), (os.POSIX_SPAWN_DUP2, log, 2)]
+        self._pid = 0
+
+    def start(self) -> int:
+        """Start it, and return the id of its process and group."""
+        self._pid = os.posix_spawn(
+            _SHELL,
+            self._words,
+            self._environment,
+            file_actions=self._actions,
+            setsid=True,
+            setsigdef=(*_RESET, *_IGNORED_BY_PYTHON),
+        )
+        return self._pid
+
+    def has_ended(self, limit_s: float) -> bool:
+        """Wait for its end, but no longer than this."""
+        end = os.pidfd_open(self._pid)
+        try:
+            return _is_readable(end, limit_s)
+        finally:
+            os.close(end)
+
+    def exit_code(self) -> int:
+        """Wait for its end, once."""
+        return os.waitstatus_to_exitcode(os.waitpid(self._pid, 0)[1])
+
+
+class Forks:
+    """The same for a function, which gets the output if it `is_check`.
+
+    A process of its own does the forking, and nothing else: after a fork, each page that a process
+    changes is copied first, which costs more than writing an image.
+    """
+
+    def __init__(
+        self, function: Callable[..., Any], place: str, log: int, *, is_check: bool
+    ) -> None:
+        orders, self._orders = os.pipe()
+        self._replies, replies = os.pipe()
+        self._pid = os.fork()
+        if not self._pid:
+            try:
+                os.close(self._orders)
+                os.close(self._replies)
+                _enter(function, (log, log))
+                _fork_on_order(function, place, (orders, replies), is_check=is_check)
+            finally:
+                os._exit(0)
+        os.close(orders)
+        os.close(replies)
+
+    def start(self) -> int:
+        """See `Commands`."""
+        os.write(self._orders, b".")
+        return self._reply()
+
+    def has_ended(self, limit_s: float) -> bool:
+        """See `Commands`."""
+        return _is_readable(self._replies, limit_s)
+
+    def exit_code(self) -> int:
+        """See `Commands`."""
+        return os.waitstatus_to_exitcode(self._reply())
+
+    def close(self) -> None:
+        """End the process that forks."""
+        with suppress(OSError):
+            os.kill(self._pid, signal.SIGKILL)
+            os.waitpid(self._pid, 0)
+
+    def _reply(self) -> int:
+        if not (reply := os.read(self._replies, _NUMBER_BYTES)):
+            raise ChildProcessError("the process that starts the function was killed")
+        return int.from_bytes(reply)
+
+
+def become(
+    step: Step,
+    place: str,
+    streams: tuple[int, int],
+    environment: Mapping[str, str],
+    first: Callable[[], None],
+) -> NoReturn:
+    """Carry out a step in this forked child, after `first`. `streams` get its output and errors."""
+    try:
+        _enter(step, streams)
+        os.environ.update(environment)
+        first()
+        if not isinstance(step, str):
+            _call(step, Path(place, "data"))
+        for number in _IGNORED_BY_PYTHON:
+            signal.signal(number, signal.SIG_DFL)
+        os.execv(_SHELL, ["sh", "-c", filled(step, place)])  # noqa: S606 - the user's command
+    except OSError as error:
+        sys.stderr.write(f"it cannot be started: {error}\n")
+    finally:
+        os._exit(1)
+
+
+def _is_readable(descriptor: int, limit_s: float) -> bool:
+    waiting = select.poll()
+    waiting.register(descriptor, select.POLLIN)
+    return bool(waiting.poll(limit_s * 1000))
+
+
+def _enter(step: Step, streams: tuple[int, int]) -> None:
+    os.setsid()
+    for number in _RESET:
+        signal.signal(number, signal.SIG_DFL)
+    for target, source in enumerate([os.open(os.devnull, os.O_RDONLY), *streams]):
+        os.dup2(source, target)
+    # The caller may have put other objects in their place, as pytest does.
+    sys.stdout, sys.stderr = (open(n, "w", 1, "utf-8", closefd=False) for n in (1, 2))  # noqa: SIM115
+    getattr(step, "enter", lambda: None)()
+
+
+def _fork_on_order(
+    function: Callable[..., Any], place: str, pipes: tuple[int, int], *, is_check: bool
+) -> None:
+    data, output = Path(place, "data"), Path(place, "output")
+    while os.read(pipes[0], 1):
+        text = [output.read_bytes().decode(errors="replace")] if is_check else []
+        if not (pid := os.fork()):
+            os.setsid()
+            _call(function, data, *text)
+        os.write(pipes[1], pid.to_bytes(_NUMBER_BYTES))
+        os.write(pipes[1], os.waitpid(pid, 0)[1].to_bytes(_NUMBER_BYTES))
+
+
+def _call(function: Callable[..., Any], *arguments: object) -> NoReturn:
+    """Call a function of the user, and exit as a program would."""
+    code = 1
+    try:
+        if function(*arguments) is False:
+            sys.stderr.write("it has returned False\n")
+        else:
+            code = 0
+    except SystemExit as leaving:
+        code = leaving.code if isinstance(leaving.code, int) else int(leaving.code is not None)
+        if not isinstance(leaving.code, int | None):
+            sys.stderr.write(f"{leaving.code}\n")
+    except BaseException as error:  # noqa: BLE001 - that is how a function fails
+        frames = error.__traceback__.tb_next if error.__traceback__ else None
+        if isinstance(error, AssertionError) and not error.args and frames:
+            error.args = (traceback.extract_tb(frames)[-1].line,)
+        traceback.print_exception(type(error), error, frames)
+    finally:
+        with suppress(Exception):
+            sys.stdout.flush()
+            sys.stderr.flush()
+        os._exit(code)

@@ -1,0 +1,147 @@
+"""A forked process for each core, each with a `Trials` object in a workplace of its own."""
+
+from __future__ import annotations
+
+import ctypes
+import gc
+import os
+import signal
+import traceback
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from multiprocessing import Pipe
+from multiprocessing.connection import Connection, wait
+from typing import Any, NoReturn, Self, TypeVar
+
+from commands.campaign.explore.program.trials import Trials
+from commands.campaign.explore.program.workplace import make_private
+from harness.errors import HarnessError, RunFailed
+
+Task = TypeVar("Task")
+_AT_PARENTS_DEATH, _DETACH = 1, 2
+
+
+class Workers:
+    """Up to `jobs` workers; one, if this machine cannot give each a private folder."""
+
+    def __init__(self, trials: Trials, jobs: int) -> None:
+        self._trials = trials
+        self.private = _can_be_private(trials.workplace.place)
+        self._jobs = jobs if self.private else 1
+        self._workers: dict[Connection, int] = {}
+        self._busy: dict[Connection, Any] = {}
+
+    def __enter__(self) -> Self:
+        parent = os.getpid()
+        for _ in range(self._jobs):
+            ours, theirs = Pipe()
+            if not (pid := os.fork()):
+                for other in (ours, *self._workers):
+                    other.close()
+                _serve(self._trials, theirs, parent, private=self.private)
+            theirs.close()
+            self._workers[ours] = pid
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for connection, pid in self._workers.items():
+            os.kill(pid, signal.SIGTERM)
+            with suppress(ChildProcessError):  # the caller may ignore SIGCHLD
+                os.waitpid(pid, 0)
+            connection.close()
+        self._trials.remove_files()
+
+    def ask(self, method: Callable[..., Any], *arguments: Any) -> Any:
+        """Let one worker call a `method` of `Trials`; return the result, or raise its error."""
+        [(_, result)] = self.each(method, [arguments], lambda task: task)
+        return result
+
+    def ask_all(self, method: Callable[..., Any], *arguments: Any) -> None:
+        """Let every worker call a `method` of `Trials`."""
+        for connection in self._workers:
+            connection.send((method.__name__, arguments))
+        for connection in self._workers:
+            _receive(connection)
+
+    def each(
+        self,
+        method: Callable[..., Any],
+        tasks: Iterable[Task],
+        arguments: Callable[[Task], tuple[Any, ...]] = lambda task: (task,),
+    ) -> Iterator[tuple[Task, Any]]:
+        """Yield each task with its result as they end; the next task is taken meanwhile."""
+        for connection in [*self._busy]:  # left by an interruption
+            self._collect(connection)
+        for task in tasks:
+            done = [self._collect(self._ready())] if len(self._busy) == self._jobs else []
+            free = next(one for one in self._workers if one not in self._busy)
+            self._busy[free] = task
+            free.send((method.__name__, arguments(task)))
+            yield from done
+        while self._busy:
+            yield self._collect(self._ready())
+
+    def _ready(self) -> Connection:
+        ready: Any = wait(self._busy)
+        return ready[0]  # type: ignore[no-any-return]  # one of those given
+
+    def _collect(self, connection: Connection) -> tuple[Any, Any]:
+        return self._busy.pop(connection), _receive(connection)
+
+
+def _receive(connection: Connection) -> Any:
+    try:
+        result, error = connection.recv()
+    except (EOFError, ConnectionError):
+        raise RunFailed("a worker was killed; the machine may be out of memory") from None
+    if error is not None:
+        raise error
+    return result
+
+
+def _can_be_private(place: str) -> bool:
+    """Try it in a child: a process cannot leave a namespace in which it may do nothing."""
+    answer, tell = os.pipe()
+    if not (pid := os.fork()):
+        try:
+            make_private(place)
+            os.write(tell, b".")
+        finally:
+            os._exit(0)
+    os.close(tell)
+    with os.fdopen(answer, "rb") as reply, suppress(ChildProcessError):
+        worked = bool(reply.read())
+        os.waitpid(pid, 0)
+    return worked
+
+
+def _serve(trials: Trials, connection: Connection, parent: int, *, private: bool) -> NoReturn:
+    libc = ctypes.CDLL(None)
+
+    def end(*_: object) -> NoReturn:
+        try:
+            trials.workplace.close()
+            if os.getppid() != parent:  # it was killed, so nobody else tidies up
+                libc.umount2(trials.workplace.place.encode(), _DETACH)
+                trials.remove_files()
+        finally:
+            os._exit(0)
+
+    try:
+        os.setsid()  # Ctrl-C is for the parent
+        signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+        signal.signal(signal.SIGTERM, end)
+        if private:
+            make_private(trials.workplace.place)
+        libc.prctl(_AT_PARENTS_DEATH, signal.SIGTERM, 0, 0, 0)
+        gc.freeze()  # a collection in a forked check would copy every page
+        while True:
+            name, arguments = connection.recv()
+            try:
+                connection.send((getattr(trials, name)(*arguments), None))
+            except (HarnessError, OSError) as error:
+                connection.send((None, error))
+            except Exception:  # noqa: BLE001 - a defect, which the parent reports
+                connection.send((None, RuntimeError(traceback.format_exc())))
+    finally:
+        end()

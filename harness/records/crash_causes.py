@@ -1,0 +1,129 @@
+"""What an exploration of crash states has found, and the files in which it is stored.
+
+STORE/explore-NAME/TIME/
+    results.json  report.html
+    cause-1/
+        data/        the image on which the check has failed
+        output       what the program had printed until the crash
+        check.log    what the check has printed
+        cause.json   the cause, and the check for `replay`
+"""
+
+from pathlib import Path
+from typing import Final, Literal
+
+import msgspec
+
+from harness.checkers.checker import Valid
+from harness.store import NotARunFolder, write_atomically
+from harness.version import FORMAT
+
+NOT_SYNCED: Final = "not synced before it was acknowledged"
+REORDERED: Final = "reordered"
+NOT_ATOMIC: Final = "not atomic"
+NOT_HANDLED: Final = "error not handled"
+NO_RECOVERY: Final = "no recovery"
+
+STATE_KINDS: Final = {
+    "kill": "of a kill or with everything kept",
+    "nothing": "with nothing kept",
+    "torn": "with a torn write",
+    "single": "with one loss",
+    "more": "with other losses",
+    "second": "of a second crash",
+    "error": "after an error",
+}
+"""The kinds of crash state, as keys of `Exploration.tried` and in words."""
+
+_CAUSE_FILE: Final = "cause.json"
+
+
+class Line(msgspec.Struct, frozen=True):
+    """An operation, with the lines of source that have made it, the innermost first."""
+
+    label: str
+    """In `CrashCause.story` the words before it; else what the crash did to it."""
+    operation: str
+    source: list[str] = []
+    number: int = 0
+    """Its place in the recording, from 1."""
+
+
+class CrashCause(msgspec.Struct, kw_only=True):
+    """One cause, shown by the smallest of the `failures` that it explains."""
+
+    kind: str
+    symptom: str
+    story: list[Line]
+    advice: str
+    failures: int = 1
+    before_first_output: bool = False
+    """Whether all of its failures came before the program had printed anything."""
+    minimal: bool = True
+    """False if the budget ended before the fewest lost operations were found."""
+    repeats: bool = True
+    """Whether the check has failed again when the image was stored."""
+    operations: list[Line] = []
+    """Those around the crash: durable, kept, lost, torn, failed or output."""
+    image: str = ""
+    """Its folder."""
+
+
+class Exploration(msgspec.Struct, kw_only=True):
+    """The result of ``explore --run``."""
+
+    valid: Valid
+    name: str
+    operations: int
+    states: int
+    tried: dict[str, int]
+    """Crash states by kind, see `STATE_KINDS`."""
+    failures: int
+    causes: list[CrashCause]
+    unknown: list[str] = []
+    """Why a pass would prove nothing."""
+    left_out: list[str] = []
+    remarks: list[str] = []
+    second_runs: int = 0
+    error_runs: int = 0
+    disk_rule: str = "ext4"
+    steps: dict[str, str] = {}
+    """The commands or functions: prepare, run and check."""
+    command: str = ""
+    wall_s: float = 0.0
+    interrupted: bool = False
+    run: str = ""
+    report: str = ""
+    format: int = FORMAT
+
+
+class StoredCause(msgspec.Struct, frozen=True, kw_only=True):
+    """The content of ``cause.json``."""
+
+    cause: CrashCause
+    check: str
+    check_is: Literal["command", "function"]
+    """A function is ``FILE:NAME``."""
+    folder: str
+    """Where the check has run."""
+    place: str
+    """The folder that held ``data`` and ``output``; a program may have stored that path."""
+    command: str
+    format: int = FORMAT
+
+    def write(self, folder: Path) -> None:
+        """Store it beside its image."""
+        write_atomically(folder / _CAUSE_FILE, msgspec.json.format(msgspec.json.encode(self)))
+
+
+def cause_folder(path: Path) -> Path | None:
+    """Return `path` if it holds a cause, or the first cause of the exploration there; else None."""
+    return next((one for one in (path, path / "cause-1") if (one / _CAUSE_FILE).is_file()), None)
+
+
+def read_cause(folder: Path) -> StoredCause:
+    """Read ``cause.json``. Raises NotARunFolder."""
+    try:
+        return msgspec.json.decode((folder / _CAUSE_FILE).read_bytes(), type=StoredCause)
+    except msgspec.MsgspecError as error:
+        raise NotARunFolder(f"{folder / _CAUSE_FILE} is damaged: {error}") from None

@@ -1,0 +1,65 @@
+"""The page of an exploration: each cause, with the operations that were kept and lost."""
+
+import shlex
+from pathlib import Path
+
+from cluster.command_name import CALLED, as_called
+from harness.checkers.checker import verdict_word
+from harness.records.crash_causes import STATE_KINDS, CrashCause, Exploration
+from reports.page import render_template
+from reports.wording import counted
+
+
+def render_crash_page(found: Exploration) -> str:
+    """Return the HTML page, which lies beside the folders of the causes."""
+    causes = [
+        {
+            "cause": cause,
+            "folder": Path(cause.image).name,
+            "remarks": cause_remarks(cause),
+            "command": f"{CALLED} replay {shlex.quote(cause.image)}" if found.steps else "",
+        }
+        for cause in found.causes
+    ]
+    return render_template(
+        "crash_states.html",
+        found=found,
+        verdict=verdict_word(found.valid),
+        headline=f"{found.name}: {exploration_headline(found)}",
+        tried=tried_phrase(found),
+        command=as_called(found.command),
+        causes=causes,
+    )
+
+
+def exploration_headline(found: Exploration) -> str:
+    """Return how many states there were, and how many fail."""
+    states = f"{counted(found.states, 'crash state')} of {counted(found.operations, 'operation')}"
+    if not found.causes:
+        return f"{states}, none fails"
+    fail = f"{found.failures:,} {'fails' if found.failures == 1 else 'fail'}"
+    return f"{states}, {fail}, {counted(len(found.causes), 'cause')}"
+
+
+def tried_phrase(found: Exploration) -> str:
+    """Return the number of states of each kind, and the rule of the disk."""
+    runs = {"second": found.second_runs, "error": found.error_runs}
+    parts = [
+        f"{found.tried[kind]:,} {words}"
+        + (f" in {counted(runs[kind], 'run')}" if kind in runs else "")
+        for kind, words in STATE_KINDS.items()
+        if found.tried.get(kind)
+    ]
+    return f"{', '.join(parts) or 'nothing'}; by the rules of {found.disk_rule}"
+
+
+def cause_remarks(cause: CrashCause) -> list[str]:
+    """Return what limits the weight of a cause."""
+    remarks = {
+        "only before the first output; --prepare leaves the creation out": (
+            cause.before_first_output
+        ),
+        "the budget ended first, so fewer losses may do": not cause.minimal,
+        "the check does not fail on this image every time": not cause.repeats,
+    }
+    return [remark for remark, holds in remarks.items() if holds]
