@@ -122,8 +122,8 @@ _number_option: Final = partial(click.option, show_default=True, metavar="N")
     type=DURATION,
     metavar="TIME",
     help=(
-        "Try no further crash after this time, such as 10m. By default 2m with --run, and 5m with "
-        "--system in a cluster or with --power."
+        "Try no further crash after this time, such as 10m. By default 2m with --run, and 5m "
+        "in a cluster."
     ),
 )
 @key_value_option(

@@ -4,7 +4,6 @@ or in a running cluster.
 
 from __future__ import annotations
 
-import asyncio
 import math
 import shutil
 from collections.abc import Callable, Mapping
@@ -16,14 +15,16 @@ import msgspec
 from cluster.command_name import CALLED
 from cluster.systems.system import System
 from cluster.worlds.host.power_disk.power_disk import NameRule
-from cluster.worlds.world import DiskCrash
+from cluster.worlds.world import DiskCrash, DiskOperation
 from commands.campaign.explore.cluster_crashes import explore_cluster
-from commands.campaign.explore.operation_crashes import KINDS, OperationCrashes, explore_system
+from commands.campaign.explore.operation_crashes import Bounds, OperationCrashes, explore_system
+from commands.campaign.explore.single_node import WRITES
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.catalogue import load_system, name_of, with_options
 from commands.campaign.systems.known_client import client_class
 from commands.campaign.systems.plan import NAME_RULE
+from commands.cli.crash_causes import cause_lines
 from commands.cli.exit_codes import exit_for
 from commands.cli.isolation import ensure_isolation
 from commands.cli.options import check_store
@@ -33,12 +34,14 @@ from commands.cli.timestamps import start_time_now
 from harness.checkers.checker import verdict_word
 from harness.checkers.run.unused_disks import SYNCFS
 from harness.errors import UserMistake
+from harness.records.crash_causes import Exploration
 from harness.scenario import Scenario
 from harness.store import RunFolder, Store, folder_name, open_run
+from reports.crash_page import render_crash_page, tried_phrase
 from reports.loading import write_report
 
 CLUSTER_BUDGET_S = 300.0
-_SHOWN = 12
+_SHOWN, _CAUSES_SHOWN = 12, 5
 _OTHER_EXPLORERS = "the reference cluster has explore images and explore crashes"
 
 
@@ -66,38 +69,50 @@ def explore_one_system(
     check_store(store)
     ensure_isolation()
     folder = store.absolute() / folder_name(f"explore-{name_of(kind)}") / start_time_now()
+    bounds = Bounds(power=power, only=only, crashes_max=crashes_max, budget_s=budget_s or math.inf)
     try:
-        with world_errors(), progress("killing", 0, quiet=quiet) as bar:
-            exploring = explore_system(
-                system,
-                folder,
-                load=load,
-                power=power,
-                name_rule=rule,
-                only=only,
-                crashes_max=crashes_max,
-                budget_s=budget_s or math.inf,
-                progress=_counting(bar),
+        with world_errors(), progress("crashing", 0, quiet=quiet) as bar:
+            found = explore_system(
+                system, folder, bounds, load=load, name_rule=rule, progress=_counting(bar)
             )
-            found = asyncio.run(exploring)
     except BaseException:
-        if not any(folder.glob("*/data")):  # no finding was kept
+        if not any(folder.glob("findings/*/data")):
             Store(store).remove(RunFolder(folder))
         raise
-    lines = _describe(found, name_of(kind), "10 writes" if load else "its first start", power=power)
+    page = _page_of(found, name_of(kind), rule)
+    (folder / "report.html").write_text(render_crash_page(page), encoding="utf-8")
+    phase = f"{WRITES} writes and a reopening" if load else "its first start"
+    lines = _describe(found, name_of(kind), phase, power=power)
     lines[1] += "; operations that leave the same disk count once"
+    lines += [f"  unknown: {reason}" for reason in found.unknown]
+    lines += [f"  tried:     {tried_phrase(page)}"] * power
     if found.findings:
         first = found.findings[0]
         lines += [
             f"  logs and disks: {Path(first.folder).parent}",
             f"  one of them again: --at {first.crash.operation}:{first.crash.number}",
+            f"  report:    {folder / 'report.html'}",
         ]
     result = _print(found, name_of(kind), lines, json=json, quiet=quiet)
-    for part in ("nodes", "prepared"):
-        shutil.rmtree(folder / part)
+    shutil.rmtree(folder / "nodes")
     (folder / "hosts").unlink()
     (folder / "results.json").write_bytes(msgspec.json.format(msgspec.json.encode(result)) + b"\n")
     return exit_for(found.valid)
+
+
+def _page_of(found: OperationCrashes, name: str, rule: str) -> Exploration:
+    return Exploration(
+        valid=found.valid,
+        name=name,
+        operations=sum(found.operations.values()),
+        states=found.crashes,
+        tried=found.tried,
+        failures=sum(cause.failures for cause in found.causes),
+        causes=found.causes,
+        unknown=found.unknown,
+        left_out=[f"{found.left_out:,} more states"] if found.left_out else [],
+        disk_rule=rule,
+    )
 
 
 def explore_running_cluster(
@@ -176,8 +191,9 @@ def _print(
 def _crash(at: str, *, power: bool) -> DiskCrash:
     """Return the crash before the operation `at`, such as ``fsync:3``. Raises UserMistake."""
     kind, _, number = at.partition(":")
-    if kind not in KINDS or not number.isdecimal() or int(number) == 0:
-        raise UserMistake(f"--at {at}: write one of {', '.join(KINDS)} and its number: fsync:3")
+    kinds = get_args(DiskOperation)
+    if kind not in kinds or not number.isdecimal() or int(number) == 0:
+        raise UserMistake(f"--at {at}: write one of {', '.join(kinds)} and its number: fsync:3")
     return msgspec.convert({"operation": kind, "number": int(number), "power": power}, DiskCrash)
 
 
@@ -195,7 +211,8 @@ def _describe(found: OperationCrashes, name: str, phase: str, *, power: bool) ->
     if found.struck and found.no_rename_in_s:
         wrong = "all well, but none in a snapshot"
     if found.findings:
-        wrong = f"{len(found.findings)} of them with findings"
+        failing = sum(cause.failures for cause in found.causes) or len(found.findings)
+        wrong = f"{failing} of them with findings"
     how = "power lost" if power else "killed"
     lines = [
         (
@@ -213,6 +230,12 @@ def _describe(found: OperationCrashes, name: str, phase: str, *, power: bool) ->
         lines.append(f"  {found.crashes - found.struck} operations did not come again")
     if found.left_out:
         lines.append(f"  left out: {found.left_out} more; --crashes and --budget set the limits")
+    if found.causes:
+        for cause in found.causes[:_CAUSES_SHOWN]:
+            lines += [*cause_lines(cause, ""), f"    image:     {cause.image}"]
+        if more := len(found.causes[_CAUSES_SHOWN:]):
+            lines.append(f"  ! and {more} more in the report")
+        return lines
     lines += [
         (
             f"  ! before {finding.crash.operation} {finding.crash.number} ({finding.path}): "

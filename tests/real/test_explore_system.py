@@ -127,6 +127,23 @@ def test_the_unfinished_file_of_a_first_start_is_found(
         assert "AssertionError" in (kept / "node.log").read_text()
 
 
+def test_a_power_loss_under_load_names_the_missing_fsync(tmp_path: Path) -> None:
+    """Kills alone lose nothing. `--at` repeats the finding."""
+    file = tmp_path / "mydb.py"
+    file.write_text(DATABASE.replace("    os.fsync(file)", "    path == 'log' or os.fsync(file)"))
+    words = ["explore", "--system", str(file), "--phase", "load", "--store", str(tmp_path)]
+
+    assert reprise(*words, "--crashes", "4").returncode == 0
+    found = json.loads(reprise(*words, "--power", "--crashes", "6").stdout)
+    [cause] = found["causes"]
+    assert cause["kind"] == "not synced before it was acknowledged"
+    assert cause["story"][1]["operation"].startswith("write log[0+")
+    assert cause["story"][1]["source"][0].endswith(" in put")
+    crash = found["findings"][0]["crash"]
+    again = reprise(*words, "--power", "--at", f"{crash['operation']}:{crash['number']}")
+    assert json.loads(again.stdout)["findings"][0]["crash"] == crash
+
+
 CLUSTER = """
 import os, socket, sys, threading
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from cluster.worlds.errors import WorldFailed
@@ -40,6 +40,8 @@ class IsolatedHost(ProgramHost):
         """
         seen_as = short and short / folder.name
         super().__init__(name, address, folder=folder, name_rule=name_rule, seen_as=seen_as)
+        self.before_start: Callable[[int], None] | None = None
+        """Gets the process that is about to start a program, for instance to trace it."""
         self._network = network
         self._group = ControlGroup(f"reprise_{os.getpid()}_{id(self):x}_{name}", changes)
         self._boot_file = self.disk.source / "boot_id"
@@ -67,7 +69,7 @@ class IsolatedHost(ProgramHost):
         with self.log.open("ab") as log:
             if order["user"] is not None and not order["alias"]:
                 os.fchown(log.fileno(), *order["user"][:2])
-            return Program(order, self._network, log)
+            return Program(order, self._network, log, self.before_start)
 
     def _limit_group(self, program: RunningProgram | None, limits: Limits) -> None:
         if not limits.cpu_percent and not limits.memory_bytes:

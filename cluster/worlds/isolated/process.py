@@ -12,6 +12,7 @@ import signal
 import subprocess
 import sys
 import threading
+from collections.abc import Callable
 from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Protocol
@@ -52,8 +53,17 @@ class RunningProgram(Protocol):
 class Program:
     """A `RunningProgram` in namespaces of its own."""
 
-    def __init__(self, order: Order, network: NetworkNamespace | None, log: IO[bytes]) -> None:
-        """Start it in `network` (None: ours); its output goes to `log`."""
+    def __init__(
+        self,
+        order: Order,
+        network: NetworkNamespace | None,
+        log: IO[bytes],
+        before: Callable[[int], None] | None = None,
+    ) -> None:
+        """Start it in `network` (None: ours); its output goes to `log`.
+
+        `before` gets `pid` while that process has no children yet.
+        """
         with nullcontext() if network is None else network.entered():
             self._popen = subprocess.Popen(
                 [sys.executable, "-IS", str(_FIRST), order["host"], *order["command"]],
@@ -70,6 +80,12 @@ class Program:
         """Process 1 of the namespace, as we see it; 0: not known yet."""
         self._first = -1
         """A descriptor of it; -1: it has ended."""
+        try:
+            if before is not None:
+                before(self._popen.pid)
+        except BaseException:
+            self._popen.communicate()  # without an order it ends
+            raise
         self._write(marshal.dumps(dict(order)).hex())
         self.pid = self._popen.pid
         """The process that exits when everything of the program has ended."""

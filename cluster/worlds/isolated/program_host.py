@@ -29,7 +29,6 @@ from cluster.worlds.host.limits import limit_open_files
 from cluster.worlds.host.power_disk.device import DeviceFault
 from cluster.worlds.host.power_disk.messages import LostWork, Strike
 from cluster.worlds.host.power_disk.power_disk import NameRule, PowerDisk
-from cluster.worlds.host.programs import LocalRunner
 from cluster.worlds.isolated.process import RunningProgram
 from cluster.worlds.isolated.program_clock import ProgramClock
 from cluster.worlds.isolated.unprivileged import exists_here
@@ -276,15 +275,9 @@ class ProgramHost(ABC):
             self._watcher = threading.Thread(target=self._await_strikes, daemon=True)
             self._watcher.start()
 
-    async def keep_disk(self, copy: Path) -> None:
-        """Copy all files of the disk to the new folder `copy`; no program may run."""
-        await asyncio.to_thread(
-            LocalRunner(), ["cp", "-a", str(self.disk.source / "files"), str(copy)]
-        )
-
-    async def restore_disk(self, copy: Path) -> None:
-        """Begin with a new disk that has the files of `copy`, all durable; no program may run."""
-        await asyncio.to_thread(self._restore_disk, copy)
+    async def replace_disk(self, fill: Callable[[str], None]) -> None:
+        """Empty the disk, and let `fill` put durable files into a folder; no program may run."""
+        await asyncio.to_thread(self._replace_disk, fill)
 
     async def disk_fault(self, fault: DiskFault) -> None:
         self.disk.fault(DeviceFault(fault.kind, fault.path, fault.extra_ns))
@@ -372,15 +365,17 @@ class ProgramHost(ABC):
             self._armed = None
             self.disk.release()
 
-    def _restore_disk(self, copy: Path) -> None:
-        self.disk.close()
-        if self._watcher is not None:
-            self._watcher.join()
-            self._watcher = None
-        shutil.rmtree(self.disk.source)
-        self.disk.source.mkdir()
-        LocalRunner()(["cp", "-a", str(copy), str(self.disk.source / "files")])
-        self.disk.start()
+    def _replace_disk(self, fill: Callable[[str], None]) -> None:
+        """Work behind the mount, which is much faster; the kernel caches nothing of it."""
+        self._settle()
+        self.disk.power_loss()  # the daemon forgets the handles and inodes that it knows
+        files = self.disk.source / "files"
+        for entry in files.iterdir():
+            (shutil.rmtree if entry.is_dir() and not entry.is_symlink() else Path.unlink)(entry)
+        fill(str(files))
+        owner = files.stat()
+        for entry in files.rglob("*") if owner.st_uid != os.geteuid() else ():
+            os.chown(entry, owner.st_uid, owner.st_gid, follow_symlinks=False)
 
     def _settle(self) -> None:
         folder = os.open(self.data, os.O_RDONLY | os.O_DIRECTORY)

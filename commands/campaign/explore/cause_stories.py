@@ -11,6 +11,7 @@ from cluster.worlds.host.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.host.recording.operations import SYNCS, UNSEEN, Operation, Stack
 from commands.campaign.explore.causes import Reduced
 from harness.records.crash_causes import (
+    NO_RECOVERY,
     NOT_ATOMIC,
     NOT_HANDLED,
     NOT_SYNCED,
@@ -59,6 +60,28 @@ class Stories:
             before_first_output=reduced.before_first_output,
             minimal=reduced.minimal,
             operations=self.around(state),
+        )
+
+    def second_crash(self, reduced: Reduced, first: list[Line]) -> CrashCause:
+        """Return the story of a failure in a run that began on the image of the `first` crash."""
+        cause = self.cause(reduced, "then, in the next run,")
+        cause.story[:0] = first
+        if not reduced.state.lost:
+            cause.advice = (
+                "no sync helps; let recovery repair what the first crash has left, "
+                "in one step and before it writes more"
+            )
+        return cause
+
+    def no_recovery(self, state: CrashState, symptom: str) -> CrashCause:
+        """Return the story of an image on which the program itself fails."""
+        return CrashCause(
+            kind=NO_RECOVERY,
+            symptom=symptom,
+            story=self.crash(state),
+            advice="the check accepts this image, but the program cannot go on with it",
+            operations=self.around(state),
+            before_first_output=not self._disk.output,
         )
 
     def after_error(self, reduced: Reduced, failed: int) -> CrashCause:

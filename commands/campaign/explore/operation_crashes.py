@@ -1,8 +1,7 @@
-"""Kill one node of a system at every write, fsync and rename, and start it again.
+"""Crash one node of a system at every operation on its disk, and start it again.
 
-A run without crashes gives the operations, from the ledger of the node's disk: those of its first
-start, or those under a load of writes. Then each of them is met once more from the same prepared
-disk, and the node is killed before it. It must serve again, with every acknowledged write.
+One recorded run gives the operations: those of its first start, or those under a load. The node
+then starts on the image of each crash state. It must serve again, with every acknowledged write.
 """
 
 from __future__ import annotations
@@ -11,41 +10,39 @@ import asyncio
 import math
 import time
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
-from cluster.ledger import LedgerRecord
-from cluster.systems.system import Node, System
-from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.ledger import legible
+from cluster.systems.system import System
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.host.crash_images.image_files import opened_disk, write_image
+from cluster.worlds.host.crash_images.losses import CrashState, image_of
+from cluster.worlds.host.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.host.power_disk.power_disk import NameRule
-from cluster.worlds.isolated.host import IsolatedHost
+from cluster.worlds.host.recording.operations import UNSEEN, Recording
+from cluster.worlds.host.recording.source_lines import SourceLines
 from cluster.worlds.isolated.hosts import IsolatedHosts
-from cluster.worlds.log_excerpt import log_excerpt
-from cluster.worlds.process.node import log_tail
-from cluster.worlds.system.calls import CallThread, call
-from cluster.worlds.system.client_programs import end_clients, open_client
-from cluster.worlds.system.programs import command_of, find_program
+from cluster.worlds.system.client_programs import end_clients
 from cluster.worlds.world import DiskCrash
-from commands.campaign.explore.log_lines import last_error
-from commands.campaign.run.shared_plan import node_names
+from commands.campaign.explore.cause_stories import Stories
+from commands.campaign.explore.causes import find_causes
+from commands.campaign.explore.checked_states import CheckedStates
+from commands.campaign.explore.crash_states import basic_states, crash_points, further_states
+from commands.campaign.explore.single_node import Recorded, SingleNode
 from harness.checkers.checker import Valid
-from harness.errors import UserMistake
+from harness.records.crash_causes import CrashCause
 
 KINDS = ("write", "fsync", "rename")
-"""Operations at which a node is killed."""
-WRITES = 10
-"""Writes of the load."""
-HOSTS = 4
-"""Nodes that are tested at once, each for itself; most of the time they wait."""
-SLOWER = 10
-"""How many times longer than the first start one after a crash may take ..."""
-READY_MIN_S = 5.0
-"""... and how long it may take in any case."""
-READY_INTERVAL_S = 0.05
+"""Operations at which a node of a running cluster is crashed, and that results count."""
+CAUSES_S = 30.0
+"""How long failures are reduced to their causes."""
+_AS_DISK_OPERATION = {"symlink": "create", "sync": "fsync"}
 
 
 class CrashFinding(msgspec.Struct, frozen=True):
@@ -66,7 +63,7 @@ class OperationCrashes(msgspec.Struct, frozen=True, kw_only=True):
     operations: dict[str, int]
     crashes: int
     struck: int
-    """Crashes whose operation came again."""
+    """Crashes whose operation came again; of a single node all."""
     start_s: float
     """How long the first start took."""
     findings: list[CrashFinding]
@@ -76,331 +73,164 @@ class OperationCrashes(msgspec.Struct, frozen=True, kw_only=True):
     """Why runs with crashes had no verdict."""
     no_rename_in_s: float = 0.0
     """How long a cluster was recorded without renaming a file, as a snapshot would; 0: it did."""
+    tried: dict[str, int] = {}
+    """The crash states of a single node by kind ..."""
+    causes: list[CrashCause] = []
+    """... and the causes of its findings."""
 
 
-def crashes_of(records: Iterable[LedgerRecord], *, power: bool) -> list[tuple[DiskCrash, str]]:
-    """Return the crashes before each operation in `records`, with its path, one for each state of
-    the disk.
+class Bounds(msgspec.Struct, frozen=True, kw_only=True):
+    """Which crashes of a single node are tried."""
 
-    A kill loses nothing, so syncs make no difference to the disk that it leaves; with `power` they
-    do.
+    power: bool
+    only: DiskCrash | None = None
+    crashes_max: int | None = None
+    budget_s: float = math.inf
+    """With a budget, `further_states` get what is left of it."""
+
+
+def crashes_of(
+    recording: Recording, since_ns: int, *, power: bool
+) -> dict[int, tuple[DiskCrash, str]]:
+    """Return the points of crashes from a time on, each named by the next operation and its path.
+
+    Operations are counted by kind from that time; after the last one, a crash is named by that.
     """
     seen: Counter[str] = Counter()
-    crashes: dict[tuple[int, int], tuple[DiskCrash, str]] = {}
-    changes = syncs = 0
-    for record in records:
-        if record.operation in KINDS:
-            seen[record.operation] += 1
-            crash = DiskCrash(record.operation, number=seen[record.operation], power=power)  # type: ignore[arg-type]
-            crashes.setdefault((changes, syncs if power else 0), (crash, record.path))
-        if record.operation in ("fsync", "fsync_dir"):
-            syncs += 1
-        else:
-            changes += 1
-    return list(crashes.values())
+    named: dict[int, tuple[DiskCrash, str]] = {}
+    for index, operation in enumerate(recording.operations):
+        counts = index >= recording.start and operation.at_ns >= since_ns
+        if counts and operation.kind not in (*UNSEEN, "output"):
+            kind: Any = _AS_DISK_OPERATION.get(operation.kind, operation.kind)
+            seen[kind] += 1
+            named[index] = DiskCrash(kind, number=seen[kind], power=power), legible(operation.path)
+    if not named:
+        return {}
+    crashes, points = {}, set(crash_points(recording))
+    last, path = named[max(named)]
+    following = msgspec.structs.replace(last, after=True), path
+    for point in range(len(recording.operations), min(named) - 1, -1):
+        following = named.get(point, following)
+        if point in points or point == min(named):
+            crashes[point] = following
+    return dict(reversed(crashes.items()))
 
 
-def start_failure(name: str, nodes: int, problem: str, log: str) -> Exception:
-    """Return the error for a system of usually `nodes` nodes of which one does not start alone."""
-    if nodes > 1:
-        return UserMistake(
-            f"{name} does not start as a single node, where len(node.nodes) is 1: {problem}; "
-            f"--phase cluster starts all {nodes} nodes"
-        )
-    return WorldFailed(f"{name} did not start without crashes: {problem}\n{log}")
-
-
-async def explore_system(
+def explore_system(
     system: System,
     folder: Path,
+    bounds: Bounds,
     *,
     load: bool,
-    power: bool,
     name_rule: NameRule,
-    only: DiskCrash | None = None,
-    crashes_max: int | None = None,
-    budget_s: float = math.inf,
     progress: Callable[[int, int, int], None],
 ) -> OperationCrashes:
     """Explore one node of `system`; `folder` is a new folder for its files.
 
-    `only` repeats one crash instead of all. No crash begins after `budget_s` seconds.
     `progress` gets the crashes done, all crashes and the findings. Raises WorldFailed if the system
     does not even start without crashes, or UserMistake if it may need its other nodes.
     """
-    async with _trials(system, folder, name_rule) as every_trial:
-        end_s = time.monotonic() + budget_s
-        trials = every_trial[:1] if only else every_trial
-        await asyncio.gather(*(trial.prepare(load=load) for trial in trials))
-        records, start_s = await trials[0].record(load=load)
-        crashes = crashes_of(records, power=power)
-        if only is not None:
-            paths = [record.path for record in records if record.operation == only.operation]
-            crashes = [(only, path) for path in paths[only.number - 1 : only.number]]
-        limit_s = max(READY_MIN_S, SLOWER * start_s)
-        waiting = crashes[:crashes_max][::-1]
-        allowed = len(waiting)
-        findings: list[CrashFinding] = []
-        struck = done = 0
+    hosts = IsolatedHosts(["n1"], folder, name_rule=name_rule)
+    with asyncio.Runner() as loop, ExitStack() as undo:
+        loop.run(hosts.open())
+        undo.callback(hosts.close)
+        undo.callback(end_clients, system)
+        end_s = time.monotonic() + bounds.budget_s
+        node = SingleNode(system, hosts.hosts["n1"], load=load)
+        undo.callback((folder / "recording").unlink, missing_ok=True)
+        recorded = loop.run(node.record(folder / "recording"))
+        disk = undo.enter_context(opened_disk(recorded.recording, ext4=name_rule == "ext4"))
+        logs: dict[CrashState, str] = {}
 
-        async def work(trial: _Trial) -> None:
-            nonlocal struck, done
-            while waiting and time.monotonic() < end_s:
-                crash, path = waiting.pop()
-                met, what = await trial.crash(crash, load=load, limit_s=limit_s)
-                struck += met
-                done += 1
-                if what:
-                    kept = await trial.keep(
-                        folder / "findings" / f"{crash.operation}-{crash.number}"
-                    )
-                    findings.append(CrashFinding(crash, path, what, str(kept)))
-                progress(done, allowed, len(findings))
+        def check(states: Iterator[CrashState]) -> Iterator[tuple[CrashState, str]]:
+            for state in states:
+                if problem := loop.run(node.check(image_of(disk, state), disk.output)):
+                    logs[state] = node.log
+                yield state, problem
 
-        await asyncio.gather(*map(work, trials))
-    order = [crash for crash, _ in crashes]
-    findings.sort(key=lambda finding: order.index(finding.crash))
-    operations = Counter(record.operation for record in records)
-    return OperationCrashes(
-        valid=False if findings else True if struck else "unknown",
-        operations={kind: operations[kind] for kind in KINDS},
-        crashes=done,
-        struck=struck,
-        left_out=len(crashes) - done,
-        start_s=start_s,
-        findings=findings,
-    )
+        end = CrashState(len(disk.operations))
+        if problem := loop.run(node.check(image_of(disk, end), b"")):
+            raise WorldFailed(f"without any fault but a kill at the end, the node {problem}")
+        exploring = _Exploring(CheckedStates(disk, check), recorded, bounds, load=load)
+        return exploring.explore(end_s, folder / "findings", logs, progress)
 
 
-@asynccontextmanager
-async def _trials(system: System, folder: Path, name_rule: NameRule) -> AsyncIterator[list[_Trial]]:
-    hosts = IsolatedHosts([*node_names(HOSTS)], folder, name_rule=name_rule)
-    await hosts.open()
-    try:
-        yield [_Trial(system, host, folder) for host in hosts.hosts.values()]
-    finally:
-        end_clients(system)
-        hosts.close()
+class _Exploring:
+    """Tries the states of one recording within the bounds, and stores the findings."""
 
+    def __init__(
+        self, checked: CheckedStates, recorded: Recorded, bounds: Bounds, *, load: bool
+    ) -> None:
+        self._checked, self._disk, self._bounds = checked, checked.disk, bounds
+        self._start_s = recorded.start_s
+        self._named = crashes_of(recorded.recording, recorded.ready_ns * load, power=bounds.power)
 
-class _Trial:
-    """A host on which the system runs alone, again and again from the same disk."""
+    def explore(
+        self,
+        end_s: float,
+        findings: Path,
+        logs: dict[CrashState, str],
+        progress: Callable[[int, int, int], None],
+    ) -> OperationCrashes:
+        checked, disk, bounds = self._checked, self._disk, self._bounds
+        only = bounds.only and (bounds.only.operation, bounds.only.number)
+        points = [
+            point
+            for point, (crash, _) in self._named.items()
+            if only in (None, (crash.operation, crash.number))
+        ]
+        every = checked.count_untried(basic_states(disk, points, power=bounds.power))
+        allowed = min(every, bounds.crashes_max or every)
 
-    def __init__(self, system: System, host: IsolatedHost, folder: Path) -> None:
-        self._system = system
-        self._host = host
-        self._thread = CallThread()
-        self._prepared = folder / "prepared" / host.name
-        self._node = Node(
-            "n1",
-            number=1,
-            address=host.address,
-            port=system.port,
-            data=host.data,
-            folder=host.folder,
-            runs=self._run,
-        )
-        self._node.version = next(iter(system.versions), "")
-        self._log_start = 0
-        """Where the log of the newest start begins."""
+        def go_on() -> bool:
+            done = checked.tried.total()
+            progress(done, max(done, allowed), len(checked.failures))
+            return done != bounds.crashes_max and time.monotonic() < end_s
 
-    async def prepare(self, *, load: bool) -> None:
-        """Make the disk from which all runs begin; with `load`, the system has run on it."""
-        await call(self._thread, self._system.prepare, self._node)
-        if load:
-            self._start()
-            await self._must_be_ready()
-            await call(self._thread, self._system.setup, [self._node])
-            await self._host.kill()
-        await self._host.settle()
-        self._prepared.parent.mkdir(exist_ok=True)
-        await self._host.keep_disk(self._prepared)
-
-    async def record(self, *, load: bool) -> tuple[list[LedgerRecord], float]:
-        """Return what a run without crashes does on the disk, and how long the start took."""
-        since = self._host.disk.status().newest
-        began = time.monotonic()
-        self._start()
-        await self._must_be_ready()
-        start_s = time.monotonic() - began
-        if load:
-            since = self._host.disk.status().newest
-            acknowledged, problem = await self._write(WRITES)
-            if not problem and not acknowledged:
-                raise WorldFailed("the client has neither write and read, nor add and elements")
-            if problem:
-                raise WorldFailed(f"a write without any fault failed: {problem}")
-        records = self._host.disk.ledger(since)
-        problem = await self._examine([], READY_MIN_S, setup=not load)
-        if problem:
-            raise WorldFailed(f"without any fault the node {problem}")
-        await self._host.kill()
-        return records, start_s
-
-    async def crash(self, crash: DiskCrash, *, load: bool, limit_s: float) -> tuple[bool, str]:
-        """Kill the node at `crash` and start it again.
-
-        Return whether the operation came, and what was wrong then.
-        """
-        await self._host.restore_disk(self._prepared)
-        earlier = len(self._host.struck)
-        acknowledged: list[int] = []
-        if load:
-            self._start()
-            await self._until_ready(limit_s)
-            self._host.arm(crash)
-            acknowledged, _ = await self._write(WRITES)
-        else:
-            self._host.arm(crash)
-            self._start()
-            await self._until_ready(limit_s)
-        self._host.arm(None)
-        await self._host.kill()
-        if len(self._host.struck) == earlier:
-            return False, ""
-        self._start()
-        problem = await self._until_ready(limit_s)
-        if problem:
-            problem = f"does not serve again within {limit_s:.0f} s: {problem}"
-        else:
-            problem = await self._examine(acknowledged, limit_s, setup=not load)
-        await self._host.kill()
-        return True, problem
-
-    async def keep(self, folder: Path) -> Path:
-        """Keep the disk and the end of the log."""
-        _write_log(folder, log_tail(self._host.log))
-        await self._host.keep_disk(folder / "data")
-        return folder
-
-    def _run(self, command: Sequence[str]) -> None:
-        self._host.run(find_program(command, self._system.install), user=self._system.user)
-
-    def _start(self) -> None:
-        log = self._host.log
-        self._log_start = log.stat().st_size if log.exists() else 0
-        command = command_of(self._system, self._node)
-        self._host.start(
-            find_program(command, self._system.install),
-            user=self._system.user,
-            environment=self._system.environment(self._node),
-            ended=lambda *_: None,
+        has_time = bounds.power and bounds.budget_s < math.inf
+        further = further_states(disk, points) if has_time else ()
+        checked.try_all(chain(basic_states(disk, points, power=bounds.power), further), go_on)
+        done = checked.tried.total()
+        unknown = ["the budget ended before all single losses were tried"] * (done < allowed)
+        found = self._findings(findings, logs)
+        crashes = {crash for crash, _ in self._named.values() if not crash.after}
+        counts = Counter(crash.operation for crash in crashes)
+        return OperationCrashes(
+            valid=False if found else "unknown" if unknown or not done else True,
+            operations={kind: counts[kind] for kind in KINDS},  # type: ignore[index]  # they are such
+            crashes=done,
+            struck=done,
+            left_out=max(0, every - done),
+            start_s=self._start_s,
+            findings=found,
+            unknown=unknown,
+            tried=dict(checked.tried),
+            causes=self._causes(findings.parent, logs),
         )
 
-    async def _must_be_ready(self) -> None:
-        problem = await self._until_ready(self._system.ready_timeout_s)
-        if problem:
-            name = self._system.name or type(self._system).__name__
-            raise start_failure(name, self._system.nodes, problem, log_excerpt(self._host.log))
+    def _findings(self, folder: Path, logs: dict[CrashState, str]) -> list[CrashFinding]:
+        """Keep the first state that has failed before each operation."""
+        found: dict[tuple[str, int], CrashFinding] = {}
+        for state, what in sorted(self._checked.failures, key=lambda one: one[0].point):
+            crash, path = self._named[state.point]
+            if (key := (crash.operation, crash.number)) not in found:
+                kept = _keep(self._disk, state, logs, folder / f"{crash.operation}-{crash.number}")
+                found[key] = CrashFinding(crash, path, what, kept)
+        return [*found.values()]
 
-    async def _until_ready(self, limit_s: float) -> str:
-        """Wait until the node serves, ends, or `limit_s` are over; return why it does not serve,
-        with the last error in its log.
-        """
-        deadline = time.monotonic() + limit_s
-        while True:
-            if not self._host.is_running:
-                problem = f"it ended with exit code {await self._host.wait()}"
-                break
-            problem = await self._attempt(self._system.ready, self._node)
-            if not problem:
-                return ""
-            if time.monotonic() > deadline:
-                break
-            await asyncio.sleep(READY_INTERVAL_S)
-        error = last_error(log_tail(self._host.log, self._log_start))
-        return f"{problem}; its log: {error}" if error else problem
-
-    async def _attempt(self, function: Callable[..., Any], *arguments: Any) -> str:
-        """Call a method of the system; return the error, or ``""``."""
-        thread = CallThread()
-        try:
-            async with asyncio.timeout(self._system.timeout_s):
-                await call(thread, function, *arguments)
-        except TimeoutError:
-            return f"no answer within {self._system.timeout_s:g} s"
-        except ImportError as error:
-            raise WorldMissing(str(error)) from None
-        except Exception as error:  # noqa: BLE001 - that is how a node says that it does not serve
-            return " ".join(str(error).split()) or type(error).__name__
-        finally:
-            thread.close()
-        return ""
-
-    async def _examine(self, acknowledged: list[int], limit_s: float, *, setup: bool) -> str:
-        """Return what is wrong with a node that is ready: it must have all writes, and
-        take more.
-        """
-        deadline = time.monotonic() + limit_s
-        while True:
-            problem = await self._attempt(self._system.setup, [self._node]) if setup else ""
-            if not problem:
-                found, problem = await self._read(acknowledged)
-                lost = sorted({*acknowledged} - {*found})
-                if not problem and lost:
-                    return f"{len(lost)} of {len(acknowledged)} acknowledged writes are lost"
-            if not problem:
-                problem = (await self._write(1, first=WRITES))[1]
-            if not problem:
-                return ""
-            if time.monotonic() > deadline or not self._host.is_running:
-                return f"is ready but does not serve: {problem}"
-            await asyncio.sleep(READY_INTERVAL_S)
-
-    async def _write(self, count: int, first: int = 0) -> tuple[list[int], str]:
-        """Write numbers from `first` on; return the acknowledged ones, and the error that
-        ended it.
-        """
-        acknowledged: list[int] = []
-
-        async def write(client: Any) -> None:
-            for number in range(first, first + count):
-                if _has(client, "add", "elements"):
-                    await call(self._thread, client.add, number)
-                elif _has(client, "write", "read"):
-                    await call(self._thread, client.write, f"k{number}", number)
-                else:
-                    return
-                acknowledged.append(number)
-
-        return acknowledged, await self._with_client(write)
-
-    async def _read(self, numbers: Sequence[int]) -> tuple[list[int], str]:
-        """Return those of `numbers` that are there, and the error if the node does not answer."""
-        found: list[int] = []
-
-        async def read(client: Any) -> None:
-            if _has(client, "add", "elements"):
-                found.extend(await call(self._thread, client.elements))
-                return
-            values = [await call(self._thread, client.read, f"k{number}") for number in numbers]
-            found.extend(value for value in values if value is not None)
-
-        return found, await self._with_client(read)
-
-    async def _with_client(self, use: Callable[[Any], Any]) -> str:
-        """Make a client for `use`; return the error, or ``""``."""
-
-        async def run() -> None:
-            client = await open_client(self._thread, self._system, self._node)
-            try:
-                await use(client)
-            finally:
-                close = getattr(client, "aclose", None) or getattr(client, "close", None)
-                if close is not None:
-                    await call(self._thread, close)
-
-        problem = await self._attempt(run)
-        if problem:
-            self._thread.close()  # it may still wait for a reply
-            self._thread = CallThread()
-        return problem
+    def _causes(self, folder: Path, logs: dict[CrashState, str]) -> list[CrashCause]:
+        stories, end_s = Stories(self._disk, SourceLines().of), time.monotonic() + CAUSES_S
+        causes = []
+        for one in find_causes(self._checked, stories.kind_of, lambda: time.monotonic() < end_s):
+            causes.append(cause := stories.cause(one))
+            cause.before_first_output = False  # the phase says that
+            cause.image = _keep(self._disk, one.state, logs, folder / f"cause-{len(causes)}")
+        return causes
 
 
-def _has(client: Any, *methods: str) -> bool:
-    return all(hasattr(client, method) for method in methods)
-
-
-def _write_log(folder: Path, tail: str) -> None:
-    folder.mkdir(parents=True)
-    (folder / "node.log").write_text(f"{tail}\n", encoding="utf-8")
+def _keep(disk: ReplayedDisk, state: CrashState, logs: dict[CrashState, str], folder: Path) -> str:
+    """Store the image of `state` and the log of the node that has started on it."""
+    (folder / "data").mkdir(parents=True)
+    write_image(image_of(disk, state), str(folder / "data"))
+    (folder / "node.log").write_text(f"{logs.get(state, '')}\n", encoding="utf-8")
+    return str(folder)

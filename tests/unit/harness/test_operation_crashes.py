@@ -1,6 +1,4 @@
-"""Which crashes are explored, from the ledger of a run without crashes; and where the disk holds a
-program.
-"""
+"""Which crashes of a recording are explored; and where the disk holds a program."""
 
 from __future__ import annotations
 
@@ -9,48 +7,55 @@ import threading
 
 import pytest
 
-from cluster.ledger import LedgerRecord
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.power_disk.crash_gate import CrashGate
 from cluster.worlds.host.power_disk.messages import Strike
+from cluster.worlds.host.recording.operations import Operation, Recording
 from cluster.worlds.world import DiskCrash
 from commands.campaign.explore.log_lines import LINE_MAX, last_error
-from commands.campaign.explore.operation_crashes import crashes_of, start_failure
+from commands.campaign.explore.operation_crashes import crashes_of
+from commands.campaign.explore.single_node import start_failure
 from harness.errors import UserMistake
 
-LEDGER = [
-    LedgerRecord(number, operation, path)
-    for number, (operation, path) in enumerate(
-        [
-            ("create", "new"),
-            ("write", "new"),
-            ("fsync", "new"),
-            ("fsync", "new"),
-            ("rename", "log"),
-            ("fsync_dir", ""),
-            ("write", "log"),
-        ]
-    )
-]
+
+def test_a_crash_is_named_by_the_operation_that_follows_it() -> None:
+    """Operations count by kind from the given time; outputs name nothing, the end is after one."""
+    kinds = ["sync", "write", "create", "write", "output", "fsync", "write"]
+    operations = [Operation(kind, path="log", at_ns=at) for at, kind in enumerate(kinds)]
+    recording = Recording(operations=operations, start=1, data="", stacks=[])
+
+    found = crashes_of(recording, 2, power=True)
+
+    assert {
+        point: (crash.operation, crash.number, crash.after) for point, (crash, _) in found.items()
+    } == {
+        2: ("create", 1, False),
+        3: ("write", 1, False),
+        4: ("fsync", 1, False),
+        5: ("fsync", 1, False),
+        6: ("write", 2, False),
+        7: ("write", 2, True),
+    }
+    assert all(crash.power for crash, _ in found.values())
 
 
 @pytest.mark.parametrize(
-    ("power", "expected"),
+    ("log", "line"),
     [
-        (False, ["write 1 new", "fsync 1 new", "write 2 log"]),
-        (True, ["write 1 new", "fsync 1 new", "fsync 2 new", "rename 1 log", "write 2 log"]),
+        (
+            "thread 'main' panicked at a.rs:3:5:\nlength too small\n 0: core::panicking::panic\n",
+            "length too small",
+        ),
+        ("panic: no page\n\ngoroutine 1 [running]:\nmain.fail()\n", "panic: no page"),
+        (
+            'Traceback (most recent call last):\n  File "a.py"\n    fail()\nTorn: page 3\nbye\n',
+            "Torn: page 3",
+        ),
     ],
 )
-def test_crashes_that_leave_the_same_disk_are_explored_once(
-    power: bool, expected: list[str]
-) -> None:
-    """A kill before the fsync of a write leaves what one before the next change leaves; a power
-    loss does not.
-    """
-    found = crashes_of(LEDGER, power=power)
-
-    assert [f"{crash.operation} {crash.number} {path}" for crash, path in found] == expected
-    assert {crash.power for crash, _ in found} == {power}
+def test_of_a_backtrace_the_message_is_quoted(log: str, line: str) -> None:
+    """Later lines name failures and panics too."""
+    assert last_error(log) == line
 
 
 def test_the_gate_counts_only_what_matches_and_strikes_once() -> None:

@@ -11,6 +11,6 @@ that a crash could have left from the record.
 `mappings`       writes through shared memory
 `stacks`         who has made a call; `native_stacks` and `python_stacks` serve it
 `source_lines`   turns a stack into files and lines
-`__main__`       records a process that is running already
+`outside`        records a program that somebody else starts; `__main__` is its process
 ===============  ===================================================================================
 """

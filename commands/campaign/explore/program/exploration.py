@@ -76,7 +76,9 @@ class Explorer:
         )
         self._tried: Counter[str] = Counter()
         """States of further runs; `_checked` counts those of the first."""
-        self._causes: dict[Hashable, CrashCause] = {}
+        self._causes: list[CrashCause] = []
+        self._known: dict[Hashable, CrashCause] = {}
+        """The same, by each of their signatures."""
         self._checked: CheckedStates
         self._stories: Stories
 
@@ -163,7 +165,7 @@ class Explorer:
         is_second, done = method is Trials.second_run, 0
         end_s = self._began_s + self._request.budget_s * _FOR_TRYING
         results: Iterator[tuple[Any, Trial]] = self.workers.each(
-            method, takewhile(lambda _: go_on(), tasks), lambda one: (one, [*self._causes], end_s)
+            method, takewhile(lambda _: go_on(), tasks), lambda one: (one, [*self._known], end_s)
         )
         for _, trial in results:
             done += trial.complete
@@ -171,7 +173,7 @@ class Explorer:
             self._result.second_runs += is_second
             self._result.error_runs += not is_second
             for signature, cause in trial.causes.items():
-                self._add(signature, cause)
+                self._add(cause, signature, trial.aliases.get(signature, signature))
         return done
 
     def _name_causes(self) -> None:
@@ -185,17 +187,21 @@ class Explorer:
         found = find_causes(self._checked, self._stories.kind_of, lambda: time.monotonic() < end_s)
         causes = [self._stories.cause(one) for one in found]
         for at, one in enumerate(found):
-            if one.signature not in self._causes:
+            if one.signature not in self._known:
                 causes[at] = self.workers.ask(Trials.keep, one.state, causes[at])
         self._checked.failures.clear()
         for one, cause in zip(found, causes, strict=True):
-            self._add(one.signature, cause)
+            self._add(cause, one.signature)
 
-    def _add(self, signature: Hashable, cause: CrashCause) -> None:
-        known = self._causes.setdefault(signature, cause)
-        if known is not cause:
+    def _add(self, cause: CrashCause, *signatures: Hashable) -> None:
+        known = next((self._known[one] for one in signatures if one in self._known), cause)
+        if known is cause:
+            self._causes.append(cause)
+        else:
             known.failures += cause.failures
             known.before_first_output &= cause.before_first_output
+        for signature in signatures:
+            self._known.setdefault(signature, known)
 
     @property
     def _states(self) -> int:
@@ -203,7 +209,7 @@ class Explorer:
 
     @property
     def _failures(self) -> int:
-        return len(self._checked.failures) + sum(one.failures for one in self._causes.values())
+        return len(self._checked.failures) + sum(one.failures for one in self._causes)
 
     def _go_on(self) -> bool:
         failures = self._failures
@@ -243,7 +249,7 @@ class Explorer:
 
     def _conclude(self, disk: ReplayedDisk) -> Exploration:
         request, result = self._request, self._result
-        result.causes = sorted(self._causes.values(), key=lambda one: one.before_first_output)
+        result.causes = sorted(self._causes, key=lambda one: one.before_first_output)
         for number, cause in enumerate(result.causes, 1):
             cause.image = str(Path(cause.image).rename(self._folder / f"cause-{number}"))
             self._stored(cause).write(Path(cause.image))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import time
 from collections.abc import Hashable, Iterable, Iterator
@@ -29,10 +30,11 @@ from commands.campaign.explore.program.late_imports import import_all, noting_im
 from commands.campaign.explore.program.steps import Steps
 from commands.campaign.explore.program.workplace import Ending, Workplace
 from harness.errors import UserMistake
-from harness.records.crash_causes import NO_RECOVERY, CrashCause
+from harness.records.crash_causes import CrashCause
 
 SLOWER, HANG_MIN_S = 20, 10.0
 """A step hangs if it takes so many times longer than without a crash, and at least so long."""
+_SYMPTOM_COMPARED = 150
 
 
 class Limits(msgspec.Struct, frozen=True):
@@ -57,6 +59,8 @@ class Trial(msgspec.Struct):
     states: int = 0
     causes: dict[Hashable, CrashCause] = {}
     complete: bool = True
+    aliases: dict[Hashable, Hashable] = {}
+    """Signature -> a second one. Causes that share either are one."""
 
 
 class Trials:
@@ -159,24 +163,21 @@ class Trials:
     def second_run(self, state: CrashState, known: list[Hashable], end_s: float) -> Trial:
         """Run again on the image of `state`, and crash that run."""
         recording, ending = self._record(state)
-        first_crash = Stories(self._disk, self._lines.of).crash(state)
+        stories = Stories(self._disk, self._lines.of)
         if ending.symptom:
-            advice = "the check accepts this image, but the program cannot go on with it"
-            cause = CrashCause(
-                kind=NO_RECOVERY, symptom=ending.symptom, story=first_crash, advice=advice
-            )
-            cause.operations = Stories(self._disk, self._lines.of).around(state)
-            cause.before_first_output = not self._disk.output
-            signature = (NO_RECOVERY, cause.before_first_output, *ending.symptom.split()[:3])
+            cause = stories.no_recovery(state, ending.symptom)
+            signature = (cause.kind, cause.before_first_output, _without_numbers(cause.symptom))
             if signature not in known:
                 self._store(self._disk, state, cause, ending)
             return Trial(1, {signature: cause})
+        first_kind = stories.rough_kind_of(max(state.lost, default=state.point - 1))
         with opened_disk(recording, ext4=self._ext4) as disk:
             trial, reduced = self._try(disk, second_states(disk), end_s)
             for one in reduced:
-                cause = Stories(disk, self._lines.of).cause(one, lead="then, in the next run,")
-                cause.story[:0] = first_crash
-                self._add(trial, disk, one, cause, known)
+                cause = Stories(disk, self._lines.of).second_crash(one, stories.crash(state))
+                # What the first crash has left behind fails many second crashes in the same way.
+                alias = trial.aliases[one.signature] = (first_kind, _without_numbers(one.symptom))
+                self._add(trial, disk, one, cause, [one.signature] if alias in known else known)
         return trial
 
     def error_run(self, failing: tuple[int, int], known: list[Hashable], end_s: float) -> Trial:
@@ -253,6 +254,10 @@ class Trials:
         (folder / "output").write_bytes(disk.output)
         (folder / "check.log").write_text(end.log, encoding="utf-8")
         cause.image, cause.repeats = str(folder), bool(end.symptom)
+
+
+def _without_numbers(symptom: str) -> str:
+    return re.sub(r"\d+", "", symptom)[:_SYMPTOM_COMPARED]
 
 
 def _require(mistake: str, ending: Ending) -> None:

@@ -1,0 +1,289 @@
+"""One node of a system by itself: recorded once under a load, then started on crash images."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import time
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from cluster.systems.system import Node, System
+from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.host.crash_images.image_files import write_image
+from cluster.worlds.host.crash_images.losses import Image
+from cluster.worlds.host.recording.operations import Recording
+from cluster.worlds.host.recording.outside import OutsideRecorder, with_outputs
+from cluster.worlds.host.recording.stacks import python_environment
+from cluster.worlds.isolated.host import IsolatedHost
+from cluster.worlds.log_excerpt import log_excerpt
+from cluster.worlds.process.node import log_tail
+from cluster.worlds.system.calls import CallThread, call
+from cluster.worlds.system.client_programs import open_client
+from cluster.worlds.system.programs import command_of, find_program
+from commands.campaign.explore.log_lines import last_error
+from harness.errors import UserMistake
+
+LARGE_BYTES = 9000
+"""The `System.value_bytes` of a large write: more than two pages."""
+ROUNDS = ((0, 0, LARGE_BYTES, 0, LARGE_BYTES), (0, LARGE_BYTES, 0))
+"""The sizes of the writes before and after the reopening. Maintenance precedes the last of each."""
+WRITES = sum(map(len, ROUNDS))
+MAINTENANCE_S = 0.3
+"""Time for maintenance that goes on in the background."""
+SLOWER = 10
+"""How many times longer than the first start one after a crash may take ..."""
+READY_MIN_S = 5.0
+"""... and how long it may take in any case."""
+READY_INTERVAL_S = 0.02
+
+
+class Recorded(msgspec.Struct, frozen=True):
+    """A run without crashes. Each acknowledged write is a line of output with its number."""
+
+    recording: Recording
+    ready_ns: int
+    """When the node first served, by CLOCK_MONOTONIC."""
+    start_s: float
+
+
+def start_failure(name: str, nodes: int, problem: str, log: str) -> Exception:
+    """Return the error for a system of usually `nodes` nodes of which one does not start alone."""
+    if nodes > 1:
+        return UserMistake(
+            f"{name} does not start as a single node, where len(node.nodes) is 1: {problem}; "
+            f"--phase cluster starts all {nodes} nodes"
+        )
+    return WorldFailed(f"{name} did not start without crashes: {problem}\n{log}")
+
+
+class SingleNode:
+    """A host on which the system runs alone. With `load` it has run before, and gets writes."""
+
+    def __init__(self, system: System, host: IsolatedHost, *, load: bool) -> None:
+        self._system, self._host, self._load = system, host, load
+        self._thread = CallThread()
+        self._node = Node(
+            "n1",
+            number=1,
+            address=host.address,
+            port=system.port,
+            data=host.data,
+            folder=host.folder,
+            runs=self._run,
+        )
+        self._node.version = next(iter(system.versions), "")
+        self._limit_s = READY_MIN_S
+        self._acknowledged: list[tuple[int, int]] = []
+        """Time and number of each write."""
+        self._log_start = 0
+        """Where the log of the newest start begins."""
+
+    @property
+    def log(self) -> str:
+        """The end of the log of the newest start."""
+        return log_tail(self._host.log, self._log_start)
+
+    async def record(self, data: Path) -> Recorded:
+        """Prepare the node, and record it with its bytes in the file `data`. Raises WorldFailed."""
+        await call(self._thread, self._system.prepare, self._node)
+        if self._load:
+            await self._start_and_wait()
+            self._system.value_bytes = LARGE_BYTES  # some systems pad by their tables
+            await call(self._thread, self._system.setup, [self._node])
+            self._system.value_bytes = 0
+            await self._host.kill()
+        tracebacks = self._host.write("tracebacks", "")
+        tracebacks.chmod(0o666)
+        with closing(OutsideRecorder(self._host.data, data, tracebacks)) as recorder:
+            self._host.before_start = recorder.follow
+            try:
+                start_s, ready_ns = await self._work(tracebacks)
+            finally:
+                self._host.before_start = None
+                await self._host.kill()
+                recording = recorder.finish()  # its error explains all others
+        self._limit_s = max(READY_MIN_S, SLOWER * start_s)
+        outputs = [(at_ns, f"acknowledged {number}") for at_ns, number in self._acknowledged]
+        return Recorded(with_outputs(recording, outputs), ready_ns, start_s)
+
+    async def check(self, image: Image, output: bytes) -> str:
+        """Start the node on `image`, and return what is wrong with it, or ``""``."""
+        await self._host.replace_disk(lambda folder: write_image(image, folder))
+        self._start()
+        if problem := await self._until_ready(self._limit_s):
+            problem = f"does not serve again within {self._limit_s:.0f} s: {problem}"
+        else:
+            problem = await self._examine([int(line.split()[-1]) for line in output.splitlines()])
+        await self._host.kill()
+        return problem
+
+    async def _work(self, tracebacks: Path) -> tuple[float, int]:
+        """Do what is recorded; return how long the first start took, and when it was over."""
+        start_s, ready_ns = await self._start_and_wait(tracebacks), time.monotonic_ns()
+        for number, sizes in enumerate(ROUNDS if self._load else ()):
+            if number:
+                await self._host.kill()
+                await self._start_and_wait(tracebacks)
+            for at, size in enumerate(sizes, 1):
+                if at == len(sizes):
+                    await self._maintain()
+                await self._must_write(size)
+        return start_s, ready_ns
+
+    async def _must_write(self, size: int) -> None:
+        number, self._system.value_bytes = len(self._acknowledged), size
+        times, problem = await self._write(number, SLOWER)
+        self._system.value_bytes = 0
+        if problem:
+            raise WorldFailed(f"a write without any fault failed: {problem}")
+        if not times:
+            raise WorldFailed("the client has neither write and read, nor add and elements")
+        self._acknowledged.append((times[0], number))
+
+    async def _maintain(self) -> None:
+        """Call each maintenance operation. One may refuse, as when another is still under way."""
+        for name in self._system.maintenance:
+
+            async def maintain(client: Any, name: str = name) -> None:
+                await call(self._thread, getattr(client, name))
+
+            await self._with_client(maintain, SLOWER)
+            await asyncio.sleep(MAINTENANCE_S)
+
+    def _run(self, command: Sequence[str]) -> None:
+        self._host.run(find_program(command, self._system.install), user=self._system.user)
+
+    def _start(self, tracebacks: Path | None = None) -> None:
+        log = self._host.log
+        self._log_start = log.stat().st_size if log.exists() else 0
+        command = command_of(self._system, self._node)
+        environment = {**self._system.environment(self._node)}
+        if tracebacks is not None:
+            path = environment.get("PYTHONPATH", os.environ.get("PYTHONPATH", ""))
+            environment |= python_environment(str(tracebacks), path)
+        self._host.start(
+            find_program(command, self._system.install),
+            user=self._system.user,
+            environment=environment,
+            ended=lambda *_: None,
+        )
+
+    async def _start_and_wait(self, tracebacks: Path | None = None) -> float:
+        """Start a node that has had no crash; return how long that took."""
+        self._start(tracebacks)
+        began_s = time.monotonic()
+        # A recorded program stops at each system call.
+        limit_s = self._system.ready_timeout_s * (3 if tracebacks else 1)
+        if problem := await self._until_ready(limit_s):
+            name = self._system.name or type(self._system).__name__
+            raise start_failure(name, self._system.nodes, problem, log_excerpt(self._host.log))
+        return time.monotonic() - began_s
+
+    async def _until_ready(self, limit_s: float) -> str:
+        """Wait until the node serves, ends, or `limit_s` are over; return why it does not serve,
+        with the last error in its log.
+        """
+        deadline = time.monotonic() + limit_s
+        while True:
+            if not self._host.is_running:
+                problem = f"it ended with exit code {await self._host.wait()}"
+                break
+            problem = await self._attempt(self._system.ready, self._node)
+            if not problem:
+                return ""
+            if time.monotonic() > deadline:
+                break
+            await asyncio.sleep(READY_INTERVAL_S)
+        error = last_error(self.log)
+        return f"{problem}; its log: {error}" if error else problem
+
+    async def _attempt(self, function: Callable[..., Any], *arguments: Any, slower: int = 1) -> str:
+        """Call a method of the system; return the error, or ``""``."""
+        thread, limit_s = CallThread(), slower * self._system.timeout_s
+        try:
+            async with asyncio.timeout(limit_s):
+                await call(thread, function, *arguments)
+        except TimeoutError:
+            return f"no answer within {limit_s:g} s"
+        except ImportError as error:
+            raise WorldMissing(str(error)) from None
+        except Exception as error:  # noqa: BLE001 - that is how a node says that it does not serve
+            return " ".join(str(error).split()) or type(error).__name__
+        finally:
+            thread.close()
+        return ""
+
+    async def _examine(self, acknowledged: list[int]) -> str:
+        """Return what is wrong with a ready node: it must have all writes, and take more."""
+        deadline = time.monotonic() + self._limit_s
+        while True:
+            problem = "" if self._load else await self._attempt(self._system.setup, [self._node])
+            if not problem:
+                found, problem = await self._read(acknowledged)
+                lost = sorted({*acknowledged} - {*found})
+                if not problem and lost:
+                    return f"{len(lost)} of {len(acknowledged)} acknowledged writes are lost"
+            if not problem:
+                problem = (await self._write(WRITES))[1]
+            if not problem:
+                return ""
+            if time.monotonic() > deadline or not self._host.is_running:
+                return f"is ready but does not serve: {problem}"
+            await asyncio.sleep(READY_INTERVAL_S)
+
+    async def _write(self, number: int, slower: int = 1) -> tuple[list[int], str]:
+        """Write a number; return the time of its acknowledgement if there is one, and the error."""
+        times: list[int] = []
+
+        async def write(client: Any) -> None:
+            adds = _has(client, "add", "elements")
+            # Not every client can pad the element of a set.
+            if _has(client, "write", "read") and (self._system.value_bytes or not adds):
+                await call(self._thread, client.write, f"k{number}", number)
+            elif adds:
+                await call(self._thread, client.add, number)
+            else:
+                return
+            times.append(time.monotonic_ns())
+
+        return times, await self._with_client(write, slower)
+
+    async def _read(self, numbers: Iterable[int]) -> tuple[list[int], str]:
+        """Return those of `numbers` that are there, and the error if the node does not answer."""
+        found: list[int] = []
+
+        async def read(client: Any) -> None:
+            if _has(client, "add", "elements"):
+                found.extend(await call(self._thread, client.elements))
+            for number in numbers if _has(client, "write", "read") else ():
+                if number not in found:
+                    found.append(await call(self._thread, client.read, f"k{number}"))
+
+        return found, await self._with_client(read)
+
+    async def _with_client(self, use: Callable[[Any], Any], slower: int = 1) -> str:
+        """Make a client for `use`; return the error, or ``""``."""
+
+        async def run() -> None:
+            client = await open_client(self._thread, self._system, self._node)
+            try:
+                await use(client)
+            finally:
+                close = getattr(client, "aclose", None) or getattr(client, "close", None)
+                if close is not None:
+                    await call(self._thread, close)
+
+        problem = await self._attempt(run, slower=slower)
+        if problem:
+            self._thread.close()  # it may still wait for a reply
+            self._thread = CallThread()
+        return problem
+
+
+def _has(client: Any, *methods: str) -> bool:
+    return all(hasattr(client, method) for method in methods)

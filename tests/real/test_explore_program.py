@@ -1,0 +1,442 @@
+"""``explore --run`` on real programs: planted bugs of each kind, their cures, and bad input."""
+
+from __future__ import annotations
+
+import json
+import mmap
+import os
+import re
+import shlex
+import signal
+import sqlite3
+import subprocess
+import sys
+import threading
+import time
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+import reprise
+from commands.campaign.explore.program import trials, workers
+from harness.errors import UserMistake
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+ROOT = Path(__file__).parents[2]
+EXAMPLE = ROOT / "examples" / "crash_states" / "db.py"
+PAGE = 4096
+LONG = "30m"
+"""A budget that no test reaches, however busy the machine is."""
+
+
+def command(*words, folder):
+    return subprocess.run(
+        [sys.executable, "-P", ROOT / "commands/cli/__main__.py", *map(str, words)],
+        cwd=folder,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+
+def explored(folder, run, check, *more):
+    """The result of exploring two commands, with the exit code."""
+    words = ["--run", run, "--check", check, "--budget", LONG, "--json", "--quiet", *more]
+    done = command("explore", *words, folder=folder)
+    assert done.stdout, done.stderr
+    return {**json.loads(done.stdout), "code": done.returncode}
+
+
+@pytest.fixture
+def explore(tmp_path):
+    def of_functions(run, check, prepare=None, **given):
+        return reprise.explore(
+            run, check, prepare, store=tmp_path, **{"budget": LONG, **given}
+        ).data
+
+    return of_functions
+
+
+def stories(found):
+    return [(one["kind"], [line["operation"] for line in one["story"]]) for one in found["causes"]]
+
+
+def test_the_example_fails_replays_and_passes_with_its_fsync(tmp_path):
+    """The cause names both lines. The folder has spaces and quotes, and so has TMPDIR."""
+    folder = tmp_path / 'a user\'s "folder"'
+    folder.mkdir()
+    (folder / "db.py").write_text(text := EXAMPLE.read_text())
+    db = f"{shlex.quote(sys.executable)} db.py"
+    steps = (f"{db} load {{data}}", f"{db} verify '{{data}}' \"{{output}}\"")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("TMPDIR", str(folder))
+        found = explored(folder, *steps, "--prepare", f"{db} init {{data}}")
+
+    assert (found["code"], found["valid"], found["failures"]) == (1, False, 10)
+    assert stories(found) == [("reordered", ["write db[0+8]", "write db[4105+9]"])]
+    [cause] = found["causes"]
+    lines = [
+        int(re.fullmatch(r"db.py:(\d+) in commit", one["source"][0])[1]) for one in cause["story"]
+    ]
+    assert ["os.pwrite" in text.splitlines()[line - 1] for line in lines] == [True, True]
+    assert lines[0] == lines[1] + 2
+    assert "shorter than its header" in Path(cause["image"], "check.log").read_text()
+    assert "write db[4105+9]" in Path(found["report"]).read_text()
+    again = command("replay", cause["image"], folder=tmp_path)
+    assert (again.returncode, "reproduced:" in again.stdout) == (0, True), again.stderr
+
+    (folder / "db.py").write_text(text.replace("# os.fsync(self.file) is", "os.fsync(self.file) #"))
+    assert explored(folder, *steps, "--prepare", f"{db} init {{data}}")["code"] == 0
+    (folder / "db.py").write_text("")
+    assert command("replay", cause["image"], folder=tmp_path).returncode == 2
+
+
+PROGRAM = """
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+static void save(const char *name) {
+    int file = open(name, O_WRONLY | O_CREAT, 0644);
+    if (write(file, "saved", 5) != 5) _exit(1);
+}
+
+int main(int count, char **words) {
+    if (chdir(words[1])) return 1;
+    save("a");
+    sync();
+    printf("a\\n");
+    save("b");
+    fsync(open(".", O_RDONLY));
+    printf("b\\n");
+    return unlink("nothing") + 1 + creat("c", 0644) * 0;
+}
+"""
+
+
+def test_a_compiled_program_gets_its_lines_and_does_not_buffer(tmp_path):
+    """``printf`` without a flush arrives in time; ``sync`` stores all, a folder's fsync no data."""
+    (tmp_path / "db.c").write_text(PROGRAM)
+    subprocess.run(["cc", "-g", "-O2", "-o", "db", "db.c"], cwd=tmp_path, check=True)
+
+    found = explored(
+        tmp_path, "./db {data}", "for n in $(cat {output}); do test -s {data}/$n || exit 3; done"
+    )
+
+    assert stories(found) == [
+        ("not synced before it was acknowledged", ['output "b"', "write b[0+5]"])
+    ]
+    assert found["causes"][0]["story"][1]["source"][:2] == ["db.c:8 in save", "db.c:16 in main"]
+    assert found["causes"][0]["symptom"] == "exit code 3"
+
+
+@pytest.mark.parametrize(("rule", "code"), [("ext4", 0), ("posix", 1)])
+def test_child_processes_count_and_so_does_the_rule_of_the_disk(tmp_path, rule, code):
+    """A script replaces a file by a rename without a sync, which only ext4 forgives."""
+    run = "cd {data}; echo begun; echo new > next; mv next config; mkdir done"
+    more = ("--prepare", "echo old > {data}/config", "-o", f"names={rule}")
+
+    assert explored(tmp_path, run, "grep -q . {data}/config", *more)["code"] == code
+
+
+def two_pages(data):
+    (data / "db").write_bytes(bytes(2 * PAGE))
+
+
+@pytest.mark.parametrize("careful", [True, False])
+def test_writes_through_memory_count_also_in_threads(explore, careful):
+    """An msync of the header's page alone does not store the data."""
+
+    def run(data):
+        with (data / "db").open("r+b") as file, mmap.mmap(file.fileno(), 0) as pages:
+            pages[PAGE] = 1
+            if careful:
+                pages.flush(PAGE, PAGE)
+            pages[0] = 1
+            thread = threading.Thread(target=pages.flush, args=(0, PAGE))
+            thread.start()
+            thread.join()
+            print("done")  # noqa: T201
+        (data / "end").touch()
+
+    def check(data, output):
+        content = (data / "db").read_bytes()
+        return content[PAGE] >= content[0] >= len(output.split())
+
+    found = explore(run, check, two_pages)
+
+    assert found["valid"] is careful
+    assert careful or "write db[4096+4096] (mapped)" in stories(found)[0][1]
+
+
+def log_program(*, repairs=True, retries=False, size=5000):
+    """A log of lines, whose recovery ignores a torn last one; only one that `repairs` cuts it."""
+
+    def run(data):
+        log = os.open(data / "log", os.O_RDWR | os.O_APPEND)
+        whole = (data / "log").read_bytes().rfind(b"\n") + 1
+        if repairs:
+            os.ftruncate(log, whole)
+        for number in range(whole, whole + 2):
+            os.write(log, f"{number}".encode().ljust(size) + b"\n")
+            try:
+                os.fsync(log)
+            except OSError:
+                if not retries:
+                    raise
+                os.fsync(log)
+            print(number)  # noqa: T201
+
+    def check(data, output):
+        lines = (data / "log").read_bytes().split(b"\n")[:-1]
+        assert all(len(line) == size for line in lines), "a line is damaged"
+        assert {*output.split()} <= {line.decode().strip() for line in lines}, "a line is lost"
+
+    return run, check, lambda data: (data / "log").touch()
+
+
+def test_a_second_crash_finds_what_recovery_has_not_repaired(explore):
+    """One crash shows nothing."""
+    assert explore(*log_program(repairs=False))["valid"] is True
+    found = explore(*log_program(repairs=False), depth=2)
+    [cause] = found["causes"]
+
+    assert cause["story"][0]["label"] == "after a power loss that tears"
+    assert "next run" in cause["story"][2]["label"]
+    repaired = explore(*log_program(), depth=2)
+    assert (repaired["valid"], repaired["left_out"]) == (True, [])
+    assert repaired["tried"]["second"] > repaired["second_runs"] > 3
+
+
+def test_a_sync_that_is_tried_again_loses_its_data(explore):
+    """A program that stops at an error passes; each write and sync has got both errors."""
+    found = explore(*log_program(retries=True), errors=True)
+
+    assert [(kind, story[0]) for kind, story in stories(found)] == [
+        ("error not handled", "fsync log")
+    ]
+    stopping = explore(*log_program(), errors=True)
+    assert (stopping["valid"], stopping["error_runs"]) == (True, 8)
+
+
+@pytest.mark.parametrize(("synchronous", "valid"), [("FULL", True), ("NORMAL", False)])
+def test_sqlite_keeps_what_its_manual_promises(explore, synchronous, valid):
+    """With a write-ahead log, a commit is durable only with FULL."""
+
+    def opened(data):
+        connection = sqlite3.connect(data / "db", isolation_level=None)
+        connection.executescript(f"PRAGMA journal_mode=WAL; PRAGMA synchronous={synchronous}")
+        connection.execute("CREATE TABLE IF NOT EXISTS numbers (n)")
+        return connection
+
+    def run(data):
+        connection = opened(data)
+        for number in range(2):
+            connection.execute("INSERT INTO numbers VALUES (?)", [number])
+            print(number)  # noqa: T201
+        connection.close()
+
+    def check(data, output):
+        [(count,)] = opened(data).execute("SELECT count(*) FROM numbers")
+        return count >= len(output.split())
+
+    found = explore(run, check, lambda data: opened(data).close())
+
+    assert found["valid"] is valid
+    assert valid or "sync db-wal after the write" in found["causes"][0]["advice"]
+
+
+def create(data):
+    (data / "db").write_text("whole")
+    os.sync()
+    print("created")  # noqa: T201
+    (data / "end").touch()
+
+
+def test_a_failure_in_the_creation_is_marked(explore):
+    """A signal is a failure too."""
+
+    def check(data, _):
+        if (data / "db").exists() and not (data / "db").read_text():
+            os.kill(os.getpid(), signal.SIGKILL)
+
+    found = explore(create, check)
+
+    assert [one["before_first_output"] for one in found["causes"]] == [True]
+    assert found["causes"][0]["symptom"].startswith("ended by signal 9")
+    assert "also accepts an empty disk" in found["remarks"][0]
+
+
+def test_a_check_that_hangs_has_failed(explore, monkeypatch):
+    """Its process is ended."""
+    monkeypatch.setattr(trials, "HANG_MIN_S", 2.0)
+    monkeypatch.setattr(trials, "SLOWER", 2)
+
+    def check(data, _):
+        if (data / "db").exists() and not (data / "db").read_text():
+            signal.pause()
+
+    assert explore(create, check)["causes"][0]["symptom"].startswith("no end within")
+
+
+def test_without_namespaces_one_core_does_the_work(explore, monkeypatch):
+    """The verdict is the same, and says so."""
+    monkeypatch.setattr(workers, "_can_be_private", lambda _: False)
+
+    found = explore(*log_program())
+
+    assert found["valid"] is True
+    assert "one core" in found["remarks"][-1]
+
+
+def test_output_that_comes_only_at_the_exit_proves_nothing(tmp_path):
+    """The verdict is unknown."""
+    found = explored(tmp_path, "echo a > {data}/db; sync; echo done", "test -d {data}")
+
+    assert (found["code"], found["valid"]) == (2, "unknown")
+    assert "all output came after" in found["unknown"][0]
+
+
+def test_a_budget_that_ends_too_soon_is_unknown(explore, tmp_path):
+    """After the recording, each check takes a good part of it."""
+    run, check, prepare = log_program()
+
+    def slow_check(data, output):
+        time.sleep(2 if output.split() == ["0"] else 0)
+        check(data, output)
+
+    # However many cores there are, each gets more than the budget allows.
+    cores = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, [min(cores)])
+    try:
+        found = explore(run, slow_check, prepare, budget="4s")
+    finally:
+        os.sched_setaffinity(0, cores)
+
+    assert found["valid"] == "unknown"
+    assert "the budget ended" in found["unknown"][0]
+
+
+WRITES = "echo a > {data}/db; echo done; sync"
+
+
+@pytest.mark.parametrize(
+    ("words", "line"),
+    [
+        (["--run", "echo no space >&2; false {data}"], "--run fails without any crash: no space"),
+        (["--run", "echo a > {data}/db"], "--run prints nothing"),
+        (["--run", "echo {data}"], "--run writes nothing below {data}"),
+        (["--run", "./db load"], "--run does not name {data}"),
+        (["--run", "sleep 600 {data}x 2>&- || sleep 600", "--budget", "1s"], "has not ended"),
+        (["--check", "false {data}"], "--check fails without any crash: exit code 1"),
+        (["--check", ""], "--check is missing"),
+        (["--prepare", "nothing {data}"], "--prepare fails: sh: 1: nothing: not found"),
+        (["--run", f"mkdir {{data}}/new && {{ {WRITES}; }}", "--depth", "2"], "--depth 2 starts"),
+        (["--power"], "--run and --power exclude each other"),
+        (["-o", "names=xfs"], "the only options are"),
+    ],
+)
+def test_bad_input_gets_one_line_and_leaves_nothing(tmp_path, words, line):
+    """The exit code is 254."""
+    usual = ["--run", WRITES, "--check", "test -d {data}", "--quiet"]
+    done = command("explore", *usual, *words, folder=tmp_path)
+
+    assert (done.returncode, done.stdout, done.stderr.count("\n")) == (254, "", 1), done.stderr
+    assert line in done.stderr
+    assert [*tmp_path.glob("store/*")] == []
+
+
+def test_a_recording_past_its_limit_is_refused(explore, monkeypatch):
+    """The program is ended."""
+    monkeypatch.setattr("cluster.worlds.host.recording.files.OPERATIONS_MAX", 50)
+
+    def run(data):
+        while True:
+            (data / "db").write_text("again")
+
+    with pytest.raises(UserMistake, match="more than 50 operations"):
+        explore(run, lambda *_: None)
+
+
+def _has_ended(pid):
+    with suppress(OSError):
+        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "Z"
+    return True
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+def test_an_interruption_leaves_no_process_and_no_folder(tmp_path, number):
+    """Not even a kill: the workers tidy up. The check on the first image waits for ever."""
+    waits = "echo $$ {data} > note; mv note waiting; exec sleep 600"
+    check = f"test -s {{output}} || test -e {{data}}/db || {{ {waits}; }}"
+    words = ["explore", "--run", WRITES, "--check", check, "--budget", LONG, "--quiet"]
+    script = [sys.executable, "-P", ROOT / "commands/cli/__main__.py", *words]
+    with subprocess.Popen(script, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as process:
+        while not (tmp_path / "waiting").exists():
+            assert process.poll() is None
+            time.sleep(0.02)
+        process.send_signal(number)
+        printed = process.communicate()[0]
+    pid, data = (tmp_path / "waiting").read_text().split()
+
+    while (
+        not _has_ended(pid) or Path(data).parent.exists() or [*tmp_path.glob("store/*/*/scratch")]
+    ):
+        time.sleep(0.02)
+    assert process.returncode == (130 if number == signal.SIGINT else -number)
+    assert ("it was interrupted" in printed) == (number == signal.SIGINT)
+
+
+USERS_TEST = """
+import os
+from commands import WORD
+
+def run(data):
+    (data / "db").write_text(WORD)
+    print("stored")
+    (data / "end").touch()
+
+def check(data, output):
+    import harness
+
+    assert harness.MINE
+    assert not output or (data / "db").read_text() == WORD
+
+def test_it(chaos):
+    chaos.explore(run, check, budget="30m")
+"""
+
+
+def pytest_in(folder):
+    words = [sys.executable, "-m", "pytest", "-q"]
+    return subprocess.run(words, cwd=folder, capture_output=True, text=True, check=False)
+
+
+def test_the_test_in_the_guide_passes(tmp_path):
+    """As it stands there, with time for a busy machine."""
+    guide = (ROOT / "docs" / "crash-states.md").read_text()
+    code = guide.partition("```python\n")[2].partition("```")[0]
+    (tmp_path / "test_guide.py").write_text(code.replace("=opened)", f"=opened, budget={LONG!r})"))
+
+    done = pytest_in(tmp_path)
+
+    assert "1 passed" in done.stdout, done.stdout
+
+
+def test_pytest_explores_functions_of_a_project_with_our_names(tmp_path):
+    """The test fails with the cause, and `replay` loads the check from its file."""
+    (tmp_path / "commands.py").write_text("WORD = 'word'")
+    (tmp_path / "harness.py").write_text("MINE = True")
+    (tmp_path / "test_db.py").write_text(USERS_TEST)
+    done = pytest_in(tmp_path)
+
+    assert done.returncode == 1, done.stdout + done.stderr
+    assert "expected valid, but the exploration is invalid" in done.stdout
+    assert "test_db.py:6 in run" in done.stdout
+    (tmp_path / "test_db.py").write_text(
+        re.sub(r".*(harness|commands).*", "", USERS_TEST) + "WORD = 'word'"
+    )
+    [cause] = tmp_path.glob("store/*/*/cause-1")
+    assert command("replay", cause, folder=tmp_path).returncode == 0

@@ -1,0 +1,187 @@
+"""Which states of a recording are tried, and the causes that are made of their failures."""
+
+from __future__ import annotations
+
+from scripted_disk import PAGE, Script, files_of
+
+from cluster.worlds.host.crash_images.losses import image_of
+from commands.campaign.explore.cause_stories import Stories
+from commands.campaign.explore.causes import find_causes
+from commands.campaign.explore.checked_states import CheckedStates
+from commands.campaign.explore.crash_states import (
+    basic_states,
+    by_need_of_repair,
+    further_states,
+)
+from harness.records.crash_causes import NOT_ATOMIC, NOT_SYNCED, REORDERED
+
+
+def checked(script, is_well):
+    """The states of a script, with a check that gets the files and the lines of output."""
+    disk = script.disk()
+
+    def check(states):
+        for state in states:
+            files = files_of(image_of(disk, state))
+            yield state, "" if is_well(files, disk.output.decode().split()) else "wrong"
+
+    return CheckedStates(disk, check)
+
+
+def causes(script, is_well):
+    """Kind, story, advice and failures of each cause."""
+    states = checked(script, is_well)
+    assert states.try_all([*basic_states(states.disk), *further_states(states.disk)], lambda: True)
+    stories = Stories(states.disk, lambda _: [])
+    found = [stories.cause(one) for one in find_causes(states, stories.kind_of, lambda: True)]
+    assert sum(cause.failures for cause in found) == len(states.failures)
+    return [(one.kind, [line.operation for line in one.story], one.advice) for one in found]
+
+
+def has_all(files, printed):
+    return all(word.encode() in files["log"] for word in printed)
+
+
+def appends(*, sync):
+    script = Script(log=b"", trace=b"")
+    for number, word in enumerate("abcd"):
+        script.write("trace", number, b".")
+        script.write("log", number, word.encode())
+        if sync:
+            script.fsync("log")
+        script.print(word)
+    return script
+
+
+def test_a_missing_sync_is_one_cause_however_often_it_fails():
+    """The other file that is never synced is not blamed, and the earliest failure is shown."""
+    assert causes(appends(sync=False), has_all) == [
+        (
+            NOT_SYNCED,
+            ['output "a"', "write log[0+1]"],
+            "no sync lies between them: sync log after the write",
+        )
+    ]
+    assert causes(appends(sync=True), has_all) == []
+
+
+def test_a_header_before_its_data_is_reordered():
+    """The operation that is kept is the one with which the failures begin."""
+    script = Script(db=bytes(PAGE), trace=b"")
+    script.print("open")
+    script.truncate("db", 2 * PAGE)
+    script.write("db", 0, b"\2")
+    script.write("trace", 0, b".")
+    script.fsync("db")
+
+    found = causes(script, lambda files, _: len(files["db"]) >= files["db"][0] * PAGE)
+
+    assert [one[:2] for one in found] == [(REORDERED, ["write db[0+1]", "truncate db 8192"])]
+
+
+def test_a_rewrite_in_place_is_not_atomic():
+    """A kill is enough, so no loss is blamed; the story says which operation ends the danger."""
+    script = Script(config=b"old")
+    script.print("open")
+    script.truncate("config", 0)
+    script.write("config", 0, b"n")
+    script.write("config", 1, b"ew")
+    script.fsync("config")
+
+    found = causes(script, lambda files, _: files["config"] in (b"old", b"new"))
+
+    assert found[0][:2] == (NOT_ATOMIC, ["truncate config 0", "write config[1+2]"])
+    assert len(found) == 1
+
+
+def test_a_torn_overwrite_is_not_atomic():
+    """Losing all of it does no harm."""
+    script = Script(db=b"o" * PAGE)
+    script.print("open")
+    script.write("db", 0, b"n" * PAGE)
+    script.fsync("db")
+
+    found = causes(script, lambda files, _: len(set(files["db"])) == 1)
+
+    assert [(kind, story[0]) for kind, story, _ in found] == [(NOT_ATOMIC, "write db[0+4096]")]
+
+
+def test_two_copies_must_both_be_lost():
+    """The loss of everything is reduced to these two."""
+    script = Script(one=b"", two=b"", trace=b"")
+    for name in ("one", "trace", "two"):
+        script.write(name, 0, b"a")
+    script.print("a")
+
+    found = causes(script, lambda files, printed: not printed or files["one"] or files["two"])
+
+    assert [story for _, story, _ in found] == [['output "a"', "write one[0+1]", "write two[0+1]"]]
+
+
+def test_of_two_losses_in_the_journal_the_later_one_is_blamed():
+    """Losing the first fails too, but only because the second goes with it."""
+    script = Script(a=b"1", new=b"2")
+    script.unlink("a")
+    script.rename("new", "current")
+    script.print("done")
+
+    found = causes(script, lambda files, printed: not printed or "current" in files)
+
+    assert [one[1:] for one in found] == [
+        (
+            ['output "done"', "rename new current"],
+            "no sync lies between them: sync the folder {data} after the rename",
+        )
+    ]
+
+
+def test_equal_states_are_checked_once():
+    """A sync changes neither image nor output, and a lost append leaves an earlier image."""
+    script = Script(log=b"")
+    script.write("log", 0, b"a")
+    script.fsync("log")
+    script.print("a")
+    states = checked(script, has_all)
+
+    states.try_all(basic_states(states.disk), lambda: True)
+
+    assert states.tried == {"kill": 3}
+
+
+def test_a_file_that_is_never_synced_does_not_square_the_states():
+    """Ten times the operations give about ten times the states."""
+
+    def count(rounds):
+        script = Script(log=b"", trace=b"", index=bytes(PAGE))
+        for number in range(rounds):
+            script.write("trace", number, b".")
+            script.write("index", 0, number.to_bytes(2))
+            script.write("log", number, b"x")
+            script.fsync("log")
+            script.print("x")
+        return len([*basic_states(script.disk())])
+
+    assert count(50) <= 12 * count(5)
+
+
+def test_an_end_of_the_budget_is_told():
+    """No further state is checked, and the result says that some are left."""
+    states = checked(appends(sync=True), has_all)
+
+    assert not states.try_all(basic_states(states.disk), lambda: states.tried.total() < 2)
+    assert states.tried.total() == 2
+
+
+def test_torn_images_are_run_again_first():
+    """Those after an output, where recovery has nothing to do, come last."""
+    script = Script(log=b"")
+    script.write("log", 0, b"a" * 2 * PAGE)
+    script.fsync("log")
+    end = script.print("a") + 1
+    states = checked(script, lambda *_: True)
+    states.try_all(basic_states(states.disk), lambda: True)
+
+    order = by_need_of_repair(states.disk.recording, states.passed, lambda _: "alike")
+
+    assert order[0].part is not None
+    assert end in [state.point for state in order[-2:]]
