@@ -103,6 +103,9 @@ class RunResult(_Judged):
     promise: str = ""
     promise_source: str = ""
     disk_rule: str = ""
+    refused: dict[str, list[str]] = {}
+    ignored: dict[str, list[str]] = {}
+    """By node: what its programs asked of the simulator in vain, with an error and without."""
     may_not_repeat: str = ""
     """Which programs the machine of a simulated run cannot make repeat, and why."""
     stepped_aside: list[str] = []

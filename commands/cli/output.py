@@ -16,6 +16,7 @@ import click
 import msgspec
 
 from cluster.command_name import CALLED, as_called
+from cluster.worlds.lockstep.departures import blame, listed
 from harness.checkers.checker import UNKNOWN, verdict_word
 from harness.checkers.finding_order import alike
 from harness.checkers.finding_order import summary as summary_of
@@ -213,6 +214,7 @@ def _promise(summary: Summary, *, verbose: bool) -> list[str]:
             "  disk:      loses at a power loss all or part of what was not fsynced; "
             f"file names by a model of {summary.disk_rule}"
         ),
+        *_departures(summary),
         *([f"  limit:     {summary.may_not_repeat}"] if summary.may_not_repeat else []),
         *(
             [f"  limit:     {SYNCFS}"]
@@ -225,6 +227,13 @@ def _promise(summary: Summary, *, verbose: bool) -> list[str]:
             else []
         ),
     ]
+
+
+def _departures(summary: Summary) -> list[str]:
+    """Return what the simulator has ignored; without a verdict also what it has refused."""
+    if summary.world == "sim" and summary.valid == UNKNOWN:
+        return _wrapped("  limit:     ", blame(summary.refused, summary.ignored))
+    return _wrapped("  ignored:   ", listed(summary.ignored))
 
 
 def cause_lines(groups: Sequence[Mapping[str, Any]], shown_run: str = "") -> list[str]:

@@ -30,6 +30,7 @@ wait. The first guest is the *runner*, which has the clients and gives orders (`
 `fixed_world`    folders and devices, as guests see them; `proc_files` has /proc
 `facts`          clocks, randomness and the kernel's name; see also `cpu_clocks` and `file_status`
 `refusals`       what guests ask for and do not get; `socket_kinds` says which sockets they get
+`departures`     pure: says what was refused or ignored
 `call_log`       the system calls of a run as text, and the first that differs between two runs
 `recording`      messages, disk calls and the times of logs, for the page of a stored run
 `prepared`       the files that the commands of `prepare` leave, made once for many seeds

@@ -25,6 +25,7 @@ _SYNC_MIN_NS, _SYNC_SPREAD_NS = 500_000, 2 * MILLISECOND_NS
 _SLOW_CHECK_NS = 20 * MILLISECOND_NS
 """How soon a sync on a slow disk notices that this was healed."""
 _MS_INVALIDATE, _MS_SYNC = 2, 4
+_SECTOR_BYTES, _SIZE_MAX = 512, (1 << 63) - 1
 _FSYNC = NUMBERS["fsync"]
 
 
@@ -66,6 +67,9 @@ class Files:
             offset = found.st_size
         elif moves:
             offset = os.lseek(copy, 0, os.SEEK_CUR)
+        if flags & os.O_DIRECT and (offset | len(data)) % _SECTOR_BYTES:
+            thread.answer(-errno.EINVAL)  # as ext4 does; our files are in memory, and would take it
+            return
         end = disk.begin(thread.node, "write", disk.path_at(copy, found))
         try:  # as in `carry_out`, whose function would add to every write
             count = disk.write(copy, found, flags, data=data, offset=offset)
@@ -91,7 +95,8 @@ class Files:
             return
         disk = self.disks[found.st_dev]
         change = arguments[:3] if thread.number == NUMBERS["fallocate"] else arguments[:1]
-        if min(change) >= 0:
+        # The kernel refuses the others.
+        if min(change) >= 0 and (len(change) == 1 or 0 < change[2] <= _SIZE_MAX - change[1]):
             end = disk.begin(thread.node, "truncate", disk.path_of(copy))
             self.carry_out(thread, end, lambda: self.resize(disk, copy, *change))
             disk.notice_open(thread, int32(descriptor), found.st_ino)
@@ -130,6 +135,8 @@ class Files:
     @handles("sync", "syncfs")
     def _sync_all(self, thread: Thread, descriptor: int, *_: int) -> None:
         copy = thread.borrow(descriptor) if thread.number == NUMBERS["syncfs"] else -1
+        if thread.number == NUMBERS["syncfs"] and (copy < 0 or fcntl(copy, F_GETFL) & os.O_PATH):
+            return
         for disk in self.disks.values():
             if disk.number == os.fstat(copy).st_dev if copy >= 0 else disk.node is thread.node:
                 disk.settle()

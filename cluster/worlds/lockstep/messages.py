@@ -20,8 +20,9 @@ _CONTROL_HEAD = Struct("QiiH")
 
 
 def vector(thread: Thread, address: int, count: int) -> list[tuple[int, int]]:
-    """Return address and size of the buffers in an array of iovec."""
-    return [*PAIR.iter_unpack(thread.peek(address, 16 * (count & 0xFFF)))]
+    """Return address and size of the buffers in an array of iovec; none if that is wrong."""
+    data = thread.peek(address, PAIR.size * count) if 0 <= count <= VECTOR_MAX else b""
+    return [] if len(data) % PAIR.size else [*PAIR.iter_unpack(data)]
 
 
 def pieces(thread: Thread, header: int) -> list[tuple[int, int]]:

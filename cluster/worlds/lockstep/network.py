@@ -119,11 +119,13 @@ class Network:
         near = _End(self._serial, guest, server)
         near.other = _End(self._serial + 1, accepted, guest.node)
         near.other.other = near
-        with self._socket(guest.node) as listener:
-            listener.bind(name := _name_of(near))
-            listener.listen()
-            client.connect(name)
-            near.socket = listener.accept()[0]
+        near.socket, guest.spare = guest.spare, None
+        if near.socket is None:
+            with self._socket(guest.node) as listener:
+                listener.bind(name := _name_of(near))
+                listener.listen()
+                client.connect(name)
+                near.socket = listener.accept()[0]
         near.socket.setblocking(False)
         self._ends[near.socket.fileno()] = near
         while _has_event(client, select.POLLOUT):
@@ -363,6 +365,8 @@ class Network:
         if other.socket is None and packet != _RESET:
             return self._refuse(end)
         end.packets.popleft()
+        if packet == _RESET and other.guest.state == SYN_SENT and other.guest.connect_waits:
+            self._keep_for_next_try(other)
         if packet == _RESET:
             # After a FIN a reader has had all that there was, so only a writer is told.
             error = errno.EPIPE if end.closed else errno.ECONNRESET
@@ -479,6 +483,14 @@ class Network:
                     unix.send(b"\0", socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL)
             elif copy >= 0:
                 os.close(copy)
+
+    def _keep_for_next_try(self, end: _End) -> None:
+        """Refuse a `connect` that waits, and leave its socket fit for another."""
+        if end.socket is not None:
+            while end.filler:
+                end.filler -= len(end.socket.recv(end.filler))
+            del self._ends[end.socket.fileno()]
+            end.guest.refusal, end.guest.spare, end.socket = errno.ECONNREFUSED, end.socket, None
 
     def _drop_packets(self, end: _End) -> None:
         end.packets.clear()

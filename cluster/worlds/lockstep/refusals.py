@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import errno
 import resource
-from collections.abc import Iterable
 from socket import AF_INET, inet_aton
 from struct import pack
 
 from cluster.worlds.isolated.namespaces import DEVICE
-from cluster.worlds.lockstep.guests import Node, Thread
+from cluster.worlds.lockstep.guests import Thread
 from cluster.worlds.lockstep.linux import int32
 from cluster.worlds.lockstep.system_calls import (
     ABSENT,
@@ -27,7 +26,6 @@ _OF_NETWORK = {0x8905, 0x8910, 0x8912, 0x8913, 0x8917, 0x8919, 0x891D, 0x8921, 0
 _OF_NETWORK |= {0x8942, 0x8970, _GET_ADDRESS, _GET_MASK}
 """The ioctls that ask about a socket, or about the devices of its node."""
 _NO_LIMIT = (1 << 64) - 1
-_NAMED_MAX = 12
 
 
 class Refusals:
@@ -86,21 +84,6 @@ class Refusals:
     def _watch(self, thread: Thread, *_: int) -> None:
         """The kernel reports what we do for a call: for a removal, a move to a hidden folder."""
         thread.node.ignored["the exact events of inotify"] = None
-
-
-def departures(nodes: Iterable[Node]) -> str:
-    """Return what these nodes were refused and what was ignored, as a clause; ``""``: nothing."""
-    nodes = [*nodes]
-    lists = {
-        "refused": dict.fromkeys(what for node in nodes for what in node.refused),
-        "ignored": dict.fromkeys(what for node in nodes for what in node.ignored),
-    }
-    # The last are the most likely to have stopped a program.
-    return " and ".join(
-        f"{verb} {'..., ' if len(found) > _NAMED_MAX else ''}{', '.join([*found][-_NAMED_MAX:])}"
-        for verb, found in lists.items()
-        if found
-    )
 
 
 def _tell_address(thread: Thread, request: int, address: int) -> None:

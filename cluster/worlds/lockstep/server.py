@@ -65,6 +65,9 @@ class Ending(msgspec.Struct, kw_only=True):
     """Why this machine cannot simulate, or a defect of the simulator."""
     crash: tuple[int, str] | None = None
     """If the obstacle is that a client has ended its process: exit code and last output."""
+    refused: dict[str, list[str]] = {}
+    ignored: dict[str, list[str]] = {}
+    """See `departures`."""
     fingerprint: str = ""
     """A hash of the timed system calls and of the logs of the nodes."""
     executed: list[str] = []
@@ -216,6 +219,7 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
     ending.load_ns = now_ns - supervisor.began_ns if supervisor.began_ns else 0
     ending.simulated_ns, ending.calls = now_ns - START_NS, tracer.calls
     ending.memory_bytes = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024
+    ending.refused, ending.ignored = supervisor.departures()
     if supervisor.recording:
         supervisor.recording.store(Path(RUN), supervisor.began_ns)
     if supervisor.prepared.fills:

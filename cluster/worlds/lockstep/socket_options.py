@@ -60,7 +60,8 @@ _BUFFER_MIN = {SEND_BUFFER: 4608, RECEIVE_BUFFER: 2304}
 _BUFFER_MAX, _UNIX_BUFFER_MAX = 4 << 20, 212992
 _OF_SOCKET = {KEEPALIVE, LINGER, REUSE_ADDRESS, REUSE_PORT, SEND_BUFFER, RECEIVE_BUFFER}
 """Those of SOL_SOCKET that are not left to the Unix socket, as timeouts are."""
-_FACTS = {_ERROR, _DOMAIN, (SOL_SOCKET, socket.SO_PROTOCOL)}
+_PEER = (SOL_SOCKET, socket.SO_PEERCRED)
+_FACTS = {_ERROR, _DOMAIN, _PEER, (SOL_SOCKET, socket.SO_PROTOCOL)}
 _GROUPS = {(IPPROTO_IP, name) for name in (32, *range(35, 49))}
 _GROUPS |= {(IPPROTO_IPV6, name) for name in (17, 20, 21, *range(42, 49))}
 """Multicast reaches no other node, but a program that joins a group is not stopped by that."""
@@ -86,6 +87,12 @@ _VALUE_MAX = 256
 def setting(one: TcpSocket, option: Option) -> int:
     """Return an option that is a number, or its default."""
     return one.value(option, _DEFAULTS.get(option, 0))
+
+
+def is_length(thread: Thread, address: int) -> bool:
+    """Return whether the kernel would take the size of a buffer at `address`."""
+    data = thread.peek(address, 4)
+    return len(data) == 4 and data[3] < 0x80
 
 
 def resets_at_close(one: TcpSocket) -> bool:
@@ -147,6 +154,9 @@ class SocketOptions:
                 _stand_in(thread, descriptor)
             return
         if option[0] == SOL_SOCKET and option not in _OF_SOCKET and option not in _FACTS:
+            return
+        if not is_length(thread, more[1]):
+            thread.answer(-errno.EINVAL if thread.peek(more[1], 4) else -errno.EFAULT)
             return
         if not _has_level(one, option[0]) or _is_unknown(option):
             thread.answer(-(errno.ENOPROTOOPT if _is_unknown(option) else errno.EOPNOTSUPP))
@@ -223,5 +233,6 @@ def _load(one: TcpSocket, option: Option) -> bytes:
         _INFO: pack("B231x", one.state),
         _CONGESTION: pack("16s", b"cubic"),
         LINGER: bytes(8),
+        _PEER: pack("iii", 0, -1, -1),
     }
     return others.get(option) or pack("i", setting(one, option))

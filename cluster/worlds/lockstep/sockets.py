@@ -12,6 +12,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from fcntl import ioctl
 from itertools import count
+from signal import SIGPIPE
 from struct import pack, unpack
 from termios import FIONREAD
 
@@ -20,12 +21,12 @@ from cluster.worlds.lockstep import socket_addresses as addresses
 from cluster.worlds.lockstep.borrowed_sockets import borrowed, is_udp, take_error
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.guests import Node, Thread
-from cluster.worlds.lockstep.linux import int32
+from cluster.worlds.lockstep.linux import int32, libc
 from cluster.worlds.lockstep.network import Network
 from cluster.worlds.lockstep.scheduler import NEVER
 from cluster.worlds.lockstep.socket_addresses import ANY, ANY_6, LOOPBACK, LOOPBACK_6, Address
 from cluster.worlds.lockstep.socket_kinds import leads_outside, refuses_socket
-from cluster.worlds.lockstep.socket_options import limit_sender, pass_timeouts_on
+from cluster.worlds.lockstep.socket_options import is_length, limit_sender, pass_timeouts_on
 from cluster.worlds.lockstep.system_calls import NUMBERS, handles
 from cluster.worlds.lockstep.tcp_sockets import (
     CLOSED,
@@ -39,6 +40,8 @@ from cluster.worlds.lockstep.tcp_sockets import (
 from cluster.worlds.lockstep.waits import PARKED, READY, SIGNALLED, TIMED_OUT, Waits
 
 _DATAGRAM_MAX = 65507
+_FLAGS_OF_SEND = {NUMBERS["sendto"]: 3, NUMBERS["sendmsg"]: 2, NUMBERS["sendmmsg"]: 3}
+"""Call -> the argument that has them."""
 
 
 class Sockets:
@@ -64,6 +67,24 @@ class Sockets:
             thread.answer(-errno.EAGAIN)
         return ending
 
+    def send_what_fits(self, thread: Thread, descriptor: int, then: Callable[[int], None]) -> None:
+        """Let the kernel make a blocking send that we cannot make, such as one with descriptors.
+
+        A poll does not tell how much fits, so a Unix socket must not wait. `then` gets the result.
+        """
+
+        def returned(result: int) -> None:
+            if result == -errno.EAGAIN:  # the receiver of a datagram is full
+                self._waits.repeat(thread, thread.began_ns + MILLISECOND_NS)
+            else:
+                then(result)
+
+        one, at = borrowed(thread, descriptor), _FLAGS_OF_SEND[thread.number]
+        if one is None or self.block(thread, descriptor, select.POLLOUT) != READY:
+            return
+        if one.family == socket.AF_UNIX:
+            thread.rewrite({at: thread.arguments[at] | socket.MSG_DONTWAIT}, returned)
+
     def _timeout_ns(self, thread: Thread, descriptor: int, event: int) -> int:
         """Return when a call that waits for `event` gives up."""
         if (one := borrowed(thread, descriptor)) is None:
@@ -88,6 +109,9 @@ class Sockets:
         A Unix socket knows no timeout, and tells a writer EPIPE where TCP tells ECONNRESET.
         """
         one = self.tcp.at(found)
+        if one is not None and one.peer is None:
+            _refuse_unconnected(thread, reads=reads)
+            return True
         if one is None or not one.error:
             return False
         unix = borrowed(thread, descriptor)
@@ -193,8 +217,8 @@ class Sockets:
         other = borrowed(thread, descriptor)
         if one is None and (address is None or other is None or not is_udp(other)):
             return
-        if address is None or thread.integer(pointer, 2) != (one or other).family:
-            error = errno.EAFNOSUPPORT
+        if (error := _address_error(thread, (one or other).family)) or address is None:
+            pass
         elif self._network.node_at(address[0], thread.node) is not thread.node:
             error = errno.EADDRNOTAVAIL
         elif one is None:
@@ -239,10 +263,14 @@ class Sockets:
                 self._connects_datagrams |= self._network.node_at(target[0], node) is not node
             elif unix is not None and unix.family == socket.AF_UNIX and not leads_outside(thread):
                 self._connect_unix(thread, descriptor)
-        elif target is None or thread.integer(pointer, 2) != one.family:
-            thread.answer(-errno.EAFNOSUPPORT)
+        elif (error := _address_error(thread, one.family)) or target is None:
+            thread.answer(-error)
         elif one.peer is not None or one.name:
-            thread.answer(-(_progress(one, unix) or errno.EISCONN))
+            if one.refusal:
+                node.refused["another connect after one that did not wait was refused"] = None
+            thread.answer(
+                -(errno.EISCONN if one.name or one.connect_told else _progress(one, unix))
+            )
         elif error := self._begin(one, unix, target):
             thread.answer(-error)
         else:
@@ -289,6 +317,7 @@ class Sockets:
             return
         blocks = os.get_blocking(thread.borrow(descriptor))
         ending = self.block(thread, descriptor, select.POLLOUT) if blocks else TIMED_OUT
+        one.connect_waits = ending == PARKED
         if ending == READY:
             thread.answer(-_progress(one, borrowed(thread, descriptor)))
         elif ending != PARKED:
@@ -309,7 +338,7 @@ class Sockets:
                 if pointer and one.peer is not None:
                     _give_address(thread, addresses.encoded(one.peer, one.family), pointer, length)
 
-        blocks = copy >= 0 and os.get_blocking(copy)
+        blocks = copy >= 0 and os.get_blocking(copy) and _can_accept(thread, descriptor)
         if blocks and self.block(thread, descriptor, select.POLLIN) != READY:
             return
         if listener is not None and listener.waiting:
@@ -318,7 +347,7 @@ class Sockets:
     @handles("getsockname", "getpeername")
     def _name_of(self, thread: Thread, descriptor: int, pointer: int, length: int, *_: int) -> None:
         one = self.tcp.of(thread, descriptor)
-        if one is None:
+        if one is None or not is_length(thread, length):
             return
         if thread.number == NUMBERS["getsockname"]:
             address = one.address
@@ -351,10 +380,39 @@ class Sockets:
 
 def _progress(one: TcpSocket, unix: socket.socket) -> int:
     """Return the error of a socket that has begun to connect; 0: it has connected."""
-    if one.refusal:
+    if error := one.refusal:
         one.error = 0
         take_error(unix)
-    return errno.EALREADY if one.state == SYN_SENT else one.refusal
+    if one.spare is not None:
+        one.peer, one.refusal = None, 0
+    one.connect_told = not error and one.state != SYN_SENT
+    return errno.EALREADY if one.state == SYN_SENT else error
+
+
+def _address_error(thread: Thread, family: int) -> int:
+    """Return what is wrong with the address of a `bind` or a `connect`, or 0."""
+    size = 16 if family == socket.AF_INET else 24
+    if int32(thread.arguments[2]) < size:
+        return errno.EINVAL
+    if len(thread.peek(thread.arguments[1], size)) < size:
+        return errno.EFAULT
+    return 0 if thread.integer(thread.arguments[1], 2) == family else errno.EAFNOSUPPORT
+
+
+def _can_accept(thread: Thread, descriptor: int) -> bool:
+    """Return whether the kernel would wait, and not refuse the call."""
+    flags = int32(thread.arguments[3]) if thread.number == NUMBERS["accept4"] else 0
+    one = borrowed(thread, descriptor)
+    listens = one is not None and one.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN)
+    return bool(listens) and not flags & ~(os.O_NONBLOCK | os.O_CLOEXEC)
+
+
+def _refuse_unconnected(thread: Thread, *, reads: bool) -> None:
+    """Give the errors of TCP; a Unix socket has others."""
+    thread.answer(-(errno.ENOTCONN if reads else errno.EPIPE))
+    at = _FLAGS_OF_SEND.get(thread.number)
+    if not reads and not (at and thread.arguments[at] & socket.MSG_NOSIGNAL):
+        libc.syscall(NUMBERS["tgkill"], thread.process.pid, thread.tid, SIGPIPE)
 
 
 def _udp_peer(one: socket.socket) -> Address | None:

@@ -8,6 +8,7 @@ import errno
 import os
 import select
 import socket
+from collections.abc import Callable
 from fcntl import F_GETFL, fcntl, ioctl
 from functools import partial
 from stat import S_IFCHR, S_IFDIR, S_IFMT, S_IFREG, S_IFSOCK
@@ -43,6 +44,7 @@ MSG_DONTWAIT, MSG_PEEK, MSG_WAITALL = map(
     int, (socket.MSG_DONTWAIT, socket.MSG_PEEK, socket.MSG_WAITALL)
 )
 """As plain numbers: one ``&`` of Python's own flags costs as much as a system call."""
+_URGENT, _ERROR_QUEUE = 1, 0x2000
 _BYTES_MAX, _BUFFERED_BYTES = 1 << 28, 1 << 16
 
 
@@ -70,7 +72,13 @@ class Streams:
         connection that does not block and has no error, while no moment is armed.
         """
         one = self._tcp.get(found.st_ino)
-        if one is None or one.error or thread.node.watcher or S_IFMT(found.st_mode) != S_IFSOCK:
+        if (
+            one is None
+            or one.error
+            or one.peer is None
+            or thread.node.watcher
+            or S_IFMT(found.st_mode) != S_IFSOCK
+        ):
             return False
         return fcntl(copy, F_GETFL) & os.O_NONBLOCK != 0
 
@@ -84,7 +92,7 @@ class Streams:
         if found.st_ino in self._world.uuid_files:
             self._world.renew_uuid(copy, found, thread.node)
         # Reads of files take no time, or a run would depend on which libraries are installed.
-        if kind in (S_IFREG, S_IFDIR) or not self._step(thread):
+        if kind in (S_IFREG, S_IFDIR) or not self._step(thread) or not size:
             return
         if self._is_plain_tcp(thread, copy, found):
             return
@@ -100,6 +108,10 @@ class Streams:
         if copy < 0:
             return
         found = os.fstat(copy)
+        if flags & (_URGENT | _ERROR_QUEUE):  # these never wait
+            if flags & _ERROR_QUEUE and self._sockets.tcp.at(found):
+                thread.answer(-errno.EAGAIN)  # a Unix socket would give bytes
+            return
         asks_for_sender = thread.number != _RECVFROM or arguments[3]
         if not asks_for_sender and self._is_plain_tcp(thread, copy, found):
             return
@@ -109,7 +121,7 @@ class Streams:
                 _hide_sender(thread)
 
     def _receive(self, thread: Thread, descriptor: int, copy: int, flags: int) -> None:
-        if not flags & MSG_DONTWAIT and not fcntl(copy, F_GETFL) & os.O_NONBLOCK:
+        if not flags & MSG_DONTWAIT and not fcntl(copy, F_GETFL) & (os.O_NONBLOCK | os.O_WRONLY):
             if self._sockets.block(thread, descriptor, select.POLLIN) != READY:
                 return
             waits_for_all = flags & (MSG_WAITALL | MSG_PEEK) == MSG_WAITALL
@@ -130,6 +142,8 @@ class Streams:
         if S_IFMT(found.st_mode) != S_IFREG:
             if not self._step(thread) or self._is_plain_tcp(thread, copy, found):
                 return
+            if thread.number in _AT_OFFSET and (thread.number, more[0]) != (_PWRITEV2, -1):
+                return  # the kernel refuses it, or it is a device
             flags = fcntl(copy, F_GETFL)
             if self._sockets.fails(thread, descriptor, found, reads=False):
                 return
@@ -177,6 +191,8 @@ class Streams:
         if copy < 0:
             return
         found = os.fstat(copy)
+        if more[thread.number != _SENDMSG] & _URGENT and self._sockets.tcp.at(found):
+            thread.node.ignored["urgent data"] = None
         if thread.number == _SENDTO and not more[2] and self._is_plain_tcp(thread, copy, found):
             return
         if self._sockets.fails(thread, descriptor, found, reads=False):
@@ -204,14 +220,20 @@ class Streams:
             if ignores_target and not header:
                 thread.rewrite({4: 0, 5: 0}, thread.then)
         elif (target and not ignores_target) or not _is_plain(thread, header):
-            self._sockets.block(thread, descriptor, select.POLLOUT)
+            self._sockets.send_what_fits(thread, descriptor, partial(self._send_rest, thread, read))
         else:
             self._send_all(thread, descriptor, data=read())
+
+    def _send_rest(self, thread: Thread, read: Callable[[], bytes], sent: int) -> None:
+        if thread.number == _SENDMSG and 0 < sent < len(data := read()):
+            self._send_all(thread, thread.arguments[0], data=data, sent=sent)
 
     def _send_all(
         self, thread: Thread, descriptor: int, *_: int, data: bytes, sent: int = 0
     ) -> None:
         """Write for a guest whose descriptor blocks, and park it while there is no room."""
+        if not data:
+            return  # the kernel knows whether its buffers are empty or wrong
         copy = thread.borrow(descriptor)
         os.set_blocking(copy, False)  # the guest shares this flag, but no guest runs meanwhile
         try:

@@ -271,6 +271,14 @@ class Supervisor:
 
     # -- orders ------------------------------------------------------------------------------------
 
+    def departures(self, *names: str) -> tuple[dict[str, list[str]], dict[str, list[str]]]:
+        """Return what these nodes were refused and what was ignored; by default of all guests."""
+        nodes = [*map(self.node, names or (*self._nodes, CLIENTS))]
+        return (
+            {node.name: [*node.refused] for node in nodes if node.refused},
+            {node.name: [*node.ignored] for node in nodes if node.ignored},
+        )
+
     def task(self) -> bytes:
         """Return what the runner is to do."""
         return self._simulation.task

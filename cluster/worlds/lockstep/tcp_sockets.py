@@ -47,6 +47,10 @@ class TcpSocket:
         """What its next call is told, once."""
         self.refusal = 0
         """Why it could not connect."""
+        self.connect_waits = self.connect_told = False
+        """Whether a thread waits in `connect`, and whether that call has told of success."""
+        self.spare: socket.socket | None = None
+        """After such a thread was refused: the peer of its Unix socket, which can have no other."""
         self.shut = 0
         """`READING` and `WRITING`, after `shutdown`."""
         self.inode = 0

@@ -7,12 +7,15 @@ from __future__ import annotations
 import asyncio
 import io
 import os
+import re
 import time
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, BinaryIO
 
+from cluster.worlds.errors import WorldFailed
 from cluster.worlds.lockstep.clocks import SECOND_NS
+from cluster.worlds.lockstep.departures import blame
 from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.hosts import SUPERVISOR
 from cluster.worlds.system.node import NodeSlot
@@ -50,7 +53,12 @@ class SimulatedWorld(SystemWorld):
         """See `World`."""
         start_s = len(self.nodes) * (PREPARE_TIMEOUT_S + self.system.ready_timeout_s)
         self.expect_end(round(start_s * SECOND_NS))
-        await super().up()
+        try:
+            await super().up()
+        except WorldFailed as failure:
+            words = re.findall(r"\w+", str(failure).partition("\n")[0])
+            departures = SUPERVISOR.departures(*(node for node in self.nodes if node in words))
+            raise WorldFailed(f"{failure}\n{blame(*departures)}") from failure
 
     async def start_together(self, nodes: Sequence[str], **changes: Any) -> None:
         """See `SystemWorld`."""

@@ -71,6 +71,8 @@ _SHOWN = (
     "promise",
     "promise_source",
     "disk_rule",
+    "refused",
+    "ignored",
     "may_not_repeat",
 )
 """Parts of `_summary` that the summary of a simulated search has."""

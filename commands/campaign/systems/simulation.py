@@ -18,6 +18,7 @@ import msgspec
 from cluster.worlds.activity import ACTIVITY
 from cluster.worlds.lockstep.call_log import first_different_call
 from cluster.worlds.lockstep.clock_page import why_runs_may_differ
+from cluster.worlds.lockstep.departures import blame
 from cluster.worlds.lockstep.hosts import PASSED_ON
 from cluster.worlds.lockstep.server import Ending
 from cluster.worlds.lockstep.simulator import simulate
@@ -177,6 +178,8 @@ def simulate_system(
     finished = judge_system(plan, system, observed, digest.hexdigest())
     environment = finished.results.environment | _environment(scenario, ending)
     results = finished.results.replace(environment=environment, events=ending.calls)
+    if ending.refused or ending.ignored:
+        results = results.replace(refused=ending.refused, ignored=ending.ignored)
     if reason := why_runs_may_differ():
         results = results.replace(may_not_repeat=reason)
     if folder is not None and results.valid is True:
@@ -200,6 +203,11 @@ def client_methods(
     if ending.result is None:
         raise UserMistake(
             f"{scenario.system} cannot be simulated: {ending.obstacle}; use --world local"
+            + (
+                f"\n{blame(ending.refused, ending.ignored)}"
+                if ending.refused or ending.ignored
+                else ""
+            )
         )
     return _observed(ending.result).methods
 
