@@ -149,6 +149,8 @@ class Summary(RunResult):
     did not.
     """
     never: list[str] = []
+    losses_that_matter: str = ""
+    """Of a simulated system that failed after a power loss: which lost changes that needs."""
     passed: Summary | None = None
     """In an unknown search: the totals of the seeds that were valid."""
     cut_off: int = 0

@@ -76,7 +76,9 @@ def print_summary(summary: Mapping[str, Any], *, verbose: bool = False) -> None:
     summary = Summary.of(summary)
     print_finding(summary)
     lines = []
-    if files := _unsynced_files(summary):
+    if summary.losses_that_matter:
+        lines += _wrapped("  losses that matter: ", summary.losses_that_matter)
+    elif files := _unsynced_files(summary):
         lines += _not_fsynced(
             {path: summary.facts.get(NOT_FSYNCED, {}).get(path, 1) for path in files}
         )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -16,7 +16,7 @@ from random import Random
 from typing import NamedTuple
 
 from cluster.ledger import LedgerRecord, legible
-from cluster.worlds.host.power_disk.backing import Backing
+from cluster.worlds.host.power_disk.backing import Backing, Losable
 from cluster.worlds.host.power_disk.crash_gate import CrashGate
 from cluster.worlds.host.power_disk.device import Device, DeviceFault
 from cluster.worlds.host.power_disk.messages import StatusReply, Strike, lost_work
@@ -139,13 +139,15 @@ class _Syncing(NamedTuple):
 class Disk:
     """One disk, mounted at `data`. The methods without a descriptor are orders of the runner."""
 
-    def __init__(self, node: Node, name_rule: str) -> None:
+    def __init__(
+        self, node: Node, name_rule: str, loses_only: Sequence[Losable] | None = None
+    ) -> None:
         self.node = node
         self.data = f"{RUN}/nodes/{node.name}/data"
         source = f"{HIDDEN}/disks/{node.name}"
         self.number = memory_folder(source)
         """That of its device."""
-        backing = Backing(Path(source))
+        backing = Backing(Path(source), loses_only)
         os.makedirs(self.data)
         mount(backing.files, self.data, flags=BIND)
         self._ledger, ext4 = _Ledger(), name_rule == "ext4"

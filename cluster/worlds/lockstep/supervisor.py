@@ -16,6 +16,7 @@ from typing import Any, TextIO
 
 import msgspec
 
+from cluster.worlds.host.power_disk.backing import Losable
 from cluster.worlds.isolated.first import LEFT_RUNNING
 from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS, addresses
 from cluster.worlds.isolated.program_host import Struck
@@ -71,6 +72,8 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...]
     seed: int
     name_rule: str = "ext4"
+    loses_only: tuple[Losable, ...] | None = None
+    """If given, power losses keep everything else."""
     named: str = ""
     """Text with the paths that the runner needs, see `FixedWorld.show_named`."""
     folder: str = ""
@@ -127,7 +130,10 @@ class Supervisor:
         places = addresses(simulation.nodes)
         world.name_hosts(places)
         self._nodes = {name: Node(name, ip, simulation.seed) for name, ip in places.items()}
-        self.disks = {name: Disk(node, simulation.name_rule) for name, node in self._nodes.items()}
+        self.disks = {
+            name: Disk(node, simulation.name_rule, simulation.loses_only)
+            for name, node in self._nodes.items()
+        }
         for name, node in self._nodes.items():
             node.network = make_network(node.address)
             world.add_device(self.disks[name].number)

@@ -200,7 +200,13 @@ def _of_simulation(
         run = found.first.run
     else:
         run = runner.keep(_attempt_of(most_replayed(found.briefs), scenario, mode))
-    return _summed_summary(scenario, found, open_run(Path(run)))
+    summary = _summed_summary(scenario, found, folder := open_run(Path(run)))
+    if found.first is not None and found.first.valid is False and not found.interrupted:
+        failed = _attempt_of(found.first, scenario, mode).scenario
+        if losses := subject_of(scenario.system).searching.losses_that_matter(failed, folder):
+            summary = summary.replace(losses_that_matter=losses)
+            _store_totals(summary, "losses_that_matter")
+    return summary
 
 
 def _of_real_time(found: Search, store: Store) -> Summary:

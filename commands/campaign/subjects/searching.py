@@ -66,6 +66,10 @@ class Searching(Protocol):
         """
         return ""
 
+    def losses_that_matter(self, scenario: Scenario, run: RunFolder) -> str:
+        """Say which losses of power losses the stored failure of `scenario` needs, or ``""``."""
+        return ""
+
     def needed_facts(self, scenario: Scenario, seeds: int) -> Mapping[str, int]:
         """Return the smallest sums of facts with which a simulated search of so many
         seeds passes.

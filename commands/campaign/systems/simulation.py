@@ -16,6 +16,7 @@ from typing import Any
 import msgspec
 
 from cluster.worlds.activity import ACTIVITY
+from cluster.worlds.host.power_disk.backing import Losable
 from cluster.worlds.lockstep.call_log import first_different_call
 from cluster.worlds.lockstep.clock_page import why_runs_may_differ
 from cluster.worlds.lockstep.departures import blame
@@ -148,6 +149,7 @@ def simulate_system(
     interrupt: Callable[[], None] | None = None,
     folder: RunFolder | None = None,
     twice: bool = False,
+    loses_only: tuple[Losable, ...] | None = None,
 ) -> Finished:
     """Simulate `scenario` and judge the run; `folder` gets its files. Raises UserMistake and
     RunFailed.
@@ -157,7 +159,8 @@ def simulate_system(
     """
     if folder is not None:
         scenario = store_scenario(scenario, folder)
-    ending = run_simulator(scenario, recorded, interrupt, folder=str(folder.path) if folder else "")
+    path = str(folder.path) if folder else ""
+    ending = run_simulator(scenario, recorded, interrupt, folder=path, loses_only=loses_only)
     if ending.result is None:
         methods = frozenset(ON_SYSTEMS[scenario.workload][0].methods)
         observed = Observed(methods=methods, journal=Journal(), duration_ns=ending.load_ns)

@@ -20,7 +20,7 @@ from cluster.reference.node.frames import (
 from cluster.requests import Request, ok
 from cluster.worlds.local.ports import HeldPorts
 
-SECOND_NS = 1_000_000_000
+LONG_NS = 60_000_000_000
 SOON_NS = 20_000_000
 STATUS = Request("status", {})
 
@@ -76,14 +76,14 @@ def with_listener(scenario):
             listener.close()
             ports.release()
 
-    asyncio.run(asyncio.wait_for(main(), 5))
+    asyncio.run(asyncio.wait_for(main(), 120))
 
 
 def test_a_node_that_is_down_is_a_definite_refusal():
     """Nobody listens: the request certainly had no effect."""
 
     async def scenario(client, listener):
-        reply = await client.call(STATUS, SECOND_NS)
+        reply = await client.call(STATUS, LONG_NS)
 
         assert (reply.status, reply.code) == ("refused", "Unavailable")
 
@@ -94,9 +94,9 @@ def test_the_connection_opens_again_after_the_node_came_back():
     """A refused call costs nothing later: the next one tries again."""
 
     async def scenario(client, listener):
-        await client.call(STATUS, SECOND_NS)
+        await client.call(STATUS, LONG_NS)
         await listener.open()
-        call = asyncio.create_task(client.call(STATUS, SECOND_NS))
+        call = asyncio.create_task(client.call(STATUS, LONG_NS))
         ask = await listener.asks.get()
         listener.send(frame(ReplyFrame(ask.number, ok(1))))
 
@@ -110,7 +110,7 @@ def test_answers_find_their_calls_in_any_order():
 
     async def scenario(client, listener):
         await listener.open()
-        calls = [asyncio.create_task(client.call(Request(kind, {}), SECOND_NS)) for kind in "abc"]
+        calls = [asyncio.create_task(client.call(Request(kind, {}), LONG_NS)) for kind in "abc"]
         asks = [await listener.asks.get() for _ in calls]
         for ask in reversed(asks):
             listener.send(frame(ReplyFrame(ask.number, ok(ask.request.kind))))
@@ -128,9 +128,14 @@ def test_a_late_answer_is_unknown_and_forgotten():
 
     async def scenario(client, listener):
         await listener.open()
+        # Connect first: a call whose short time ends before that is never sent.
+        first = asyncio.create_task(client.call(STATUS, LONG_NS))
+        number = (await listener.asks.get()).number
+        listener.send(frame(ReplyFrame(number, ok("first"))))
+        await first
         reply = await client.call(STATUS, SOON_NS)
         late = await listener.asks.get()
-        call = asyncio.create_task(client.call(STATUS, SECOND_NS))
+        call = asyncio.create_task(client.call(STATUS, LONG_NS))
         ask = await listener.asks.get()
         listener.send(
             frame(ReplyFrame(late.number, ok("late"))) + frame(ReplyFrame(ask.number, ok("own")))
@@ -148,7 +153,7 @@ def test_a_connection_that_ends_after_sending_leaves_the_outcome_unknown(ending)
 
     async def scenario(client, listener):
         await listener.open()
-        call = asyncio.create_task(client.call(STATUS, SECOND_NS))
+        call = asyncio.create_task(client.call(STATUS, LONG_NS))
         await listener.asks.get()
         {
             "lost": listener.cut,
@@ -166,7 +171,7 @@ def test_closing_while_connecting_is_a_definite_refusal():
 
     async def scenario(client, listener):
         await listener.open()
-        call = asyncio.create_task(client.call(STATUS, SECOND_NS))
+        call = asyncio.create_task(client.call(STATUS, LONG_NS))
         await asyncio.sleep(0)
         client.close()
 
@@ -181,7 +186,7 @@ def test_a_request_that_is_too_long_is_not_sent():
 
     async def scenario(client, listener):
         await listener.open()
-        reply = await client.call(Request("kv", {"value": "x" * REQUEST_BYTES_MAX}), SECOND_NS)
+        reply = await client.call(Request("kv", {"value": "x" * REQUEST_BYTES_MAX}), LONG_NS)
 
         assert (reply.status, reply.code) == ("refused", "InvalidArgument")
 

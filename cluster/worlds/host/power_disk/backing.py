@@ -15,8 +15,10 @@ from __future__ import annotations
 import os
 import shutil
 import stat
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from fnmatch import fnmatchcase
 from pathlib import Path
+from typing import Literal
 
 from cluster.power_loss import Below, Undo
 from cluster.worlds.host.power_disk.spans import any_sectors, in_order
@@ -24,12 +26,19 @@ from cluster.worlds.host.power_disk.sparse_file import undo_in_place
 from cluster.worlds.host.power_disk.unsynced_bytes import UnsyncedBytes
 from cluster.worlds.host.power_disk.unsynced_names import Link, UnsyncedNames
 
+Losable = tuple[Literal["bytes", "name"], str]
+"""The bytes of files whose path matches a shell pattern, or the changes of such names."""
+
 
 class Backing:
     """The files below `source`. Paths are relative to the mount point; ``""`` is its root."""
 
-    def __init__(self, source: Path) -> None:
-        """Make `source` and its two folders if they are missing."""
+    def __init__(self, source: Path, loses_only: Sequence[Losable] | None = None) -> None:
+        """Make `source` and its two folders if they are missing.
+
+        With `loses_only`, power losses draw as always but keep everything else.
+        """
+        self._loses_only = loses_only
         self.files = str(source / "files")
         self._kept = source / "kept"
         Path(self.files).mkdir(parents=True, exist_ok=True)
@@ -77,12 +86,18 @@ class Backing:
                 lost = any_sectors(undo, dropped, size, below)
             elif ordered and inode in ordered and not dropped:
                 lost = in_order(undo, size, ordered[inode])
-            undo_in_place(places[inode], lost)
+            if self._may_lose("bytes", places[inode].removeprefix(f"{self.files}/")):
+                undo_in_place(places[inode], lost)
         content.lost_power()
         self._restore_names(places, names, below)
         names.lost_power()
         shutil.rmtree(self._kept)
         self._kept.mkdir(mode=0o700)
+
+    def _may_lose(self, what: str, path: str) -> bool:
+        return self._loses_only is None or any(
+            kind == what and fnmatchcase(path, pattern) for kind, pattern in self._loses_only
+        )
 
     def _restore_names(
         self, places: dict[int, str], names: UnsyncedNames, below: Below | None
@@ -91,7 +106,8 @@ class Backing:
 
         Directories are opened first, because they are moved too.
         """
-        before, after = names.now(), names.survivors(below)
+        before = names.now()
+        after = names.survivors(below, lambda name: self._may_lose("name", name))
         open_directories: dict[int, int] = {}
         try:
             for directory in before:

@@ -163,18 +163,20 @@ class UnsyncedNames:
         """Return the current link of every name that is not durable."""
         return self._outcome(lambda _: True)
 
-    def survivors(self, below: Below | None) -> Names:
+    def survivors(
+        self, below: Below | None, may_lose: Callable[[str], bool] = lambda _: True
+    ) -> Names:
         """Return the link that each of these names has after a power loss.
 
-        `below` draws which changes survive; None: none do.
+        `below` draws which changes survive; None: none do. A change always survives unless
+        `may_lose` holds for one of its names.
         """
-        if below is None:
-            return self._outcome(lambda _: False)
         lost_between = False
 
         def survives(change: Change) -> bool:
             nonlocal lost_between
-            drawn = bool(below(2))
+            drawn = below is not None and bool(below(2))
+            drawn = drawn or not any(may_lose(name) for _, name in _places(change))
             if change.between:
                 lost_between = lost_between or not drawn
                 return not lost_between

@@ -1,0 +1,89 @@
+"""Which of the changes that power losses took a simulated failure needs.
+
+The seed runs again with everything kept. If it passes then, it runs with only half of the kinds of
+files and names lost, and so on. Each loss that is named has thus been seen to fail.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+
+from cluster.trace import Event, WorkLost
+from cluster.worlds.host.power_disk.backing import Losable
+from commands.campaign.systems.simulation import simulate_system
+from harness.checkers.run.circumstances import UNSYNCED
+from harness.errors import HarnessError
+from harness.records.failure_cause import fails_for, main_cause
+from harness.scenario import Scenario
+from harness.store import RunFolder
+from nemesis.episodes.crash_points import file_kind
+
+HALVINGS_MAX, TIME_MAX_S = 4, 60.0
+NONE_NEEDED = "none; it also fails if power losses keep everything"
+_SHOWN = 3
+
+Rerun = Callable[[Sequence[Losable]], Sequence[Event] | None]
+"""Runs the seed with only these losses; returns its trace if it fails alike."""
+
+
+class _Late(Exception):
+    """The time for further runs is over."""
+
+
+def losses_that_matter(scenario: Scenario, run: RunFolder) -> str:
+    """Return those of the stored `run` of `scenario` in words; ``""`` if they are not known."""
+    results = run.read_results()
+    cause, trace = main_cause(results), run.read_trace()
+    may_explain = any(found.get(UNSYNCED) for found in results.evidence) or any(
+        isinstance(event, WorkLost) and event.names for event in trace
+    )
+    if cause is None or not may_explain:
+        return ""
+    end_s = time.monotonic() + TIME_MAX_S
+
+    def interrupt() -> None:
+        if time.monotonic() > end_s:
+            raise _Late
+
+    def rerun(losable: Sequence[Losable]) -> Sequence[Event] | None:
+        finished = simulate_system(scenario, interrupt=interrupt, loses_only=tuple(losable))
+        if finished.results.valid == "unknown" and not losable:
+            raise _Late  # it does not show that the losses matter
+        return finished.trace if fails_for(cause, finished.results, finished.history) else None
+
+    try:
+        return needed_losses(trace, rerun)
+    except (_Late, HarnessError):
+        return ""
+
+
+def needed_losses(trace: Sequence[Event], rerun: Rerun) -> str:
+    """Return in words which of the losses in the `trace` of a failure it needs. Pure."""
+    if rerun([]) is not None:
+        return NONE_NEEDED
+    kinds = [*dict.fromkeys(kind for kind, _ in _losses(trace))]
+    for _ in range(HALVINGS_MAX):
+        if len(kinds) < 2:
+            break
+        halves = kinds[: len(kinds) // 2], kinds[len(kinds) // 2 :]
+        failing = ((half, again) for half in halves if (again := rerun(half)) is not None)
+        if (smaller := next(failing, None)) is None:
+            break
+        kinds, trace = smaller
+    lost = [*dict.fromkeys(words for kind, words in _losses(trace) if kind in kinds)]
+    more = f", and {len(lost) - _SHOWN} more" if lost[_SHOWN:] else ""
+    return f"{', '.join(lost[:_SHOWN])}{more}; it does not fail so if all is kept"
+
+
+def _losses(trace: Sequence[Event]) -> Iterator[tuple[Losable, str]]:
+    """Yield each loss with its kind and in words, those of bytes first."""
+    events = [event for event in trace if isinstance(event, WorkLost)]
+    for event in events:
+        for path, first, end in event.files:
+            words = f"write {path}[{first}+{end - first}] on {event.node}"
+            yield ("bytes", file_kind(path)), words
+    for event in events:
+        for path in event.names:
+            kind = file_kind(path.rpartition("/")[2])
+            yield ("name", kind), f"the change of the name {path} on {event.node}"

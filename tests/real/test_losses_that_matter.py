@@ -1,0 +1,57 @@
+"""A simulated search that fails after a power loss says which lost changes the failure needs."""
+
+from __future__ import annotations
+
+import pytest
+from lossy_project import write_project
+
+import reprise
+from cluster.trace import WorkLost
+from commands.campaign.systems.losses_that_matter import NONE_NEEDED, needed_losses
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+REPLACED_LOG = """
+import os
+
+
+class Log:
+    def __init__(self, folder):
+        os.chdir(folder)
+        self.elements = open("log").read().split() if os.path.exists("log") else []
+
+    def add(self, element):
+        self.elements.append(element)
+        with open("innocent", "a") as file:
+            file.write(element)
+        with open("next", "w") as file:
+            file.write(" ".join(self.elements))
+            file.flush()
+            os.fsync(file.fileno())
+        os.rename("next", "log")
+"""
+
+
+def test_a_lost_rename_is_named_and_an_innocent_file_is_not(tmp_path):
+    """The server syncs its file but not the folder; another file is never synced."""
+    system = write_project(tmp_path)
+    (tmp_path / "src/storage/log.py").write_text(REPLACED_LOG)
+    load = {"nemesis": ["power"], "time_limit_s": 2, "rate": 10, "concurrency": 1, "seed": 1}
+
+    found = reprise.search(
+        "set", system=str(system), world="sim", seeds=30, jobs=1, store=tmp_path / "store", **load
+    )
+
+    losses = found.data["losses_that_matter"]
+    assert losses.startswith("the change of the name")
+    assert "innocent" not in losses
+    assert losses in (found.folder / "report.html").read_text()
+
+
+def test_a_failure_that_needs_no_loss_says_so():
+    """And two files that must both be lost are both named."""
+    trace = [WorkLost(node="n1", incarnation=1, files=(("a", 0, 1), ("b", 5, 7)), names=())]
+
+    assert needed_losses(trace, lambda _: trace) == NONE_NEEDED
+    both = needed_losses(trace, lambda losable: trace if len(losable) == 2 else None)
+    assert both.startswith("write a[0+1] on n1, write b[5+2] on n1;")
