@@ -5,6 +5,8 @@ fast?
 
 repeats       each seed twice, the second time with more runs than cores at once: equal history,
               logs and system calls
+table         every shipped system and six others: verdicts of three short seeds with the default
+              faults, whether each repeats, and its CPU seconds
 violations    the rows of docs/shipped-systems.md: a violation within 20 seeds, and a control that
               passes
 speed         simulated seconds per CPU second, and the supervisor's memory after a short and a long
@@ -15,8 +17,8 @@ term          CPU seconds until the default search finds PySyncObj 0.3.14's forg
 safe          failed and unknown runs among 1,000 seeds of the default search, with safe settings
 
 Three small servers stand for other runtimes; they need node, cargo and go. --only also takes other
-shipped systems. Ends with exit code 1 if a run does not repeat or a verdict is not the expected
-one.
+shipped systems, and those in other_systems, whose files say how to install them. Ends with exit
+code 1 if a run does not repeat or a verdict is not the expected one.
 """
 
 from __future__ import annotations
@@ -40,8 +42,11 @@ from typing import Any
 import systems as tables
 from pysyncobj.journal import FileJournal
 
+from cluster.systems.catalogue import registered_systems
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.systems.simulation import first_difference, run_simulator, simulate_system
+from harness.checkers.checker import verdict_word
+from harness.errors import RunFailed
 from harness.scenario import Scenario
 from harness.store import open_run
 
@@ -57,6 +62,14 @@ SHIPPED = (
     "redis-sentinel",
     "zookeeper",
 )
+OTHERS = {
+    file.stem: str(file)
+    for file in sorted((ROOT / "benchmarks" / "other_systems").glob("*.py"))
+    if file.stem != "web"
+}
+NO_SET = {"dqlite": "register", "rabbitmq": "queue"}
+"""The workloads of those that have no set."""
+TABLE_LOAD_S = 1.0
 VIOLATION_SEEDS = 20
 TERM_CPU_S = 300
 SAFE_SEEDS = {
@@ -86,7 +99,7 @@ def subjects(only: str) -> Iterator[tuple[str, str, dict[str, Any]]]:
     }
     for name in only.split(",") if only else (*SHIPPED, "maelstrom", *servers):
         if name not in servers:
-            yield name, name, broadcast if name == "maelstrom" else {}
+            yield name, OTHERS.get(name, name), broadcast if name == "maelstrom" else {}
             continue
         command, build = servers[name]
         if not Path(command).exists():
@@ -97,9 +110,10 @@ def subjects(only: str) -> Iterator[tuple[str, str, dict[str, Any]]]:
 
 
 def scenario(system: str, options: dict[str, Any], seed: int, load_s: float) -> Scenario:
-    """Return a run of `set` at 20 operations a second, with the default faults."""
+    """Return a run at 20 operations a second, with the default faults."""
     size = {**subject_of(system).usual_size("sim"), "rate": 20.0, "time_limit_s": load_s}
-    return Scenario(workload="set", system=system, seed=seed, options=options, **size)
+    workload = NO_SET.get(Path(system).stem, "set")
+    return Scenario(workload=workload, system=system, seed=seed, options=options, **size)
 
 
 def reprise(*words: object) -> tuple[int, dict[str, Any], float]:
@@ -134,6 +148,30 @@ def repeats(seeds: int, only: str, _store: str) -> bool:
                 right = False
                 print(f"  seed {run.seed}: {first_difference(run)}")
         print(f"{name}: {seeds} seeds, {dict(verdicts)}", flush=True)
+    return right
+
+
+def table(seeds: int, only: str, _store: str) -> bool:
+    """Print a row for each program. The CPU time is that of the second runs, with all starts."""
+    right = True
+    for name, system, options in subjects(only or ",".join([*registered_systems(), *OTHERS])):
+        verdicts, equal, cpu_s = Counter[str](), 0, 0.0
+        for seed in range(seeds):
+            run = scenario(system, options, seed, TABLE_LOAD_S)
+            try:
+                first, second = simulate_system(run), simulate_system(run)
+            except RunFailed as error:
+                verdicts["failed"] += 1
+                print(f"  seed {seed}: {str(error)[:400]}", flush=True)
+                continue
+            verdicts[verdict_word(first.results.valid)] += 1
+            equal += first.results.fingerprint == second.results.fingerprint
+            cpu_s += second.cpu_s
+            if first.results.valid is not True:
+                print(f"  seed {seed}: {first.results.evidence[0]['what'][:400]}", flush=True)
+        right &= verdicts["valid"] == equal == seeds
+        shown = ", ".join(f"{count} {word}" for word, count in verdicts.items() if count)
+        print(f"| {name} | {shown} | {equal} of {seeds} | {cpu_s / seeds:.1f} |", flush=True)
     return right
 
 
@@ -262,7 +300,7 @@ def safe(seeds: int, only: str, store: str) -> bool:
     return right
 
 
-PARTS = {repeats: 20, violations: 1, speed: 1, redis: 3, term: 1, safe: 0}
+PARTS = {repeats: 20, table: 3, violations: 1, speed: 1, redis: 3, term: 1, safe: 0}
 """Part -> its default number of seeds."""
 
 

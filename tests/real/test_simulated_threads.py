@@ -134,6 +134,8 @@ int main() {
     pthread_join(thread, 0);
     ualarm(5000, 0);
     while (!signalled) __sync_add_and_fetch(&rounds, 1), __sync_add_and_fetch(&doubled, 2);
+    signalled = 0, ualarm(5000, 0);
+    while (!signalled) __rdtsc();
     raise(SIGTRAP);
     clock_gettime(CLOCK_MONOTONIC, &now);
     printf("%d turns, %u: %ld %ld", turn, doubled, rounds, now.tv_nsec);
@@ -143,7 +145,7 @@ int main() {
 
 def test_threads_that_spin_are_preempted_at_the_same_places_in_each_run(tmp_path) -> None:
     """Two take turns through a spin lock, one with all signals blocked; one waits for a signal,
-    and counts its rounds.
+    and counts its rounds, or reads the time stamp counter.
     """
     command = compiled(SPINNERS, tmp_path)
 

@@ -24,6 +24,7 @@ from cluster.worlds.lockstep.guests import (
     RESULT,
     STACK,
     TRAPPED,
+    Process,
     Registers,
     Thread,
 )
@@ -38,7 +39,9 @@ _SCRATCH = _PAGE_BYTES + 64
 _RAX, _RBX, _RCX, _RDX = RESULT, 5, 11, 12
 _AT_RANDOM, _AT_VDSO, _FIXED, _SET_CPUID = 25, 33, 0x10, 0x1012
 _FAULT, _TRAP = 1 << signal.SIGSEGV - 1, 1 << signal.SIGTRAP - 1
-_ACTION_BYTES, _RDRAND = 32, 1 << 30
+_ACTION_BYTES, _ONCE = 32, 1 << 31
+"""The size of a struct sigaction, and its flag SA_RESETHAND."""
+_RDRAND = 1 << 30
 ZEROS = range(_ADDRESS + _PAGE_BYTES // 2, _ADDRESS + _PAGE_BYTES)
 """Addresses at which all guests find zeros."""
 
@@ -86,6 +89,9 @@ class ClockPage:
             self._pages.write(bytes.fromhex(code))
         self.clock = memoryview(self._pages)[_PAGE_BYTES:_SCRATCH].cast("q")
         self.clock[NOW], self.clock[WALL] = START_NS, EPOCH_NS
+        self._faulted: Process | None = None
+        self._status = descriptor
+        """A descriptor; from the first fault on, of the status of the process that faulted last."""
 
     def jump_to(self, name: str) -> bytes:
         """Return ``mov eax, address; jmp rax`` for a piece of `CODE`."""
@@ -134,9 +140,11 @@ class ClockPage:
             high, low = divmod(self.clock[NOW] + self.clock[MONOTONIC], 1 << 32)
             changes = {_RDX: high, _RAX: low, **({_RCX: 0} if code[1] == 1 else {})}
         else:
+            if int.from_bytes(thread.process.on_fault[8:16], "little") & _ONCE:
+                thread.process.on_fault = b""  # the handler gets this fault, and no other
             return False
         changes[POINTER] = registers[POINTER] + (3 if code[1] == 1 else 2)
-        if thread.process.on_fault and not _catches_faults(thread):
+        if thread.process.on_fault and not self._catches_faults(thread.process):
             self._restore_handler(thread)
         thread.set(changes)
         return True
@@ -147,6 +155,16 @@ class ClockPage:
         new = thread.peek(action, _ACTION_BYTES)
         if int32(number) == signal.SIGSEGV and len(new) == _ACTION_BYTES:
             thread.process.on_fault = new if thread.integer(action) > signal.SIG_IGN else b""
+
+    def _catches_faults(self, process: Process) -> bool:
+        if process is not self._faulted:  # the file stays open: MySQL faults all the time
+            os.close(self._status)
+            self._faulted, self._status = (
+                process,
+                os.open(f"/proc/{process.pid}/status", os.O_RDONLY),
+            )
+        caught = os.pread(self._status, _PAGE_BYTES, 0).partition(b"SigCgt:\t")[2][:16]
+        return bool(int(caught, 16) & _FAULT)
 
     def _restore_handler(self, thread: Thread) -> None:
         """Undo what the kernel does at a fault in a thread that blocks SIGSEGV: it removes the
@@ -179,11 +197,6 @@ def why_runs_may_differ() -> str:
     )
 
 
-def _catches_faults(thread: Thread) -> bool:
-    status = read_file(f"/proc/{thread.tid}/status")
-    return bool(int(status.partition(b"SigCgt:\t")[2][:16], 16) & _FAULT)
-
-
 def _auxiliary(process: str) -> dict[int, int]:
     return dict(iter_unpack("QQ", read_file(f"/proc/{process}/auxv")))
 
@@ -194,11 +207,13 @@ def _inject(thread: Thread, name: str, *arguments: int) -> int:
     for place, value in zip((RESULT, *ARGUMENTS), (NUMBERS[name], *arguments), strict=False):
         registers[place] = value
     thread.request(linux.SET_REGISTERS, None, registers)
+    ran, thread.runs = thread.runs, False  # `spins` must leave it and its registers alone
     while True:
         thread.request(linux.CONTINUE)
         status = os.waitpid(thread.tid, linux.ALL_THREADS)[1]
         if status == TRAPPED:
             thread.request(linux.GET_REGISTERS, None, registers)
+            thread.runs = ran
             return int(registers[RESULT])
         if not status >> 16 and not thread.was_interrupted(status):
             raise NotModelled(f"{thread}: the program got a signal while it was loaded")

@@ -28,6 +28,8 @@ _READINGS_MAX, _READINGS_IN_A_LOOP = 8192, 1024
 """A thread that reads the clock so often without a call waits for it in a loop, and yields; from
 then on sooner.
 """
+_READINGS_OF_A_FAULT = 4
+"""A fault costs much more processor time than a reading."""
 _PREEMPTION = 1 / 64
 """The chance that others run before a call."""
 _LAG_CHANCE, _LAG_MAX_NS = 1 / 8, 30 * MILLISECOND_NS
@@ -110,6 +112,14 @@ class Scheduler:
             rest_ns += _REST_NS * (100 - percent) // percent
         self.park(thread, thread.began_ns + rest_ns)
         return False
+
+    def count_reading(self, thread: Thread) -> None:
+        """Note that a thread has read the clock by a fault; if it does so in a loop, it rests."""
+        self.clock[READINGS_LEFT] -= _READINGS_OF_A_FAULT
+        if self.clock[READINGS_LEFT] <= 0:
+            self.clock[READINGS_LEFT] = _READINGS_IN_A_LOOP
+            self.park(thread, self.clock[NOW] + MILLISECOND_NS)
+            thread.again = False
 
     def park(self, thread: Thread, until_ns: int) -> None:
         """Stop `thread` until `wake` or this time; then its handler is called again."""

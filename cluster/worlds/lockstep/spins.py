@@ -45,6 +45,8 @@ _FIRST_PROBE_NS, _STEP_NS = 25 * MILLISECOND_NS, 400_000
 """A thread is probed after so much processor time without a call, and whenever that has doubled;
 with a step for each `_STEP_NS` of it. So stepping adds about a tenth to a long computation.
 """
+_EARLY_PROBE_NS = MILLISECOND_NS // 2
+"""Not sooner: our signal should not meet a thread that has yet to finish its latest call."""
 _RESTS_NS = (MILLISECOND_NS, 16 * MILLISECOND_NS)
 """The first rest of a thread, and the longest; they double while it makes no call."""
 _STREAK_OF_A_SPIN = 1001
@@ -62,17 +64,19 @@ class Spins:
     ) -> None:
         self._scheduler, self._page, self._draw, self._limit_s = scheduler, page, draw, limit_s
         self._look_ns = _LOOKS_NS[1]
-        self._seen: tuple[Thread | None, int] = (None, 0)
-        """The thread that ran at the last look, and the time of the world then."""
+        self._seen: tuple[object, ...] = ()
+        """The thread that ran at the last look, its latest call, and the time of the world."""
         self._since_ns = self._due_ns = 0
         """The processor time of its process at the first such look, and until the next probe."""
         self._counts: dict[int, list[Count]] = {}
         self._steps: dict[int, int] = {}
-        """Id of a process -> the length of its latest cycle. It is probed at once from then on."""
+        """Id of a process -> the length of its latest cycle. It is probed early from then on."""
         self._preempted: State = ()
         """The registers of the thread that is on its way to `_rest`."""
-        self._spinning: dict[int, tuple[int, int]] = {}
-        """Id of a thread -> its `streak` at its latest rest, and since when it has had that."""
+        self._spinning: dict[int, tuple[int, int, int]] = {}
+        """Id of a thread -> its `streak` at its latest rest, since when it has had that, and the
+        time of that rest.
+        """
 
     @contextmanager
     def watching(self, running: Callable[[], Thread | None]) -> Iterator[None]:
@@ -100,14 +104,14 @@ class Spins:
 
     def _look(self, thread: Thread) -> None:
         """Preempt a thread if it spins. While the kernel runs it, the tracer is waiting."""
-        seen, self._seen = self._seen, (thread, self._scheduler.clock[NOW])
+        seen, self._seen = self._seen, (thread, thread.arguments, self._scheduler.clock[NOW])
         if seen != self._seen or thread.then or thread.interrupted or _state(thread) != b"R":
             self._since_ns = 0
             return
         known = self._steps.get(thread.process.pid, 0)
         used_ns = time.clock_gettime_ns(~thread.process.pid << 3 | 2)  # clock_getcpuclockid(3)
         if not self._since_ns:
-            self._since_ns, self._due_ns = used_ns, 0 if known else _FIRST_PROBE_NS
+            self._since_ns, self._due_ns = used_ns, _EARLY_PROBE_NS if known else _FIRST_PROBE_NS
         used_ns -= self._since_ns
         if used_ns < self._due_ns or not _interrupt(thread):
             return
@@ -146,10 +150,10 @@ class Spins:
         """The thread stands in its loop again, where it can also get a signal."""
         thread.set({**dict(enumerate(self._preempted)), CALL: -1})
         now_ns = self._scheduler.clock[NOW]
-        streak, since_ns = self._spinning.get(thread.tid, (-1, 0))
-        if streak != thread.streak:  # it has made a call since its last rest
+        streak, since_ns, rested_ns = self._spinning.get(thread.tid, (-1, 0, 0))
+        if streak != thread.streak or now_ns - rested_ns > SECOND_NS:  # it made a call, or paused
             thread.streak, since_ns = thread.streak + _STREAK_OF_A_SPIN, now_ns
-        self._spinning[thread.tid] = thread.streak, since_ns
+        self._spinning[thread.tid] = thread.streak, since_ns, now_ns
         if now_ns - since_ns > self._limit_s * SECOND_NS:
             raise NotModelled(
                 f"thread {thread.tid} of {thread.node.name} has made no system call for "

@@ -196,7 +196,9 @@ class Tracer:
             return
         elif status >> 8 in _STOPPING:
             raise NotModelled(f"a program of {thread.node.name} is stopped by a signal")
-        elif status >> 8 != signal.SIGSEGV or not self._page.answer_instruction(thread):
+        elif status >> 8 == signal.SIGSEGV and self._page.answer_instruction(thread):
+            self._scheduler.count_reading(thread)
+        else:
             thread.signal = delivered(self._scheduler, thread, status >> 8)
 
     def _new_thread(self, tid: int, process: Process, *, lags: bool = False) -> Thread:

@@ -1,0 +1,102 @@
+"""Vault with integrated storage (Raft)."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import Any
+
+from web import Connection
+
+from reprise import Node, System
+
+
+class Client(Connection):
+    """Registers are secrets; a set is the secrets below ``set/``."""
+
+    token = ""
+
+    def ask(self, method: str, path: str, **fields: Any) -> Any:
+        """Return the answer; None for a missing key."""
+        body = json.dumps(fields) if fields else ""
+        status, text = self.request(method, f"/v1/{path}", body, {"X-Vault-Token": self.token})
+        found = json.loads(text or "null")
+        if status == 404 and not found["errors"]:
+            return None
+        if status >= 300:
+            raise OSError(f"{status} {found}")
+        return found
+
+    def read(self, key: str) -> Any:
+        """Return a value."""
+        found = self.ask("GET", f"kv/{key}")
+        return found and found["data"]["value"]
+
+    def write(self, key: str, value: Any) -> None:
+        """Set a value."""
+        self.ask("PUT", f"kv/{key}", value=value)
+
+    def add(self, element: int) -> None:
+        """Add an element."""
+        self.write(f"set/{element}", 1)
+
+    def elements(self) -> list[int]:
+        """Return the set."""
+        found = self.ask("GET", "kv/set?list=true")
+        return [int(key) for key in found["data"]["keys"]] if found else []
+
+
+class Vault(System):
+    """Three servers."""
+
+    nodes, port, ready_timeout_s = 3, 8200, 60
+    version = ("vault", "version")
+    install = "micromamba install -c conda-forge vault"
+    _keys: Any = None
+    """Those that this cluster made when it was initialised."""
+
+    def command(self, node: Node) -> list[Any]:
+        """Start a server, which is sealed."""
+        raft = {"path": str(node.data), "node_id": node.name, "performance_multiplier": "1"}
+        settings = {
+            "api_addr": f"http://{node.address}:{node.port}",
+            "cluster_addr": f"https://{node.address}:{node.port + 1}",
+            "disable_mlock": True,
+            "listener": {"tcp": {"address": f"{node.address}:{node.port}", "tls_disable": True}},
+            "storage": {"raft": raft},
+        }
+        return ["vault", "server", "-config", node.write("vault.json", json.dumps(settings))]
+
+    def ready(self, node: Node) -> None:
+        """Initialise or join, unseal, and wait until the node votes."""
+        client, first = Client(node, 30), node.nodes[0]
+        status = client.ask("GET", "sys/seal-status")
+        if not status["initialized"] and node is first:
+            self._keys = client.ask("PUT", "sys/init", secret_shares=1, secret_threshold=1)
+        elif not status["initialized"]:
+            leader = f"http://{first.address}:{first.port}"
+            client.ask("PUT", "sys/storage/raft/join", leader_api_addr=leader)
+        if status["sealed"]:
+            client.ask("PUT", "sys/unseal", key=self._keys["keys"][0])
+        raft = self.client(node).ask("GET", "sys/storage/raft/configuration")["data"]["config"]
+        if not any(one["voter"] and one["node_id"] == node.name for one in raft["servers"]):
+            raise ConnectionError("it does not vote yet")
+
+    def setup(self, nodes: Sequence[Node]) -> None:
+        """Mount the store of keys and values."""
+        self.client(nodes[0]).ask("POST", "sys/mounts/kv", type="kv")
+
+    def client(self, node: Node) -> Client:
+        """Connect as root."""
+        client = Client(node)
+        client.token = self._keys["root_token"]
+        return client
+
+    def leader(self, nodes: Sequence[Node]) -> str:
+        """Return the node that says it leads."""
+        for node in nodes:
+            with suppress(OSError):
+                if Client(node, 0.3).ask("GET", "sys/leader")["is_self"]:
+                    return node.name
+        return ""

@@ -1,0 +1,28 @@
+"""What the clients of these systems share: one connection that speaks HTTP."""
+
+from __future__ import annotations
+
+import http.client
+from collections.abc import Mapping
+
+from reprise import Node
+
+
+class Connection:
+    """A connection to the port of a node."""
+
+    def __init__(self, node: Node, timeout_s: float = 60) -> None:
+        self._http = http.client.HTTPConnection(node.address, node.port, timeout=timeout_s)
+        self._http.connect()
+
+    def request(
+        self, method: str, path: str, body: str = "", headers: Mapping[str, str] | None = None
+    ) -> tuple[int, str]:
+        """Return the status and the text of the answer."""
+        self._http.request(method, path, body.encode() or None, headers or {})
+        answer = self._http.getresponse()
+        return answer.status, answer.read().decode()
+
+    def close(self) -> None:
+        """Close the connection."""
+        self._http.close()
