@@ -152,7 +152,7 @@ def repeats(seeds: int, only: str, _store: str) -> bool:
 
 
 def table(seeds: int, only: str, _store: str) -> bool:
-    """Print a row for each program. The CPU time is that of the second runs, with all starts."""
+    """Print a row for each program. The CPU time is that of the second runs, without `prepare`."""
     right = True
     for name, system, options in subjects(only or ",".join([*registered_systems(), *OTHERS])):
         verdicts, equal, cpu_s = Counter[str](), 0, 0.0
@@ -166,7 +166,7 @@ def table(seeds: int, only: str, _store: str) -> bool:
                 continue
             verdicts[verdict_word(first.results.valid)] += 1
             equal += first.results.fingerprint == second.results.fingerprint
-            cpu_s += second.cpu_s
+            cpu_s += sum(second.cpu_parts.values())
             if first.results.valid is not True:
                 print(f"  seed {seed}: {first.results.evidence[0]['what'][:400]}", flush=True)
         right &= verdicts["valid"] == equal == seeds
