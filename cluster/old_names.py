@@ -30,12 +30,14 @@ def moved_from(module: str) -> Callable[[str], Any]:
     def find(name: str) -> Any:
         if f"{module}.{name}" in MODULES:
             return importlib.import_module(f"{module}.{name}")
+        if name.startswith("__"):  # every `from module import ...` asks for `__path__`
+            raise AttributeError(f"module {module!r} has no attribute {name!r}")
         # A module whose package has moved has two names, one `__getattr__`, and rows under both.
         both = (module, *(old for old in sorted(_RENAMED_IN) if _after_move(old) == module))
         row = next((NAMES[f"{one}:{name}"] for one in both if f"{one}:{name}" in NAMES), name)
         elsewhere, _, new_name = row.rpartition(":")
         new_module = elsewhere or MODULES.get(module, _after_move(module))
-        if (new_module, new_name) != (_after_move(module), name) and not name.startswith("__"):
+        if (new_module, new_name) != (_after_move(module), name):
             new = importlib.import_module(new_module)
             if hasattr(new, new_name):
                 _warn(f"{module}.{name}", f"{new_module}.{new_name}")
@@ -80,6 +82,7 @@ def _accept_old_arguments(owner: ModuleType | type, module: str) -> None:
                 setattr(owner, name, wrapped(member))
 
 
+@functools.cache
 def _after_move(module: str) -> str:
     """Return the name of `module` after the move of its package; the same if that stayed."""
     for old, new in PACKAGES.items():

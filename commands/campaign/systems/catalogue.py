@@ -18,7 +18,7 @@ from typing import Any
 import msgspec
 
 from cluster.systems.attributes import check_attributes
-from cluster.systems.catalogue import GROUP, registered_systems
+from cluster.systems.catalogue import GROUP, SHIPPED, registered_systems
 from cluster.systems.described import Description, described
 from cluster.systems.missing_library import with_remedy
 from cluster.systems.option_paths import with_folder
@@ -96,7 +96,8 @@ def load_system(name: str, instead: str = "name another system") -> type[System]
         if not os.path.isfile(path):  # noqa: PTH113 - also for a name that is too long
             raise missing_file(name, Path())
         return _in_file(path)
-    registered = registered_systems()
+    # To look for the systems of other packages reads the metadata of all that are installed.
+    registered = {one.name: one for one in SHIPPED if one.name == name} or registered_systems()
     if name not in registered:
         hint = allowed_names(name, system_names())
         raise UserMistake(f"--system: {name!r} is unknown; {hint}, or a file: ./{name}.py")
