@@ -92,6 +92,11 @@ class Network:
         self._holding: dict[str, dict[Link, int]] = {}
         """Node whose message is to be held -> the size of the last one on each link."""
         self._inside: Node | None = None
+        self._between_nodes = 0
+
+    def messages_between_nodes(self) -> int:
+        """Return how many packets with bytes have arrived from a node at another."""
+        return self._between_nodes
 
     def node_at(self, host: bytes, asking: Node) -> Node | None:
         """Return the node that `asking` reaches at this address."""
@@ -156,6 +161,7 @@ class Network:
             if self.recording:
                 self.recording.datagram(sent_ns, link, target[1], data, lost=lost)
             if not lost:
+                self._between_nodes += CLIENTS not in link
                 with self._socket(
                     receiver, socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW
                 ) as raw:
@@ -334,6 +340,7 @@ class Network:
                 return self._refuse(end)
             count = len(data)  # unlike a Unix socket, TCP lets the peer write after SHUT_RD
         end.packets.popleft()
+        self._between_nodes += CLIENTS not in end.link
         end.under_way -= count
         end.stuck_since_ns = 0
         if count < len(data):

@@ -24,6 +24,7 @@ from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.world import Moment
 
 _GRACE_NS = 60 * SECOND_NS
+_SILENT_NS = SECOND_NS // 5
 
 
 class _WholeLog(io.RawIOBase):
@@ -48,6 +49,21 @@ class _WholeLog(io.RawIOBase):
 
 class SimulatedWorld(SystemWorld):
     """Its hosts are `SimulatedHosts`."""
+
+    _no_leader: tuple[list[str], int, int] = ([], 0, 0)
+    """The nodes that last had no leader, the messages until then, and how long that holds."""
+
+    async def leader(self, among: Sequence[str]) -> str:
+        """See `Programs`. An election is mostly silence, and each question costs connections. So
+        nodes without a leader are asked again only after a message between nodes, or after a while.
+        """
+        now = ([*among], SUPERVISOR.network.messages_between_nodes())
+        if now == self._no_leader[:2] and time.monotonic_ns() < self._no_leader[2]:
+            return ""
+        until_ns = time.monotonic_ns() + _SILENT_NS
+        leader = await super().leader(among)
+        self._no_leader = (*now, 0 if leader else until_ns)
+        return leader
 
     async def up(self) -> None:
         """See `World`."""

@@ -49,6 +49,9 @@ from harness.store import RunFolder, Store, open_run
 
 __all__ = ["command_of", "prepare", "run_seed", "run_seeds", "store_finished"]
 
+_LONG_SEARCH_SEEDS = 10
+"""A search of fewer seeds runs each as it is drawn, so that a single seed can be run again."""
+
 _SHOWN = (
     "valid",
     "workload",
@@ -156,6 +159,8 @@ def run_seeds(
     repeated.
     """
     cores = jobs or os.cpu_count() or 1
+    if scenario.simulated and (seeds is None or seeds >= _LONG_SEARCH_SEEDS):
+        mode = msgspec.structs.replace(mode, first_look=True)
     simulated = SimulatedRuns(
         self_check=mode.self_check,
         steered=mode.steered,

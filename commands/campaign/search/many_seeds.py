@@ -51,7 +51,8 @@ class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True)
     `chosen` are the fields of the scenario that the user set; a `wide` search draws the others.
     With `profiles` each seed draws one of `commands.campaign.search.profiles`, unless the scenario
     names its faults. `self_check` is the fraction of runs that are carried out twice. Seeds take
-    turns at the `workloads`, if there are any, in place of the scenario's.
+    turns at the `workloads`, if there are any, in place of the scenario's. With `first_look` the
+    subject may make the first run a shorter one.
     """
 
     steered: bool = False
@@ -60,6 +61,7 @@ class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True)
     chosen: AbstractSet[str] = frozenset()
     self_check: float = SELF_CHECK_SHARE
     workloads: tuple[str, ...] = ()
+    first_look: bool = False
     said = property(lambda self: self.chosen)  # its old name
 
 
@@ -169,10 +171,10 @@ def fresh_attempt(scenario: Scenario, number: int, mode: SearchMode) -> Attempt:
     workload = mode.workloads[seed % len(mode.workloads)] if mode.workloads else scenario.workload
     scenario = msgspec.structs.replace(scenario, seed=seed, workload=workload)
     if mode.wide or mode.profiles:
-        subject = subject_of(scenario.system)
-        scenario = subject.searching.draw_settings(
-            scenario, mode.chosen, Tape(seed), wide=mode.wide
-        )
+        searching, given = subject_of(scenario.system).searching, scenario
+        scenario = searching.draw_settings(given, mode.chosen, Tape(seed), wide=mode.wide)
+        if mode.first_look and not number:
+            scenario = searching.first_look(scenario, given, mode.chosen)
     return Attempt(
         number, scenario, may_be_longer=mode.profiles and "time_limit_s" not in mode.chosen
     )

@@ -41,6 +41,12 @@ class Searching(Protocol):
         """
         return scenario
 
+    def first_look(self, drawn: Scenario, given: Scenario, chosen: AbstractSet[str]) -> Scenario:
+        """Return the first run of a long search in simulation, in place of the one that was `drawn`
+        for the scenario `given`.
+        """
+        return drawn
+
     def simulate(
         self,
         scenario: Scenario,

@@ -11,7 +11,7 @@ from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished
 from commands.campaign.subjects.searching import Searching
 from commands.campaign.systems.catalogue import load_system
-from commands.campaign.systems.kinds_of_run import draw_kind
+from commands.campaign.systems.kinds_of_run import draw_kind, first_look
 from commands.campaign.systems.supported_workloads import Probe, supported_workloads
 from commands.campaign.systems.went_through import went_through
 from harness.scenario import Scenario
@@ -36,6 +36,9 @@ class SystemSearching(Searching):
         self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool
     ) -> Scenario:
         return draw_kind(scenario, load_system(self._name), chosen, tape.stream("kind of run"))
+
+    def first_look(self, drawn: Scenario, given: Scenario, chosen: AbstractSet[str]) -> Scenario:
+        return first_look(drawn, given, chosen)
 
     def simulate(self, scenario: Scenario, **more: Any) -> Finished:
         from commands.campaign.systems.simulation import simulate_system

@@ -88,6 +88,11 @@ BRIEF_CLUSTER_S, BRIEF_SINGLE_S = 6.0, 3.0
 """The load of a brief seed, by its kind; of the other kinds, which have episodes, by its nodes."""
 LONG_AMONG = 8
 """One simulated seed among so many is not brief, for bugs that need much data or time."""
+FIRST_LOOK: Final = "first look"
+"""A simulated search begins with the cheapest run that can show a plain mistake: a moment of load,
+and the crash of all nodes that ends every run with episodes.
+"""
+FIRST_LOOK_FIELDS: Final = {"rate": 200.0, "time_limit_s": 0.5}
 DAMAGE: Final = "damage"
 """With ``--nemesis all`` every third seed of a cluster has nothing but damaged files. Its values
 are large, because damage matters most to data that has left the log.
@@ -173,6 +178,19 @@ def draw_kind(
         }
         fields["nemesis"] = nemesis.get(kind, [EPISODES, *scenario.nemesis])
     return msgspec.structs.replace(scenario, **fields, options={**options, **scenario.options})
+
+
+def first_look(drawn: Scenario, given: Scenario, chosen: AbstractSet[str]) -> Scenario:
+    """Return the seed that was `drawn` for the scenario `given` as a `FIRST_LOOK`, unless the user
+    has chosen its faults, rate or length.
+    """
+    if given.nemesis or PROFILE not in drawn.options or chosen & FIRST_LOOK_FIELDS.keys():
+        return drawn
+    small = {name: value for name, value in drawn.options.items() if name != "value_bytes"}
+    options = {**small, PROFILE: FIRST_LOOK, WRITES_MAX: min(BRIEF_WRITES), **given.options}
+    return msgspec.structs.replace(
+        drawn, nodes=given.nodes, nemesis=[EPISODES], options=options, **FIRST_LOOK_FIELDS
+    )
 
 
 def _make_brief(

@@ -129,3 +129,23 @@ def test_an_episode_waits_for_no_more_writes_than_its_scope_allows() -> None:
 
     assert (usual[1:3], len(usual)) == (["await-writes 1000", "await-writes 5"], len(brief))
     assert brief[:3] == [usual[0], "await-writes 7", "await-writes 5"]
+
+
+@pytest.mark.parametrize("chosen", [{}, {"rate": 7.0}, {"nemesis": ["kill"]}])
+def test_a_long_simulated_search_begins_with_a_first_look(chosen: dict[str, Any]) -> None:
+    """Later seeds are as they are drawn, and so are all if the user has chosen rate or faults."""
+    size = {**subject_of("etcd").usual_size("sim"), **chosen}
+    for seed in range(len(SIMULATED_ROUND)):
+        scenario = Scenario(workload="set", system="etcd", world="sim", seed=seed, **size)
+        usual, looking = (
+            [fresh_attempt(scenario, number, mode).scenario for number in (0, 1)]
+            for look in (False, True)
+            for mode in [SearchMode(profiles=True, chosen={*chosen}, first_look=look)]
+        )
+        subject_of("etcd").check(looking[0])
+
+        assert looking[1] == usual[1]
+        if chosen:
+            assert looking[0] == usual[0]
+        else:
+            assert (looking[0].time_limit_s, looking[0].nemesis) == (0.5, ["episodes"])
