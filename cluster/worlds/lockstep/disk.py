@@ -149,6 +149,7 @@ class Disk:
         """That of its device."""
         backing = Backing(Path(source), loses_only)
         os.makedirs(self.data)
+        # Guests see only this part: beside it are the files whose removal is not durable.
         mount(backing.files, self.data, flags=BIND)
         self._ledger, ext4 = _Ledger(), name_rule == "ext4"
         self.volume = _Volume(backing, self._ledger, Device(), any_sync_stores_names=ext4)
@@ -246,6 +247,7 @@ class Disk:
 
         A file that was emptied by its path is looked for only once it is `written`.
         """
+        # In the order of inodes, as the order of a set need not repeat.
         for inode in sorted(self.volume.emptied):
             watched = inode in self.closes.seen_at or inode == written
             if watched and self.closes.has_happened(inode):

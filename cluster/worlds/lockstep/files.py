@@ -161,6 +161,7 @@ class Files:
             if thread.node.watcher:
                 thread.node.watcher(thread, "sync")
 
+        # A parked thread has its handler called again, which must not begin a second sync.
         thread.handler, thread.streak = go_on, 0
         self._scheduler.park(thread, usual_ns)
         if thread.node.watcher:
@@ -172,6 +173,7 @@ class Files:
         if copy < 0 or not self.on_disk(found := os.fstat(copy)):
             return
         disk = self.disks[found.st_dev]
+        # Also if it is mapped read-only: `mprotect` may change that when the descriptor is closed.
         if fcntl(copy, F_GETFL) & os.O_ACCMODE == os.O_RDWR and found.st_ino not in disk.mapped:
             disk.forget_mappings(deleted_only=True)
             disk.mapped[found.st_ino] = MappedFile(os.open(f"/proc/self/fd/{copy}", os.O_RDONLY))
@@ -200,6 +202,7 @@ class Files:
         if len(spans) > 1:
             raise NotModelled(f"{thread}, over several files, is not modelled")
         for (disk, inode), span in spans.items():
+            # The guest may have closed its own. Among the copies it is closed also after a kill.
             thread.copies[-1] = copy = os.dup(disk.mapped[inode].descriptor)
             disk.begin_sync(thread, copy, os.O_DSYNC, span)
             # Linux syncs what is mapped, and then fails if a part of the range is not.

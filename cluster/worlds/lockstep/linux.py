@@ -56,5 +56,6 @@ def stand_for(user: int, group: int) -> None:
     """Enter a user namespace in which `user` and `group` stand for our own. Raises OSError."""
     maps = {"uid_map": f"{user} {os.getuid()} 1", "gid_map": f"{group} {os.getgid()} 1"}
     call("unshare", NEW_USERS)
+    # Without root the kernel takes a map of groups only after `setgroups` is denied.
     for name, text in {"setgroups": "deny", **maps}.items():
         Path("/proc/self", name).write_bytes(text.encode())

@@ -84,6 +84,7 @@ class Logs:
         with Path(RUN, name).open("r+b") as log:
             _copy(log, middle, start, end)
             self._moved[name] = (middle, end)
+            # Size and offsets stay, so the guest that appends to it notices nothing.
             libc.fallocate(log.fileno(), _PUNCH_HOLE, *map(ctypes.c_int64, (start, end - start)))
 
     def _new_file(self) -> BinaryIO:

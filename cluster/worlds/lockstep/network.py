@@ -133,6 +133,7 @@ class Network:
                 near.socket = listener.accept()[0]
         near.socket.setblocking(False)
         self._ends[near.socket.fileno()] = near
+        # A Unix socket is connected at once. A full one is not writable, as TCP while it connects.
         while _has_event(client, select.POLLOUT):
             near.filler += client.send(_FILLER, socket.MSG_DONTWAIT)
         self._send(near, _OPEN)
@@ -187,6 +188,7 @@ class Network:
         return [end.node.name for end in released]
 
     def _enter(self, node: Node) -> None:
+        # Abstract names of Unix sockets and raw sockets belong to a network namespace.
         if node is not self._inside:
             call("setns", node.network, NEW_NETWORK)
             self._inside = node
@@ -263,6 +265,7 @@ class Network:
             if len(data) > sizes.get(end.link, _UNDER_WAY_MAX) + _DIGITS:
                 del self._holding[end.node.name]
                 end.held = True
+                # Its sender must connect again, or newer messages would wait behind this one.
                 end.socket.shutdown(socket.SHUT_RDWR)
             sizes[end.link] = len(data)
         if self.recording:
@@ -281,6 +284,7 @@ class Network:
         size = len(packet) if isinstance(packet, bytes) else 0
         due_ns = self._links.arrival_ns(end.link, self._scheduler.clock[NOW], size)
         end.packets.append((max(due_ns, end.held_until_ns), packet))
+        # Only the first packet has a timer, so that none overtakes another.
         if len(end.packets) == 1:
             self._scheduler.at(due_ns, self._deliver, end)
 
@@ -415,6 +419,7 @@ class Network:
                 self._establish(server)
                 self._send(server, _OPENED)
                 break
+            # Guests do not stop at `close`: only now does it show that this listener is gone.
             listener.state = CLOSED
         else:
             far.close()

@@ -103,6 +103,7 @@ def serve(runner: Callable[[], None]) -> None:
 
     A request is one byte, 1 if calls are logged, and a `Simulation`; the reply is an `Ending`.
     """
+    # Guests inherit signals, limits and the umask, which must not be those of the user's shell.
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     for number in signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP, signal.SIGPIPE}:
         signal.signal(number, signal.SIG_DFL)
@@ -110,9 +111,11 @@ def serve(runner: Callable[[], None]) -> None:
         hard = resource.getrlimit(limit)[1]
         resource.setrlimit(limit, (min(value, hard) if hard >= 0 else value, hard))
     os.umask(0o022)
+    # Otherwise each fork would look through all that is loaded, and so copy its pages.
     gc.collect()
     gc.freeze()
     while request := os.read(0, 1):
+        # Not `os.fork`, whose hooks seed `random` from the real machine.
         if not libc.fork():
             _isolate(runner, logged=request == b"\1")
         if os.wait()[1]:
@@ -130,6 +133,7 @@ def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
         call(
             "unshare", linux.NEW_MOUNTS | linux.NEW_PROCESSES | linux.NEW_IPC | linux.NEW_HOST_NAME
         )
+        # Only the children of a process enter its new namespace of processes.
         if libc.fork():
             claim.close()
             os._exit(bool(os.wait()[1]))
@@ -172,6 +176,7 @@ def _choose_processor(claim: socket.socket, runner: int) -> None:
 
 def _be_runner(runner: Callable[[], None], *, logged: bool) -> NoReturn:
     try:
+        # What clients print must not reach the user's terminal; it explains a crash.
         os.dup2(os.open(f"{RUN}/runner.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o644), 1)
         os.dup2(1, 2)
         programs.limit_files(0, 0)
@@ -192,6 +197,7 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
         supervisor = Supervisor(simulation, world, calls if simulation.calls else None, logs)
         signal.signal(signal.SIGALRM, lambda *_: _check(supervisor))
         signal.setitimer(signal.ITIMER_REAL, _CHECK_S, _CHECK_S)
+        # Each stop makes a few objects, and hardly any cycle.
         gc.set_threshold(100_000)
         try:
             supervisor.run(*runner)
@@ -232,6 +238,7 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
 
 
 def _check(supervisor: Supervisor) -> None:
+    # A harness that was killed can end nothing, but its socket closes.
     hung_up = select.poll()
     hung_up.register(0, select.POLLRDHUP)
     if hung_up.poll(0):
@@ -245,6 +252,7 @@ def _check(supervisor: Supervisor) -> None:
 def _copy_files(folder: int) -> None:
     if not (log := Path(RUN, "runner.log")).stat().st_size:
         log.unlink()
+    # The real folders are read-only here, except through a descriptor from before.
     command = ["/bin/cp", "-dR", "--preserve=mode,links", f"{RUN}/.", f"/proc/self/fd/{folder}/"]
     subprocess.run(command, pass_fds=[folder], check=True, capture_output=True)
 

@@ -40,6 +40,7 @@ class _Server:
     def __init__(self, module: str) -> None:
         self.module, self.owner = module, os.getpid()
         self.socket, theirs = socket.socketpair()
+        # Children inherit this. Programs order by addresses and hash them, so those must repeat.
         personality = ctypes.CDLL(None).personality
         before = personality(PERSONALITY)
         if before < 0:
@@ -62,6 +63,7 @@ class _Server:
         """End the server, and `at_once` also the simulation that it is making."""
         atexit.unregister(self.close)
         self.socket.close()
+        # A fork of the harness has inherited the server, but must not end it.
         if self.owner == os.getpid():
             # A debugger that is still attached keeps the dead guests, and so their supervisor.
             with suppress(subprocess.TimeoutExpired):
@@ -82,6 +84,7 @@ def simulate(
     the nanoseconds since the simulation and since its load began (0: it has not).
     """
     require_simulator()
+    # It is put back only after an answer: the late one of another run would be taken for ours.
     server: _Server | None = vars(_own).pop("server", None)
     if server is not None and (server.module, server.owner) != (module, os.getpid()):
         server.close()

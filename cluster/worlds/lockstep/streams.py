@@ -127,6 +127,7 @@ class Streams:
             waits_for_all = flags & (MSG_WAITALL | MSG_PEEK) == MSG_WAITALL
             if waits_for_all and self._long_receives.receive_all(thread, descriptor):
                 return
+            # A peek leaves the socket readable, so no poll can tell when more has come.
             if flags & MSG_WAITALL and thread.number == _RECVFROM and _more_to_come(thread, copy):
                 self._scheduler.park(thread, self._scheduler.clock[NOW] + MILLISECOND_NS)
                 return
@@ -150,11 +151,13 @@ class Streams:
             read = partial(_gathered, thread, address, size)
             if self._sockets.send_datagram(thread, descriptor, 0, read):
                 return
+            # A poll promises room for some bytes only, and the kernel would wait for the rest.
             if not flags & os.O_NONBLOCK and S_IFMT(found.st_mode) != S_IFCHR:
                 self._send_all(thread, descriptor, data=read())
             elif thread.node.watcher:
                 self._watch(thread, descriptor, "send")
         elif not self._files.on_disk(found):
+            # It takes no time, so that a print which is added leaves the run as it was.
             self.writes_outside(thread, found)
         elif (flags := fcntl(copy, F_GETFL)) & os.O_ACCMODE and self._step(thread):
             self._write_file(thread, copy, flags, _gathered(thread, address, size))

@@ -13,6 +13,7 @@ from commands.campaign.run.outcome import Finished
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios, with_fewer_nodes
 from commands.campaign.shrink.statistical import PROOF, fails_reliably, is_proved, shrink_system
 from commands.campaign.systems import repeats
+from commands.campaign.systems.execution import check_system
 from commands.campaign.systems.repeats import Failure, recorded_failure, repeat_failure
 from commands.cli import main
 from commands.cli.options import known
@@ -355,3 +356,20 @@ def test_a_scenario_with_fewer_nodes_no_longer_names_the_others() -> None:
         (["n2", "leader"], {}),
         ([], {"order": ["n1", "n3"]}),
     ]
+
+
+@pytest.mark.parametrize(
+    ("step", "says"),
+    [
+        ({"f": "add", "value": 1, "last": True}, "a system keeps its final reads"),
+        ({"f": "add", "value": 1, "client": 99}, "there is no client 99"),
+        ({"f": "add", "at_s": "soon"}, "exact_operations"),
+    ],
+)
+def test_a_wrong_listed_operation_of_a_system_is_refused(step: dict, says: str) -> None:
+    """That shows before a node starts."""
+    options = {"exact_operations": [step]}
+    scenario = Scenario(workload="set", system="redis", world="local", nodes=1, options=options)
+
+    with pytest.raises(UserMistake, match=says):
+        check_system(scenario)
