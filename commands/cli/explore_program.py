@@ -32,7 +32,10 @@ from harness.store import Store, folder_name, write_atomically
 
 BUDGET_S: Final = 120.0
 _DISK_RULES: Final = ("ext4", "posix")
-_STARTERS: Final = re.compile(r"(python|node|ruby|perl|java|(ba|da|z)?sh|env|exec|uv|run)[\d.]*")
+_STARTERS: Final = re.compile(
+    r"(python|node|ruby|perl|java|(ba|da|z)?sh|env|exec|uv|run|cd|set|for|in|do|while|echo|.)?[\d.]*"
+)
+"""Words of a command that do not name its program."""
 _HANG_MAX_S: Final = 120.0
 """How long `replay` waits for a check, unless the cause was a hang."""
 
@@ -144,7 +147,7 @@ def _name_of(run: Step) -> str:
         return Path(words_for(run).rpartition(":")[0]).stem.strip("<>") or "function"
     words = [Path(word.strip("'\"")).name for word in run.split() if "{data}" not in word]
     names = [word for word in words if re.fullmatch(r"\w[\w.+-]*", word, re.ASCII)]
-    own = [name for name in names if not _STARTERS.fullmatch(name) and name != "cd"]
+    own = [name for name in names if not _STARTERS.fullmatch(name)]
     return Path((own or names or ["program"])[0]).stem
 
 

@@ -13,6 +13,8 @@ Check = Callable[[Iterator[CrashState]], Iterator[tuple[CrashState, str]]]
 """Yields each state with what is wrong with it, or ``""``, in any order."""
 
 _Key = tuple[int, int]
+_OVERDUE_MAX = 100
+"""So many states that were tried are still passed over at the end: they may be the last ones."""
 
 
 class CheckedStates:
@@ -34,10 +36,11 @@ class CheckedStates:
 
         def new_states() -> Iterator[CrashState]:
             nonlocal complete
+            overdue = 0
             for kind, state in candidates:
                 key = self._key(state)
                 is_new = key not in self._symptoms and all(key != k for k, _ in waiting.values())
-                if not go_on():
+                if not go_on() and (is_new or (overdue := overdue + 1) > _OVERDUE_MAX):
                     complete = False
                     return
                 if is_new:
@@ -54,9 +57,9 @@ class CheckedStates:
                 self.passed.append((kind, state))
         return complete
 
-    def count_untried(self, candidates: Iterable[Candidate]) -> int:
-        """Return how many different states among `candidates` were not tried."""
-        return len({self._key(state) for _, state in candidates} - self._symptoms.keys())
+    def count_different(self, candidates: Iterable[Candidate]) -> int:
+        """Return how many different states there are among `candidates`."""
+        return len({self._key(state) for _, state in candidates})
 
     def known(self, state: CrashState) -> str:
         """Return what is wrong with `state`; ``""`` also if it was not tried."""

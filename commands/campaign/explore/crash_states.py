@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
-from itertools import combinations, islice, zip_longest
+from itertools import chain, combinations, islice, zip_longest
 from random import Random
 from typing import TypeVar
 
@@ -39,31 +39,39 @@ def crash_points(recording: Recording) -> list[int]:
     return [*dict.fromkeys([recording.start, *inner, end])]
 
 
-def basic_states(
-    disk: ReplayedDisk, points: Sequence[int] | None = None, *, power: bool = True
+def basic_states(disk: ReplayedDisk, points: Sequence[int] | None = None) -> Iterator[Candidate]:
+    """Yield at each point a kill, a loss of everything, torn writes and each single loss."""
+    points = crash_points(disk.recording) if points is None else points
+    return chain(all_or_nothing(disk, points, power=True), partial_losses(disk, points))
+
+
+def all_or_nothing(
+    disk: ReplayedDisk, points: Sequence[int], *, power: bool
 ) -> Iterator[Candidate]:
-    """Yield at each point a kill, a loss of everything, torn writes and each single loss.
+    """Yield a kill at each point, and with `power` a loss of everything."""
+    for point in points:
+        yield "kill", CrashState(point)
+        if power:
+            yield from _nothing_kept(disk, point)
+
+
+def partial_losses(disk: ReplayedDisk, points: Sequence[int]) -> Iterator[Candidate]:
+    """Yield torn writes and each single loss.
 
     Single losses come first where most is at stake: before a sync and after an output. What has
     outlasted both a sync and an output is lost only there; else a file that is never synced, such
     as an index that recovery rebuilds, would multiply all states.
     """
-    points = crash_points(disk.recording) if points is None else points
     for point in points:
-        yield "kill", CrashState(point)
-        if power:
-            yield from _nothing_kept(disk, point)
-    if power:
-        for point in points:
-            yield from _torn(disk, point)
-            if _is_critical(disk.recording, point):
-                yield from _single_losses(disk, point)
-        syncs = [at for at, one in enumerate(disk.operations) if one.kind in SYNCS]
-        outputs = _after_outputs(disk.recording, disk.recording.start)
-        for point in points:
-            if not _is_critical(disk.recording, point):
-                since = min(_last_before(syncs, point), _last_before(outputs, point))
-                yield from _single_losses(disk, point, since)
+        yield from _torn(disk, point)
+        if _is_critical(disk.recording, point):
+            yield from _single_losses(disk, point)
+    syncs = [at for at, one in enumerate(disk.operations) if one.kind in SYNCS]
+    outputs = _after_outputs(disk.recording, disk.recording.start)
+    for point in points:
+        if not _is_critical(disk.recording, point):
+            since = min(_last_before(syncs, point), _last_before(outputs, point))
+            yield from _single_losses(disk, point, since)
 
 
 def further_states(disk: ReplayedDisk, points: Sequence[int] | None = None) -> Iterator[Candidate]:

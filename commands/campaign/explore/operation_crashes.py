@@ -12,7 +12,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
-from itertools import chain
+from operator import length_hint
 from pathlib import Path
 from typing import Any
 
@@ -33,13 +33,22 @@ from cluster.worlds.world import DiskCrash
 from commands.campaign.explore.cause_stories import Stories
 from commands.campaign.explore.causes import find_causes
 from commands.campaign.explore.checked_states import CheckedStates
-from commands.campaign.explore.crash_states import basic_states, crash_points, further_states
+from commands.campaign.explore.crash_states import (
+    all_or_nothing,
+    crash_points,
+    further_states,
+    partial_losses,
+)
 from commands.campaign.explore.single_node import Recorded, SingleNode
 from harness.checkers.checker import Valid
 from harness.records.crash_causes import CrashCause
 
 KINDS = ("write", "fsync", "rename")
 """Operations at which a node of a running cluster is crashed, and that results count."""
+PARTIAL_LOSSES_S = 120.0
+"""Without a budget: the time for torn writes and single losses, which come after all kills and
+losses of everything. A large server has tens of thousands of them.
+"""
 CAUSES_S = 30.0
 """How long failures are reduced to their causes."""
 _AS_DISK_OPERATION = {"symlink": "create", "sync": "fsync"}
@@ -68,7 +77,7 @@ class OperationCrashes(msgspec.Struct, frozen=True, kw_only=True):
     """How long the first start took."""
     findings: list[CrashFinding]
     left_out: int = 0
-    """Crashes for which the limit or the budget left no time."""
+    """Crashes for which the limit or the budget left no time; some may leave the same disk."""
     unknown: list[str] = []
     """Why runs with crashes had no verdict."""
     no_rename_in_s: float = 0.0
@@ -179,19 +188,29 @@ class _Exploring:
             for point, (crash, _) in self._named.items()
             if only in (None, (crash.operation, crash.number))
         ]
-        every = checked.count_untried(basic_states(disk, points, power=bounds.power))
-        allowed = min(every, bounds.crashes_max or every)
+        whole = checked.count_different(all_or_nothing(disk, points, power=bounds.power))
+        partial = [*partial_losses(disk, points)] if bounds.power else []
+        waiting = iter(partial)
 
         def go_on() -> bool:
             done = checked.tried.total()
-            progress(done, max(done, allowed), len(checked.failures))
+            every = max(whole, done) + length_hint(waiting)
+            progress(done, min(every, bounds.crashes_max or every), len(checked.failures))
             return done != bounds.crashes_max and time.monotonic() < end_s
 
-        has_time = bounds.power and bounds.budget_s < math.inf
-        further = further_states(disk, points) if has_time else ()
-        checked.try_all(chain(basic_states(disk, points, power=bounds.power), further), go_on)
+        complete = checked.try_all(all_or_nothing(disk, points, power=bounds.power), go_on)
+        has_budget = bounds.budget_s < math.inf
+        end_s = end_s if has_budget else time.monotonic() + PARTIAL_LOSSES_S
+        left_out = whole - checked.tried.total() + len(partial)
+        if complete:
+            complete = checked.try_all(waiting, go_on)
+            left_out = 0 if complete else length_hint(waiting) + 1
+        if complete and bounds.power and has_budget:
+            checked.try_all(further_states(disk, points), go_on)
         done = checked.tried.total()
-        unknown = ["the budget ended before all single losses were tried"] * (done < allowed)
+        late = has_budget and not complete and done != bounds.crashes_max
+        what = "single losses" if bounds.power else "kills"
+        unknown = [f"the budget ended before all {what} were tried"] * late
         found = self._findings(findings, logs)
         crashes = {crash for crash, _ in self._named.values() if not crash.after}
         counts = Counter(crash.operation for crash in crashes)
@@ -200,7 +219,7 @@ class _Exploring:
             operations={kind: counts[kind] for kind in KINDS},  # type: ignore[index]  # they are such
             crashes=done,
             struck=done,
-            left_out=max(0, every - done),
+            left_out=left_out,
             start_s=self._start_s,
             findings=found,
             unknown=unknown,
