@@ -60,7 +60,10 @@ def become_guest(*, everything: bool) -> None:
 def start(node: Node, command: Command, *, everything: bool) -> int:
     """Return the id of a child that stops, and then executes `command` on the disk of `node`."""
     os.makedirs(shared_memory(node), exist_ok=True)
+    # Python runs a handler some time after its signal, and would also run it in the child.
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGALRM, signal.SIGVTALRM))
     pid: int = libc.fork()  # without the hooks of `os.fork`, which would draw randomness
+    signal.pthread_sigmask(signal.SIG_SETMASK, mask)
     if not pid:
         _execute(node, command, everything=everything)
     return pid
