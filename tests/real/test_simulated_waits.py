@@ -116,6 +116,32 @@ tried("tgkill", os.getppid(), os.getpid(), 0), tried("kill", -pid, 0)
 """,
         "0 ok ok ESRCH EINVAL ESRCH EINVAL ESRCH ESRCH",
     ),
+    "a stopped process stands still until it is continued": (
+        """
+out, into = os.pipe()
+def talk():
+    signal.signal(signal.SIGTSTP, lambda *_: None), signal.raise_signal(signal.SIGTSTP)
+    signal.raise_signal(signal.SIGSTOP), os.write(into, b"x"), time.sleep(100)
+show(hex(os.waitpid(pid := child(talk), os.WUNTRACED)[1]), select.select([out], [], [], 0.02)[0])
+show(open(f"/proc/{pid}/stat").read().rpartition(")")[2].split()[0]), os.kill(pid, signal.SIGCONT)
+show(hex(os.waitpid(-1, os.WCONTINUED)[1]), os.read(out, 1)), os.kill(pid, signal.SIGSTOP)
+show(*os.waitid(os.P_PGID, 0, os.WSTOPPED)[3:], os.waitpid(pid, os.WUNTRACED | os.WNOHANG))
+os.kill(pid, signal.SIGKILL), show(os.wait()[1])
+""",
+        "0x137f [] T 0xffff b'x' 19 5 (0, 0) 9",
+    ),
+    "a connect that waits is ended or restarted": (
+        WAITS
+        + """
+for restarts in (False, True):
+    listener = socket.create_server(("127.0.0.1", 0), backlog=0)
+    first, second = socket.create_connection(at := listener.getsockname()), socket.socket()
+    select.select([listener], [], []), tick(restarts)
+    restarts and beside(lambda: (time.sleep(0.02), listener.accept()))
+    tried("connect", second.fileno(), struct.pack("!BxH4B8x", 2, at[1], 127, 0, 0, 1), 16)
+""",
+        "EINTR ok",
+    ),
     "a pidfd sends signals, and is ready when its process has ended": (
         """
 handle = os.pidfd_open(pid := child(lambda: time.sleep(100)))

@@ -10,11 +10,12 @@ import errno
 import fcntl
 import os
 from collections.abc import Callable
-from struct import unpack_from
+from signal import SIGCHLD, SIGSTOP
+from struct import pack, unpack_from
 
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
-from cluster.worlds.lockstep.guests import POINTER, RESULT, STACK, Thread
-from cluster.worlds.lockstep.linux import int32
+from cluster.worlds.lockstep.guests import POINTER, RESULT, STACK, Process, Thread
+from cluster.worlds.lockstep.linux import int32, read_file
 from cluster.worlds.lockstep.pending_signals import has_signal
 from cluster.worlds.lockstep.scheduler import NEVER, NOW, Scheduler
 from cluster.worlds.lockstep.system_calls import handles
@@ -22,6 +23,8 @@ from cluster.worlds.lockstep.waits import Waits
 
 _USAGE_SIZE, _LOCK_SIZE = 144, 32
 _BELOW_RED_ZONE = 256
+_STOPPED, _CONTINUED = SIGSTOP << 8 | 0x7F, 0xFFFF
+"""As a status of wait."""
 _LOCK_RETRY_NS = MILLISECOND_NS
 """Guests do not stop when they unlock or close a file."""
 
@@ -37,16 +40,25 @@ class ChildrenAndLocks:
         """Thread that waits for a record lock -> the process that has it."""
 
     @handles("wait4", timed=False)
-    def _wait_for_child(self, thread: Thread, _: int, __: int, options: int, *more: int) -> None:
+    def _wait_for_child(
+        self, thread: Thread, pid: int, status: int, options: int, *more: int
+    ) -> None:
         def finds_none(result: int) -> bool:
             if result > 0:
                 thread.poke(more[0], bytes(_USAGE_SIZE))  # it is real
             return not result and not options & os.WNOHANG
 
-        self._try(thread, {2: options | os.WNOHANG}, finds_none, NEVER)
+        pid = int32(pid)
+        kind = os.P_PID if pid > 0 else os.P_ALL if pid == -1 else os.P_PGID
+        if child := _stopped_or_continued(thread, kind, abs(pid), options):
+            thread.poke(status, pack("i", _STOPPED if child.stopped else _CONTINUED))
+            thread.answer(child.pid)
+            child.unreported = 0
+        else:
+            self._try(thread, {2: options | os.WNOHANG}, finds_none, NEVER)
 
     @handles("waitid", timed=False)
-    def _wait_for_id(self, thread: Thread, _: int, __: int, about: int, *more: int) -> None:
+    def _wait_for_id(self, thread: Thread, kind: int, name: int, about: int, *more: int) -> None:
         about = about or thread.registers[STACK] - _BELOW_RED_ZONE  # only it tells of a child
 
         def finds_none(result: int) -> bool:
@@ -54,7 +66,13 @@ class ChildrenAndLocks:
                 thread.poke(more[1], bytes(_USAGE_SIZE))
             return not result and not more[0] & os.WNOHANG and not thread.integer(about + 16, 4)
 
-        self._try(thread, {3: more[0] | os.WNOHANG}, finds_none, NEVER, always={2: about})
+        if child := _stopped_or_continued(thread, int32(kind), int32(name), more[0]):
+            code = os.CLD_STOPPED if child.stopped else os.CLD_CONTINUED
+            thread.poke(about, pack("iii4xiii", SIGCHLD, 0, code, child.pid, 0, child.unreported))
+            thread.answer(0)
+            child.unreported = child.unreported if more[0] & os.WNOWAIT else 0
+        else:
+            self._try(thread, {3: more[0] | os.WNOHANG}, finds_none, NEVER, always={2: about})
 
     @handles("flock", timed=False)
     def _lock_file(self, thread: Thread, _: int, how: int, *__: int) -> None:
@@ -126,3 +144,19 @@ class ChildrenAndLocks:
                 return True
         self._holders[thread] = holder
         return False
+
+
+def parent_of(pid: int) -> int:
+    """Return the id of the parent of a process. Raises OSError."""
+    return int(read_file(f"/proc/{pid}/stat").rpartition(b")")[2].split()[1])
+
+
+def _stopped_or_continued(thread: Thread, kind: int, name: int, options: int) -> Process | None:
+    """Return a child whose stop, or its end, a wait for this `kind` of id is to report."""
+    for child in thread.node.processes.values():
+        asked = options & (os.WSTOPPED if child.stopped else os.WCONTINUED)
+        if child.unreported and asked and parent_of(child.pid) == thread.process.pid:
+            names = {os.P_ALL: name, os.P_PID: child.pid, os.P_PGID: os.getpgid(child.pid)}
+            if names.get(kind) == (name if name or kind != os.P_PGID else os.getpgid(thread.tid)):
+                return child
+    return None

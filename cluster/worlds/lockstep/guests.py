@@ -96,6 +96,10 @@ class Process:
         self.contexts: dict[int, Any] = {}
         self.requests: dict[Thread, None] = {}
         """Those of its `asynchronous_io`."""
+        self.stopped = False
+        """By SIGSTOP. Its threads are `held` as in a pause; the kernel knows nothing of it."""
+        self.unreported = 0
+        """SIGSTOP or SIGCONT, until its parent has waited for that."""
         self.forked_by = 0
         """The id of the thread that made it, whose end may send it a signal (PR_SET_PDEATHSIG)."""
         program.node.processes[pid] = self
@@ -115,7 +119,7 @@ class Thread:
                                     in a stop of ptrace
     parked   `parked`               until `Scheduler.wake` or its `timer`; only now can it have a
                                     timer, be `suspended`, or be among the `pollers` of its node
-    ready    neither                once in the scheduler's list, or in `held` of its paused node
+    ready    neither                once in the scheduler's list, or in `held` of its node
     ended    not in `process`       in no list but those of futexes, which skip it
     =======  =====================  ================================================================
 

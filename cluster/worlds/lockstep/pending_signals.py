@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from struct import Struct, pack, pack_into
 
-from cluster.worlds.lockstep.guests import Process, Thread
+from cluster.worlds.lockstep.guests import CALL, RESULT, Process, Thread
 from cluster.worlds.lockstep.linux import libc, ptrace, read_file
 from cluster.worlds.lockstep.scheduler import Scheduler
 from cluster.worlds.lockstep.system_calls import NUMBERS
@@ -27,7 +27,7 @@ INFO, INFO_SIZE = Struct("iii4xiiq"), 128
 _FROM_KILL, _PASSED_ON = 0, -100
 """The second code is ours: only a negative one can be sent to another process."""
 _GET_INFO, _SET_INFO, _PEEK_INFO = 0x4202, 0x4203, 0x4209
-_CHILD_TIMES = 32
+_CHILD_TIMES, _RESTART = 32, -512
 _IGNORED_BY_DEFAULT = sum(
     1 << number - 1 for number in (signal.SIGCHLD, signal.SIGCONT, signal.SIGURG, signal.SIGWINCH)
 )
@@ -57,6 +57,21 @@ def has_signal(thread: Thread, mask: int = 0, wanted: int = 0) -> bool:
         shared &= ~taken_by_first(thread.process)
     blocked = thread.integer(mask) if mask else blocked
     return bool((own | shared) & ~blocked & ~ignored & (caught | ~_IGNORED_BY_DEFAULT))
+
+
+def has_action(thread: Thread, number: int) -> bool:
+    """Return whether a signal is caught or ignored."""
+    *_, ignored, caught = _masks(thread.tid)
+    return bool((ignored | caught) >> number - 1 & 1)
+
+
+def end_for_signal(thread: Thread) -> None:
+    """Let a call fail with EINTR, or be made again if the handler has SA_RESTART.
+
+    The kernel decides that, but only after a call that it has made. So it makes a harmless one.
+    """
+    thread.set({CALL: NUMBERS["getpid"]})
+    thread.then = lambda _: thread.set({CALL: thread.number, RESULT: _RESTART})
 
 
 def taken_by_first(process: Process) -> int:

@@ -149,6 +149,8 @@ def _of_process(folder: Path, name: str, reader: Thread) -> str | None:
     state, *fields = tail.split()
     if state != "Z":  # to the kernel it is stopped by a tracer
         state = "R" if folder.name == str(reader.tid) else "S"
+        process = reader.node.processes.get(int(folder.parts[2]))
+        state = "T" if process and process.stopped else state
     if name == "stat":
         ids, threads = " ".join(fields[:3]), fields[16]
         return (
@@ -157,7 +159,7 @@ def _of_process(folder: Path, name: str, reader: Thread) -> str | None:
         )
     status = (folder / "status").read_text(errors="replace")
     lines = _REAL_IN_STATUS.findall(status)
-    word = {"Z": "zombie", "R": "running", "S": "sleeping"}[state]
+    word = {"Z": "zombie", "R": "running", "S": "sleeping", "T": "stopped"}[state]
     lines.insert(1, f"State:\t{state} ({word})\n")
     for kind in ("Uid", "Gid"):  # a user of a node stands for ours, see `linux.stand_for`
         ours = (folder / f"{kind.lower()}_map").read_text().split()[0]

@@ -181,7 +181,7 @@ class Scheduler:
             while ready:
                 thread = ready.pop(int(self._draw() * len(ready)) if len(ready) > 1 else 0)
                 node = thread.node
-                if node.paused:
+                if node.paused or thread.process.stopped:
                     node.held.append(thread)
                     continue
                 if not node.clock.right:

@@ -7,10 +7,11 @@ import os
 import signal
 from contextlib import suppress
 
+from cluster.worlds.lockstep.children_and_locks import parent_of
 from cluster.worlds.lockstep.guests import CALL, Node, Process, Thread
 from cluster.worlds.lockstep.linux import int32, read_file
 from cluster.worlds.lockstep.pending_signals import interrupt, taken_by_first
-from cluster.worlds.lockstep.scheduler import Scheduler
+from cluster.worlds.lockstep.scheduler import NOW, Scheduler
 from cluster.worlds.lockstep.system_calls import NUMBERS, handles
 from cluster.worlds.lockstep.tracer import Tracer
 
@@ -82,13 +83,36 @@ class Signals:
             thread.answer(0)
             for target in targets:
                 self._send_ourselves(target.process, number)
+        elif number == signal.SIGSTOP:  # for the kernel a thread would have to run to stop
+            thread.answer(0)
+            for target in targets:
+                self._stop_or_continue(target.process, number)
         elif number:
             thread.then = lambda _: interrupt(self._scheduler, targets)
+            for target in targets if number == signal.SIGCONT else ():
+                self._stop_or_continue(target.process, number)
+
+    def _stop_or_continue(self, process: Process, number: int) -> None:
+        node, stops = process.program.node, number == signal.SIGSTOP
+        if process.stopped == stops:
+            return
+        process.stopped, process.unreported = stops, number
+        if not stops:
+            self._scheduler.resume(node)
+        for thread in process.threads.values():
+            if thread.runs:  # it has stopped itself
+                self._scheduler.park(thread, self._scheduler.clock[NOW])
+                thread.again = False
+        if parent := node.processes.get(parent_of(process.pid)):
+            self._send_ourselves(parent, signal.SIGCHLD)
 
     def _send_ourselves(self, process: Process, number: int) -> None:
         if number == signal.SIGKILL:  # processes end one by one, in the same order each time
             self._tracer.kill(process)
-        elif process.threads:
+            return
+        if number in (signal.SIGSTOP, signal.SIGCONT):
+            self._stop_or_continue(process, number)
+        if process.threads and number != signal.SIGSTOP:
             os.kill(process.pid, number)
             interrupt(self._scheduler, process.threads.values())
 
@@ -109,6 +133,5 @@ def _threads_of(node: Node, tid: int) -> list[Thread]:
 def _exists_without_threads(node: Node, pid: int) -> bool:
     """Return whether this is init, or a process that has ended and whose parent has not waited."""
     with suppress(OSError):
-        parent = int(read_file(f"/proc/{pid}/stat").rpartition(b")")[2].split()[1])
-        return pid == _SUPERVISOR or parent in node.processes
+        return pid == _SUPERVISOR or parent_of(pid) in node.processes
     return False

@@ -23,6 +23,7 @@ from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.guests import Node, Thread
 from cluster.worlds.lockstep.linux import int32, libc
 from cluster.worlds.lockstep.network import Network
+from cluster.worlds.lockstep.pending_signals import end_for_signal
 from cluster.worlds.lockstep.scheduler import NEVER
 from cluster.worlds.lockstep.socket_addresses import ANY, ANY_6, LOOPBACK, LOOPBACK_6, Address
 from cluster.worlds.lockstep.socket_kinds import leads_outside, refuses_socket
@@ -265,6 +266,9 @@ class Sockets:
                 self._connect_unix(thread, descriptor)
         elif (error := _address_error(thread, one.family)) or target is None:
             thread.answer(-error)
+        elif one.state == SYN_SENT and os.get_blocking(thread.borrow(descriptor)):
+            thread.handler = self._connected  # a signal has restarted it
+            self._connected(thread, descriptor)
         elif one.peer is not None or one.name:
             if one.refusal:
                 node.refused["another connect after one that did not wait was refused"] = None
@@ -320,6 +324,8 @@ class Sockets:
         one.connect_waits = ending == PARKED
         if ending == READY:
             thread.answer(-_progress(one, borrowed(thread, descriptor)))
+        elif ending == SIGNALLED and self._timeout_ns(thread, descriptor, select.POLLOUT) == NEVER:
+            end_for_signal(thread)
         elif ending != PARKED:
             thread.answer(-errno.EINTR if ending == SIGNALLED else -errno.EINPROGRESS)
 

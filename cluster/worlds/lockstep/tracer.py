@@ -28,7 +28,7 @@ from cluster.worlds.lockstep.clock_page import ClockPage
 from cluster.worlds.lockstep.futexes import thread_exited
 from cluster.worlds.lockstep.guests import AT_CALL, AT_RETURN, RESULT, Process, Program, Thread
 from cluster.worlds.lockstep.linux import ptrace
-from cluster.worlds.lockstep.pending_signals import delivered, interrupt
+from cluster.worlds.lockstep.pending_signals import delivered, has_action, interrupt
 from cluster.worlds.lockstep.scheduler import NEVER, NOW, Scheduler
 from cluster.worlds.lockstep.system_calls import HARMLESS, NUMBERS, Handler, NotModelled, handles
 from cluster.worlds.platforms import no_simulator
@@ -194,7 +194,7 @@ class Tracer:
             self._cloned(thread, suspends=status >> 16 == _VFORKED)
         elif thread.was_interrupted(status):
             return
-        elif status >> 8 in _STOPPING:
+        elif status >> 8 in _STOPPING and not has_action(thread, status >> 8):
             raise NotModelled(f"a program of {thread.node.name} is stopped by a signal")
         elif status >> 8 == signal.SIGSEGV and self._page.answer_instruction(thread):
             self._scheduler.count_reading(thread)

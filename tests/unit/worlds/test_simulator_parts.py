@@ -38,7 +38,7 @@ def scheduler_with(draw) -> Scheduler:
 
 def thread_of(node: Node | None = None, tid: int = 2) -> Thread:
     program = SimpleNamespace(node=node or Node("n1", "10.0.0.1", 0))
-    return Thread(tid, SimpleNamespace(program=program, threads={}, used_ns=0))
+    return Thread(tid, SimpleNamespace(program=program, threads={}, used_ns=0, stopped=False))
 
 
 def test_the_clock_jumps_to_timers_which_fire_by_time_and_then_as_they_were_set() -> None:
