@@ -16,7 +16,7 @@ def render_crash_page(found: Exploration) -> str:
         {
             "cause": cause,
             "folder": Path(cause.image).name,
-            "remarks": cause_remarks(cause),
+            "remarks": cause_remarks(cause, prepared="prepare" in found.steps),
             "command": f"{CALLED} replay {shlex.quote(cause.image)}" if found.steps else "",
         }
         for cause in found.causes
@@ -53,12 +53,11 @@ def tried_phrase(found: Exploration) -> str:
     return f"{', '.join(parts) or 'nothing'}; by the rules of {found.disk_rule}"
 
 
-def cause_remarks(cause: CrashCause) -> list[str]:
-    """Return what limits the weight of a cause."""
+def cause_remarks(cause: CrashCause, *, prepared: bool) -> list[str]:
+    """Return what limits the weight of a cause; `prepared`: the files were made before the run."""
+    early = "while the program starts" if prepared else "--prepare leaves the creation out"
     remarks = {
-        "only before the first output; --prepare leaves the creation out": (
-            cause.before_first_output
-        ),
+        f"only before the first output; {early}": cause.before_first_output,
         "the budget ended first, so fewer losses may do": not cause.minimal,
         "the check does not fail on this image every time": not cause.repeats,
     }

@@ -17,7 +17,7 @@ def exploration_lines(found: Exploration) -> list[str]:
     """Return the verdict, the causes, and what was tried."""
     lines = [f"{verdict_word(found.valid).upper()}  {found.name}: {exploration_headline(found)}"]
     for cause in found.causes[:_CAUSES_SHOWN]:
-        lines += cause_lines(cause, "check")
+        lines += cause_lines(cause, "check", prepared="prepare" in found.steps)
         lines.append(f"    image:     {cause.image}")
         lines.append(f"    reproduce: {CALLED} replay {shlex.quote(cause.image)}")
     if more := len(found.causes[_CAUSES_SHOWN:]):
@@ -33,7 +33,7 @@ def exploration_lines(found: Exploration) -> list[str]:
     ]
 
 
-def cause_lines(cause: CrashCause, who: str) -> list[str]:
+def cause_lines(cause: CrashCause, who: str, *, prepared: bool = True) -> list[str]:
     """Return the symptom that `who` has seen, the crash as a table, and the cure."""
     who = "run" if cause.kind == NO_RECOVERY else who
     label = max(len(line.label) for line in cause.story)
@@ -46,5 +46,5 @@ def cause_lines(cause: CrashCause, who: str) -> list[str]:
         f'  ! {who}: "{cause.symptom}"' if who else f"  ! {cause.symptom}",
         *rows,
         f"    {cause.kind}; {cause.advice}",
-        *(f"    {remark}" for remark in cause_remarks(cause)),
+        *(f"    {remark}" for remark in cause_remarks(cause, prepared=prepared)),
     ]

@@ -114,7 +114,9 @@ def replay_cause(folder: Path, *, json: bool, quiet: bool) -> int:
         raise UserMistake(f"the check cannot be started here: {ending.symptom}")
     lines = ["not reproduced: the check accepts this image now"]
     if ending.symptom:
-        again = msgspec.structs.replace(stored.cause, symptom=ending.symptom)
+        again = msgspec.structs.replace(
+            stored.cause, symptom=ending.symptom, before_first_output=False
+        )
         lines = [ending.log.rstrip(), "reproduced:", *cause_lines(again, "check")]
     if stored.command:
         lines.append(f"  the image is of the old run; after a fix: {as_called(stored.command)}")

@@ -63,6 +63,8 @@ class CrashCause(msgspec.Struct, kw_only=True):
     """False if the budget ended before the fewest lost operations were found."""
     repeats: bool = True
     """Whether the check has failed again when the image was stored."""
+    found_after_s: float = 0.0
+    """When it was named, since the beginning."""
     operations: list[Line] = []
     """Those around the crash: durable, kept, lost, torn, failed or output."""
     image: str = ""

@@ -141,6 +141,16 @@ def test_child_processes_count_and_so_does_the_rule_of_the_disk(tmp_path, rule, 
     assert explored(tmp_path, run, "grep -q . {data}/config", *more)["code"] == code
 
 
+def test_the_folder_itself_stays_and_keeps_its_mode(tmp_path):
+    """A load that begins by removing it is still recorded; some programs insist on the mode."""
+    run = "rm -rf {data}; mkdir -p {data}; echo begun; echo a > {data}/db"
+    check = "test $(stat -c %a {data}) = 700"
+
+    found = explored(tmp_path, run, check, "--prepare", "chmod 700 {data}")
+
+    assert (found["code"], found["operations"]) == (0, 2)
+
+
 def two_pages(data):
     (data / "db").write_bytes(bytes(2 * PAGE))
 

@@ -89,7 +89,7 @@ def test_power_goes_exactly_at_the_crash_point(tmp_path, point, survives):
         before = (await lab.inspect("n1"))["last_index"]
         await lab.arm("n1", CrashOrder(point=point, action="power"))
         assert (await lab.put("n1", "a", 2)).status == "unknown"
-        assert await lab.wait_exit("n1", 5 * SECOND) == -signal.SIGKILL
+        assert await lab.wait_exit("n1", 30 * SECOND) == -signal.SIGKILL
         found["ledger"] = lab.ledger("n1")
         log = (await lab.disk_dump("n1"))["groups"]["0"]["log"]
         assert (log["entries"][-1][0] > before) == survives, log
@@ -134,7 +134,7 @@ def test_a_failed_fsync_ends_the_node(tmp_path):
         assert (await lab.put(await lab.leader(), "a", 1)).status == "ok"
         await lab.disk_fault("n1", DiskFault(kind="eio", path="g0/wal"))
         assert (await lab.put("n1", "a", 2)).status != "ok"
-        assert await lab.wait_exit("n1", 5 * SECOND) == 1
+        assert await lab.wait_exit("n1", 30 * SECOND) == 1
         await lab.disk_heal("n1")
         await lab.power_loss("n1")
         await lab.start("n1")

@@ -91,11 +91,13 @@ class Lab(LocalWorld):
 
 
 def in_lab(lab: Lab, scenario: Callable[[Lab], Awaitable[None]]) -> None:
-    """Bring `lab` up, run `scenario(lab)`, take it down."""
+    """Bring `lab` up until all nodes follow, run `scenario(lab)`, take it down."""
 
     async def main() -> None:
         try:
             await lab.up()
+            for node in lab.nodes:  # one that starts late would not know the leader yet
+                await lab.catch_up(node)
             await scenario(lab)
         finally:
             await lab.down()

@@ -169,9 +169,7 @@ class Stories:
         if self._operations[state.point - 1].kind == "output":
             advice = "even a kill loses it: write it before the output, where recovery finds it"
             return NOT_SYNCED, advice
-        advice = (
-            "no sync helps; let recovery accept this state, or switch to the new one by a rename"
-        )
+        advice = "no sync helps; let recovery accept this state, or get past it in one operation"
         return NOT_ATOMIC, advice
 
     def _source(self, index: int) -> list[str]:

@@ -74,6 +74,11 @@ def partial_losses(disk: ReplayedDisk, points: Sequence[int]) -> Iterator[Candid
             yield from _single_losses(disk, point, since)
 
 
+def torn_writes(disk: ReplayedDisk) -> list[Candidate]:
+    """Return only these of the basic states."""
+    return [one for point in crash_points(disk.recording) for one in _torn(disk, point)]
+
+
 def further_states(disk: ReplayedDisk, points: Sequence[int] | None = None) -> Iterator[Candidate]:
     """Yield losses of whole files, of parts of writes, of pairs and of drawn sets; then the
     single losses that are left.

@@ -36,10 +36,12 @@ WRITES = sum(map(len, ROUNDS))
 MAINTENANCE_S = 0.3
 """Time for maintenance that goes on in the background."""
 SLOWER = 10
-"""How many times longer than the first start one after a crash may take ..."""
+"""How many times longer than any before a start after a crash may take ..."""
 READY_MIN_S = 5.0
 """... and how long it may take in any case."""
 READY_INTERVAL_S = 0.02
+TRACED = 3
+"""About how many times slower a program starts if it stops at each system call."""
 
 
 class Recorded(msgspec.Struct, frozen=True):
@@ -77,7 +79,8 @@ class SingleNode:
             runs=self._run,
         )
         self._node.version = next(iter(system.versions), "")
-        self._limit_s = READY_MIN_S
+        self._start_s, self._limit_s = 0.0, READY_MIN_S
+        """The longest start so far, and how long the next may take."""
         self._acknowledged: list[tuple[int, int]] = []
         """Time and number of each write."""
         self._log_start = 0
@@ -107,7 +110,7 @@ class SingleNode:
                 self._host.before_start = None
                 await self._host.kill()
                 recording = recorder.finish()  # its error explains all others
-        self._limit_s = max(READY_MIN_S, SLOWER * start_s)
+        self._start_s, self._limit_s = start_s / TRACED, TRACED * self._system.ready_timeout_s
         outputs = [(at_ns, f"acknowledged {number}") for at_ns, number in self._acknowledged]
         return Recorded(with_outputs(recording, outputs), ready_ns, start_s)
 
@@ -115,9 +118,12 @@ class SingleNode:
         """Start the node on `image`, and return what is wrong with it, or ``""``."""
         await self._host.replace_disk(lambda folder: write_image(image, folder))
         self._start()
+        began_s = time.monotonic()
         if problem := await self._until_ready(self._limit_s):
             problem = f"does not serve again within {self._limit_s:.0f} s: {problem}"
         else:
+            self._start_s = max(self._start_s, time.monotonic() - began_s)
+            self._limit_s = max(READY_MIN_S, SLOWER * self._start_s)
             problem = await self._examine([int(line.split()[-1]) for line in output.splitlines()])
         await self._host.kill()
         return problem
@@ -177,8 +183,7 @@ class SingleNode:
         """Start a node that has had no crash; return how long that took."""
         self._start(tracebacks)
         began_s = time.monotonic()
-        # A recorded program stops at each system call.
-        limit_s = self._system.ready_timeout_s * (3 if tracebacks else 1)
+        limit_s = self._system.ready_timeout_s * (TRACED if tracebacks else 1)
         if problem := await self._until_ready(limit_s):
             name = self._system.name or type(self._system).__name__
             raise start_failure(name, self._system.nodes, problem, log_excerpt(self._host.log))

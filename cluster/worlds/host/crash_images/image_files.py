@@ -45,6 +45,7 @@ def write_image(image: Image, folder: str) -> None:
             os.close(file)
     for path, mode in reversed(image.folders.items()):
         os.chmod(f"{folder}/{path}", mode)
+    os.chmod(folder, image.mode)
 
 
 def empty(folder: str) -> None:

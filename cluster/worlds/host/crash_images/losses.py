@@ -44,6 +44,8 @@ class CrashState(msgspec.Struct, frozen=True, gc=False):
 class Image(msgspec.Struct):
     """All that a crash has left. Each dict is by path, folders before what is in them."""
 
+    mode: int = 0o755
+    """That of the folder itself."""
     folders: dict[str, int] = {}
     """With their modes."""
     links: dict[str, str] = {}
@@ -62,7 +64,7 @@ class Image(msgspec.Struct):
 def image_of(disk: ReplayedDisk, state: CrashState) -> Image:
     """Return the image of `state`; `disk` is left at its point."""
     disk.seek(state.point)
-    image, lost = Image(), frozenset(state.lost)
+    image, lost = Image(mode=disk.modes.get(ROOT, 0o755)), frozenset(state.lost)
     contents, folders = disk.contents, disk.folders
     if lost or state.power:
         changed = disk.bytes.files()

@@ -52,6 +52,7 @@ class Calls:
     ) -> None:
         self._start = len(files.operations)
         self._may_fail: list[int] = []
+        self._writes_back = False
         self._refused: dict[str, None] = {}
         self._uncertain: dict[int, None] = {}
         self._files, self._stacks, self._terminal = files, stacks, terminal
@@ -81,6 +82,7 @@ class Calls:
             stacks=self._stacks.all,
             may_fail=[one for one in self._may_fail if one < len(self._files.operations)],
             refused=[*self._refused],
+            writes_back=self._writes_back,
             uncertain=[*self._uncertain],
         )
 
@@ -121,6 +123,7 @@ class Calls:
             ("fsync fdatasync", self._sync_file),
             ("msync", self._sync_mapping),
             ("sync syncfs", self._sync_all),
+            ("sync_file_range", self._write_back),
             ("mmap", self._map),
             ("mprotect", lambda call, at, size, *_: self._mappings.protect(call, at, size)),
             ("io_setup io_uring_setup openat2", lambda call, *_: self._refuse(call, errno.ENOSYS)),
@@ -263,6 +266,9 @@ class Calls:
             call.answer(0)  # the machine's other disks are not ours to flush
             self._files.add("sync", stack=self._stacks.of(call))
 
+    def _write_back(self, call: Call, descriptor: int, *_: int) -> None:
+        self._writes_back |= self._files.at(_link(call, descriptor)) is not None
+
     # -- names -------------------------------------------------------------------------------------
 
     def _open(self, call: Call, folder: int, address: int, flags: int, *_: int) -> None:
@@ -299,6 +305,9 @@ class Calls:
         source, target = self._files.place_of(old), self._files.place_of(new)
         is_link = call.name.startswith("link")
         inside = source is not None or (is_link and self._files.at(old) is not None)
+        if self._files.is_root(old) or self._files.is_root(new):
+            call.answer(-errno.EBUSY)
+            return
         if not inside and target is None:
             return
         if not inside or target is None:
@@ -316,7 +325,9 @@ class Calls:
                 self._files.renamed(source, target, stack=self._stacks.of(call))
 
     def _remove(self, call: Call, folder: int, address: int, *_: int) -> None:
-        if place := self._files.place_of(_path(call, folder, address)):
+        if self._files.is_root(path := _path(call, folder, address)):
+            call.answer(-errno.EBUSY)  # as for a mount point
+        elif place := self._files.place_of(path):
             self.catch_up()
             if call.carry_out() == 0:
                 self._files.removed(place, stack=self._stacks.of(call))

@@ -52,6 +52,7 @@ class Files:
 
     def scan(self) -> None:
         """Add the operations that make what the folder holds now, and a sync of all."""
+        self.add("chmod", self._root, mode=stat.S_IMODE(os.stat(self._folder).st_mode))
         waiting = [(self._root, self._folder)]
         while waiting:
             parent, folder = waiting.pop()
@@ -75,6 +76,10 @@ class Files:
         except (OSError, ValueError):
             return None
         return self._by_identity.get((found.st_dev, found.st_ino))
+
+    def is_root(self, path: str) -> bool:
+        """Return whether `path` is the name of the folder itself."""
+        return self.at(path.rstrip("/"), follow=False) is self._root
 
     def place_of(self, path: str) -> Place | None:
         """Return folder and name of `path`, if that folder is recorded."""

@@ -102,6 +102,8 @@ class Recording(msgspec.Struct, kw_only=True):
     """The writes and syncs that can be made to fail, in the order in which they are counted."""
     refused: list[str] = []
     """System calls that were refused, because they cannot be recorded."""
+    writes_back: bool = False
+    """Whether it has called sync_file_range, which is no sync."""
     uncertain: list[int] = []
     """Files whose writer was killed in a call, so that their last change may be missing."""
 

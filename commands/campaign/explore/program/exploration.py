@@ -16,6 +16,7 @@ import msgspec
 
 from cluster.ledger import legible
 from cluster.worlds.host.crash_images.image_files import opened_disk
+from cluster.worlds.host.crash_images.losses import CrashState
 from cluster.worlds.host.crash_images.replayed_disk import UNSYNCED_MAX, ReplayedDisk
 from cluster.worlds.host.recording.operations import SYNCS, UNSEEN
 from cluster.worlds.host.recording.source_lines import SourceLines, missing_tools
@@ -27,6 +28,7 @@ from commands.campaign.explore.crash_states import (
     by_need_of_repair,
     further_states,
     in_turns,
+    torn_writes,
 )
 from commands.campaign.explore.program.steps import Steps, words_for
 from commands.campaign.explore.program.trials import FirstRun, Trial, Trials
@@ -38,6 +40,8 @@ _FOR_TRYING, _WITH_FAILURES = 0.96, 0.85
 """Shares of the budget after which no further state is tried; the rest is for causes and pages."""
 _FOR_FURTHER_LOSSES = 0.25
 """Their share of the time that is left, if second runs want it too."""
+_BEFORE_SECOND_RUNS, _EARLY_SECOND_RUNS = 0.4, 6
+"""The share of the budget after which second runs no longer wait, and how many come then."""
 _LATE_S = 3.0
 """How long causes are still reduced after the budget, or after Ctrl-C."""
 
@@ -79,6 +83,7 @@ class Explorer:
         self._causes: list[CrashCause] = []
         self._known: dict[Hashable, CrashCause] = {}
         """The same, by each of their signatures."""
+        self._run_again: set[CrashState] = set()
         self._checked: CheckedStates
         self._stories: Stories
 
@@ -106,6 +111,8 @@ class Explorer:
 
     def _try_everything(self, disk: ReplayedDisk) -> None:
         request, result = self._request, self._result
+        if request.depth > 1:
+            self._look_ahead(disk)
         if not self._checked.try_all(basic_states(disk), self._go_on):
             result.unknown.append(
                 "the budget ended before all single losses were tried; "
@@ -121,7 +128,22 @@ class Explorer:
         if left := len(later_errors) - self._run(Trials.error_run, later_errors, go_on):
             result.left_out.append(f"the other error of {left:,} calls, for lack of time")
         if request.depth > 1:
-            self._try_second_runs(disk)
+            self._try_second_runs()
+
+    def _look_ahead(self, disk: ReplayedDisk) -> None:
+        """If the first run's states are slow to try, put a few second runs in between."""
+        if self._checked.try_all(basic_states(disk), self._for_a_share(_BEFORE_SECOND_RUNS)):
+            return
+        torn = in_turns(torn_writes(disk), lambda one: self._stories.rough_kind_of(one[1].lost[0]))
+        self._checked.try_all(torn[:_EARLY_SECOND_RUNS], self._go_on)
+        self._name_causes()
+        images = self._images_to_run_again()[:_EARLY_SECOND_RUNS]
+        self._run(Trials.second_run, images, self._for_a_share(_BEFORE_SECOND_RUNS))
+
+    def _images_to_run_again(self) -> list[CrashState]:
+        recording, passed = self._checked.disk.recording, self._checked.passed
+        images = by_need_of_repair(recording, passed, self._stories.rough_kind_of)
+        return [state for state in images if state not in self._run_again]
 
     def _try_errors(self) -> list[tuple[int, int]]:
         """Let each write find the disk full and each sync fail; return the other combinations."""
@@ -145,17 +167,14 @@ class Explorer:
             )
         return other
 
-    def _try_second_runs(self, disk: ReplayedDisk) -> None:
-        images = by_need_of_repair(
-            disk.recording, self._checked.passed, self._stories.rough_kind_of
-        )
-        done = self._run(Trials.second_run, images, self._go_on)
-        if not done:
+    def _try_second_runs(self) -> None:
+        self._run(Trials.second_run, self._images_to_run_again(), self._go_on)
+        if not self._run_again:
             self._result.unknown.append("no second run was crashed; give a longer --budget")
-        if done < len(images):
+        if left := len(self._images_to_run_again()):
+            every = left + len(self._run_again)
             self._result.left_out.append(
-                f"a second run on {len(images) - done:,} of {len(images):,} images, "
-                "for lack of time"
+                f"a second run on {left:,} of {every:,} images, for lack of time"
             )
 
     def _run(
@@ -167,8 +186,10 @@ class Explorer:
         results: Iterator[tuple[Any, Trial]] = self.workers.each(
             method, takewhile(lambda _: go_on(), tasks), lambda one: (one, [*self._known], end_s)
         )
-        for _, trial in results:
+        for task, trial in results:
             done += trial.complete
+            if is_second and trial.complete:
+                self._run_again.add(task)
             self._tried["second" if is_second else "error"] += trial.states
             self._result.second_runs += is_second
             self._result.error_runs += not is_second
@@ -196,6 +217,7 @@ class Explorer:
     def _add(self, cause: CrashCause, *signatures: Hashable) -> None:
         known = next((self._known[one] for one in signatures if one in self._known), cause)
         if known is cause:
+            cause.found_after_s = round(time.monotonic() - self._began_s, 2)
             self._causes.append(cause)
         else:
             known.failures += cause.failures
@@ -244,6 +266,8 @@ class Explorer:
             )
         if recording.refused:
             result.left_out.append(f"{', '.join(recording.refused)}: refused, as by an old kernel")
+        if recording.writes_back:
+            result.remarks.append("sync_file_range makes nothing durable, as its manual page warns")
         if not self.workers.private:
             result.remarks.append("this machine allows no user namespaces, so one core was used")
 

@@ -12,7 +12,7 @@ import re
 import sys
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from types import FrameType
 from typing import Any
@@ -33,7 +33,7 @@ def noting_imports(function: Callable[..., Any], file: Path) -> Callable[..., An
         sys.addaudithook(note)
         result = function(*arguments)
         files = {name: getattr(sys.modules.get(name), "__file__", None) for name in [*names]}
-        file.write_text(" ".join(name for name in files if _INSTALLED.search(files[name] or "")))
+        file.write_text(" ".join(name for name in files if _is_installed(files[name] or "")))
         return result
 
     step = partial(noting)
@@ -48,12 +48,22 @@ def import_all(names: Iterable[str]) -> None:
             importlib.import_module(name)
 
 
+def _is_installed(file: str) -> bool:
+    return bool(_INSTALLED.search(file)) or file.startswith(_target_folders(tuple(sys.path)))
+
+
+@cache
+def _target_folders(path: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the folders of `path` that ``pip install --target`` has filled."""
+    return tuple(f"{one}/" for one in path if any(Path(one).glob("*.dist-info")))
+
+
 def _in_own_import(frame: FrameType | None) -> bool:
     """Return whether an ``import`` statement of the user's own code is being carried out."""
     while frame is not None:
         code = frame.f_code
         is_import = code.co_code[frame.f_lasti] == dis.opmap["IMPORT_NAME"]
-        if is_import and not _INSTALLED.search(code.co_filename):
+        if is_import and not _is_installed(code.co_filename):
             return True
         frame = frame.f_back
     return False
