@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Hashable, Iterable, Iterator
 
 import msgspec
@@ -138,18 +138,15 @@ class _Finder:
 
     def _of_kill(self, state: CrashState) -> Reduced:
         """Failures at points in a row have one cause: the operation before the first."""
-        at = bisect_left(self._points, state.point)
-        cause = self._by_kill.get(state.point)
-        if cause is None and at:
-            cause = self._by_kill.get(self._points[at - 1])
-        if cause is None:
+        if state.point not in self._by_kill:
             at_start = state.point == self._disk.recording.start
             kind = "start" if at_start else self._kind_of(state.point - 1)
             signature = (("kill", kind), state.point <= self._first_output)
             found = Reduced(signature=signature, state=state, symptom=self._checked.known(state))
-            cause = self.causes.setdefault(signature, found)
-            if cause is found:
-                passing = (p for p in self._points[at:] if not self._checked.known(CrashState(p)))
-                cause.mended_at = next(passing, 0)
-        self._by_kill[state.point] = cause
-        return cause
+            cause = self._by_kill[state.point] = self.causes.setdefault(signature, found)
+            for point in self._points[bisect_right(self._points, state.point) :]:
+                if not self._checked.known(CrashState(point)):
+                    found.mended_at = point
+                    break
+                self._by_kill[point] = cause
+        return self._by_kill[state.point]

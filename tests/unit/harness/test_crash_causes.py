@@ -84,6 +84,7 @@ def test_a_rewrite_in_place_is_not_atomic():
     script = Script(config=b"old")
     script.print("open")
     script.truncate("config", 0)
+    script.fsync("config")  # it leaves the image of the truncate, which is not checked again
     script.write("config", 0, b"n")
     script.write("config", 1, b"ew")
     script.fsync("config")
