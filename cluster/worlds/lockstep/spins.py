@@ -83,11 +83,13 @@ class Spins:
         """Look at the `running` thread now and then, from the handler of a signal, so that its
         stops cost no more.
         """
-        timer = ctypes.c_int()
+        timer, supervisor = ctypes.c_int(), os.getpid()
         event = pack("8xii48x", signal.SIGVTALRM, 0)  # SIGEV_SIGNAL
         call("syscall", NUMBERS["timer_create"], time.CLOCK_MONOTONIC, event, ctypes.byref(timer))
 
         def look(*_: object) -> None:
+            if os.getpid() != supervisor:  # the signal came just before this guest was forked
+                return
             self._look_ns = min(self._look_ns * 5 // 4, _LOOKS_NS[1])
             if (thread := running()) is not None and thread.runs:
                 self._look(thread)
