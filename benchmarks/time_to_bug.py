@@ -11,6 +11,9 @@ The rule was fixed before the simulator was tuned. All processes of a search cou
 of the command to its page. A search that has used `CAP_S` is ended, and counts as that much. Tune
 with other seeds (--shift) and other bugs (--only takes any of `black_box.py`).
 
+A second figure, which is not that of the rule, ends when the failure has been run twice and is
+stored. It leaves out the page, and the further runs that name the losses which matter.
+
 With --kept, the searches of the other checkout are written to that file, and not made again if
 they are there. Their figures are then from another time, so keep the machine equally busy.
 """
@@ -27,6 +30,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
 from statistics import geometric_mean, median
@@ -71,15 +75,20 @@ def descendants() -> dict[int, float]:
     return {pid: sum(map(int, rows[pid][11:15])) / os.sysconf("SC_CLK_TCK") for pid in found[1:]}
 
 
-def reprise(checkout: Path, words: str) -> tuple[int | None, float]:
-    """Run a command in simulation; return its exit code, None at the cap, and its CPU seconds."""
+def reprise(checkout: Path, words: str) -> tuple[int | None, float, float]:
+    """Run a command in simulation. Return its exit code, None at the cap; its CPU seconds; and
+    those until it had stored a failure.
+    """
+    stored_s = CAP_S
     before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
     with tempfile.TemporaryDirectory() as folder:
         command = [checkout / ".venv/bin/python", "-P", checkout / "commands/cli/__main__.py"]
-        command += [*shlex.split(words), "--world", "sim", "--quiet", "--store", folder]
+        command += [*shlex.split(words), "--world", "sim", "--quiet", "--store", f"{folder}/store"]
         variables = {**os.environ, "TMPDIR": folder}
         process = subprocess.Popen(command, cwd=checkout, env=variables, stdout=subprocess.DEVNULL)
-        while process.poll() is None and sum(descendants().values()) < CAP_S:
+        while process.poll() is None and (used_s := sum(descendants().values())) < CAP_S:
+            if stored_s == CAP_S and has_failure(Path(folder, "store")):
+                stored_s = used_s
             with suppress(subprocess.TimeoutExpired):
                 process.wait(1)
         code = process.returncode
@@ -89,36 +98,51 @@ def reprise(checkout: Path, words: str) -> tuple[int | None, float]:
                     os.kill(pid, signal.SIGKILL)
             os.wait()
         process.poll()
-    return code, sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
+    return code, sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before, stored_s
 
 
-def search(checkout: Path, bug: str, seed: int) -> float:
-    """Return the CPU seconds until a bug is found, at most the cap."""
+def has_failure(store: Path) -> bool:
+    """Return whether a run in a store is invalid."""
+    return any(
+        json.loads(one.read_text())["valid"] is False for one in store.glob("*/*/results.json")
+    )
+
+
+def search(checkout: Path, bug: str, seed: int) -> tuple[float, float]:
+    """Return the CPU seconds until a search has ended with a bug, and until it has stored that."""
     words = BUGS.get(bug, BLACK_BOX + bug)
-    code, cpu_s = reprise(checkout, f"search {words} --seed {seed} --jobs 1 --budget 1h")
-    return min(cpu_s, CAP_S) if code == 1 else CAP_S
+    code, cpu_s, stored_s = reprise(checkout, f"search {words} --seed {seed} --jobs 1 --budget 1h")
+    if code not in (1, None):
+        print(f"{checkout}: {bug}, seed {seed}: exit code {code}", flush=True)
+    ended_s = min(cpu_s, CAP_S) if code == 1 else CAP_S
+    return ended_s, min(ended_s, stored_s)
 
 
 def bugs(given: argparse.Namespace) -> None:
-    """Search for each bug, with the checkouts in turns."""
+    """Search once for each bug, with the checkouts in turns; and so again. The means come after
+    each round.
+    """
     kept = json.loads(given.kept.read_text()) if given.kept and given.kept.exists() else {}
-    seconds: dict[Path, list[float]] = {checkout: [] for checkout in given.checkouts}
-    for bug in given.only.split(",") if given.only else BUGS:
-        place = [*BUGS, bug].index(bug) * SEARCHES
-        for number in range(place, place + SEARCHES):
-            seed = FIRST_SEED + SEED_STEP * number + given.shift
-            for checkout, figures in seconds.items():
-                name = f"{bug} {seed}"
-                if checkout != ROOT and name not in kept:
-                    kept[name] = search(checkout, bug, seed)
+    seconds: dict[str, list[float]] = defaultdict(list)
+    for number in range(SEARCHES):
+        for bug in given.only.split(",") if given.only else BUGS:
+            seed = FIRST_SEED + SEED_STEP * ([*BUGS, bug].index(bug) * SEARCHES + number)
+            name = f"{bug} {seed + given.shift}"
+            for checkout in given.checkouts:
+                if checkout == ROOT:
+                    ended_s, stored_s = search(ROOT, bug, seed + given.shift)
+                    seconds["this checkout"].append(ended_s)
+                    seconds["until stored"].append(stored_s)
+                    continue
+                if name not in kept:
+                    kept[name] = search(checkout, bug, seed + given.shift)[0]
                     if given.kept:
                         given.kept.write_text(json.dumps(kept))
-                figures.append(search(ROOT, bug, seed) if checkout == ROOT else kept[name])
-        columns = [" ".join(f"{one:5.1f}" for one in row[-SEARCHES:]) for row in seconds.values()]
-        print(f"{bug:18}", "  | ".join(columns), flush=True)
-    for checkout, figures in seconds.items():
-        missed = f"{figures.count(CAP_S)} of {len(figures)} missed"
-        print(f"{checkout}: {geometric_mean(figures):.2f} CPU s, {missed}")
+                seconds[str(checkout)].append(kept[name])
+            print(f"{name:25}", *(f"{row[-1]:5.1f}" for row in seconds.values()), flush=True)
+        for column, row in seconds.items():
+            missed = f"{row.count(CAP_S)} of {len(row)} at the cap"
+            print(f"{column}: {geometric_mean(row):.1f} CPU s, {missed}", flush=True)
 
 
 def built(folder: str) -> str:
@@ -135,7 +159,7 @@ def calls(given: argparse.Namespace) -> None:
         for kind, name in KINDS.items():
             micros: dict[Path, list[float]] = {checkout: [] for checkout in given.checkouts}
             for checkout in ROUNDS * given.checkouts:
-                (code, empty_s), (other, full_s) = (
+                (code, empty_s, _), (other, full_s, _) = (
                     reprise(checkout, f"{run} -o kind={kind} -o times={times}")
                     for times in (0, TIMES)
                 )

@@ -79,13 +79,14 @@ def is_checked(share: float, first: int = 0) -> Callable[[int], bool]:
 
 def check_determinism(
     attempt: Attempt, first: Finished, interrupt: Callable[[], None] | None = None
-) -> None:
-    """Carry out `attempt` again. Raises NotDeterministic with the first difference if the run is
-    not equal to `first`.
+) -> Finished:
+    """Carry out `attempt` again, and return that run. Raises NotDeterministic with the first
+    difference if it is not equal to `first`.
     """
-    before, now = (run.results.fingerprint for run in (first, finish(attempt, interrupt)))
+    again = finish(attempt, interrupt)
+    before, now = first.results.fingerprint, again.results.fingerprint
     if before == now:
-        return
+        return again
     problem = f"seed {attempt.scenario.seed} ran twice and gave {before} and {now}"
     if call := subject_of(attempt.scenario.system).searching.first_different_call(attempt.scenario):
         raise NotDeterministic(f"{problem}; {call}")

@@ -93,7 +93,7 @@ class AttemptResult(msgspec.Struct, frozen=True):
     unfinished: str | None = None
     """For a first run that the budget cut off: what it spent its time on, if that is known."""
     confirmed: bool = False
-    """Whether it is a failure whose second run was the same."""
+    """Whether a second run was made, and was the same."""
 
 
 def has_time_again(took_s: float, until: float) -> bool:
@@ -171,19 +171,18 @@ def _simulate(
     except (RunFailed, SystemFailed) as failure:
         lost = RunBrief(attempt.scenario.seed, "unknown", "", {}, 0.0)
         return AttemptResult(attempt, lost, [], {}, failure=str(failure))
-    results, confirmed = finished.results, False
+    results, runs = finished.results, [finished]
     try:
         if checked:
-            check_determinism(attempt, finished, interrupt)
-            confirmed = results.valid is False
+            runs.append(check_determinism(attempt, finished, interrupt))
         elif confirms and held and results.valid is False and has_time_again(took_s, until):
-            confirmed = finish(attempt, interrupt).results.fingerprint == results.fingerprint
+            runs.append(finish(attempt, interrupt))
     except OutOfTime:
         checked = False
     plan = {name: drawn for name, drawn in finished.draws.items() if name in PLAN_STREAMS}
     cells = cells_of(finished.trace)
-    runs = 2 if checked or confirmed else 1
-    parts = {name: runs * seconds for name, seconds in finished.cpu_parts.items()}
+    confirmed = any(run.results.fingerprint == results.fingerprint for run in runs[1:])
+    parts = {name: sum(run.cpu_parts[name] for run in runs) for name in finished.cpu_parts}
     brief = RunBrief(
         seed=attempt.scenario.seed,
         valid=results.valid,
