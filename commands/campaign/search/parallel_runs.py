@@ -23,7 +23,7 @@ from typing import Any, Protocol, cast
 import msgspec
 
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.stages import CHECKERS, StageTimes, listening
+from commands.campaign.run.stages import CHECKERS, START, Stage, StageTimes, listening
 from commands.campaign.run.storing import store_finished
 from commands.campaign.run.unfinished import BUDGET, store_unfinished
 from commands.campaign.search.attempt import Attempt, How, finish
@@ -155,6 +155,8 @@ def _simulate(
     With `confirms` such a run is made again here if it fails: this process has a simulator ready.
     """
     times = StageTimes()
+    if not subject_of(attempt.scenario.system).quick_seeds:  # its first report may come too late
+        times.add(Stage(START, "starting the simulator", time.time()))
 
     def interrupt() -> None:
         if time.time() >= until or is_stopped():
