@@ -60,6 +60,8 @@ _FAULTS: Final = (
     ("faults/disk-slow", "slow disk", ""),
     ("faults/disk-small", "full disk", ""),
     ("faults/clock-set", "wrong clock", ""),
+    ("faults/remove", "removal of a member", "removals of a member"),
+    ("faults/add", "addition of a member", "additions of a member"),
     ("membership_changes", "change of members", "changes of members"),
 )
 """Fact, and what it counts in the singular and in an irregular plural."""

@@ -68,8 +68,8 @@ class Vault(System):
         }
         return ["vault", "server", "-config", node.write("vault.json", json.dumps(settings))]
 
-    def ready(self, node: Node) -> None:
-        """Initialise or join, unseal, and wait until the node votes."""
+    def after_start(self, node: Node) -> None:
+        """Initialise or join, and unseal."""
         client, first = Client(node, 30), node.nodes[0]
         status = client.ask("GET", "sys/seal-status")
         if not status["initialized"] and node is first:
@@ -79,6 +79,9 @@ class Vault(System):
             client.ask("PUT", "sys/storage/raft/join", leader_api_addr=leader)
         if status["sealed"]:
             client.ask("PUT", "sys/unseal", key=self._keys["keys"][0])
+
+    def ready(self, node: Node) -> None:
+        """Wait until the node votes."""
         raft = self.client(node).ask("GET", "sys/storage/raft/configuration")["data"]["config"]
         if not any(one["voter"] and one["node_id"] == node.name for one in raft["servers"]):
             raise ConnectionError("it does not vote yet")

@@ -88,7 +88,7 @@ _KEYS: Mapping[str, Rule] = {
     "protocol": _TEXT,
     "environment": _TEXTS,
     **dict.fromkeys(
-        ("prepare", "setup"),
+        ("prepare", "setup", "after_start", "remove_member", "add_member"),
         (_list_of(is_command), 'a list of commands, such as [["mydb", "--init"]]'),
     ),
 }

@@ -47,6 +47,7 @@ PROTOCOLS: Mapping[str, tuple[int, Callable[[Node, Mapping[str, Any]], Any]]] = 
 """Protocol -> default port and client."""
 
 _MAELSTROM = "maelstrom"
+_FURTHER_PLACEHOLDERS = ("value_bytes", "slow", "rejoined", "member")
 
 _Value = str | int | float | bool
 
@@ -69,6 +70,9 @@ class Description(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     versions: dict[str, str | list[str]] = {}
     prepare: list[list[str]] = []
     setup: list[list[str]] = []
+    after_start: list[list[str]] = []
+    remove_member: list[list[str]] = []
+    add_member: list[list[str]] = []
     environment: dict[str, str] = {}
     options: dict[str, _Value | Annotated[list[_Value], msgspec.Meta(min_length=1)]] = {}
     draws: dict[str, list[_Value]] = {}
@@ -111,6 +115,19 @@ class _Described(System):
         for command in self.description.setup:
             await asyncio.to_thread(nodes[0].run, self._filled(command, nodes[0]))
 
+    def _after_start(self, node: Node) -> None:
+        for command in self.description.after_start:
+            node.run(self._filled(command, node))
+
+    def _remove_member(self, node: Node, members: Sequence[Node]) -> None:
+        """Run the commands on another member, with the placeholders of `node`."""
+        for command in self.description.remove_member:
+            members[0].run(self._filled(command, node, member=members[0].address))
+
+    def add_member(self, node: Node, members: Sequence[Node]) -> None:
+        for command in self.description.add_member:
+            members[0].run(self._filled(command, node, member=members[0].address))
+
     def launcher(self, node: Node) -> Sequence[str]:
         with_relay = self.description.protocol == _MAELSTROM
         return maelstrom.relay(node, self.options) if with_relay else ()
@@ -122,9 +139,11 @@ class _Described(System):
     def client(self, node: Node) -> Any:
         return self._filled(self.description.client, node)
 
-    def _filled(self, words: Sequence[str], node: Node) -> list[str]:
+    def _filled(self, words: Sequence[str], node: Node, **more: str) -> list[str]:
         load = {"value_bytes": self.value_bytes, "slow": str(self.slow).lower()}
-        return [filled(word, node, {"here": self.here, **load, **self.options}) for word in words]
+        more["rejoined"] = str(node.rejoined).lower()
+        values = {"here": self.here, **load, **more, **self.options}
+        return [filled(word, node, values) for word in words]
 
 
 class _WithProtocol(_Described):
@@ -169,6 +188,7 @@ def described(text: str, path: Path) -> type[System]:
         known = ", ".join(PROTOCOLS)
         raise ValueError(f"protocol: {found.protocol!r} is unknown; allowed: {known}")
     steps = [found.command, *found.prepare, *found.setup]
+    steps += [*found.after_start, *found.remove_member, *found.add_member]
     if not all(steps):
         raise ValueError("a command is empty")
     words = [*found.client, *(word for step in steps for word in step)]
@@ -180,7 +200,7 @@ def described(text: str, path: Path) -> type[System]:
         "port": found.port or (PROTOCOLS[found.protocol][0] if found.protocol else 0),
         "options": found.options,
         "unknown_placeholders": unknown_placeholders(
-            [*words, *found.environment.values()], [*options, "value_bytes", "slow"]
+            [*words, *found.environment.values()], [*options, *_FURTHER_PLACEHOLDERS]
         ),
     }
     same = ("nodes", "user", "install", "image", "dockerfile", "promises", "source", "assertions")
@@ -201,5 +221,8 @@ def described(text: str, path: Path) -> type[System]:
     for field in ("log_errors", "faults", "settle_s", "final_timeout_s", "recovery_timeout_s"):
         if (given := getattr(found, field)) is not None:
             fields[field] = given
+    for hook in ("after_start", "remove_member"):  # it matters whether a system has these
+        if getattr(found, hook):
+            fields[hook] = getattr(_Described, f"_{hook}")
     kind = _WithProtocol if found.protocol else _Described
     return type("Described", (kind,), fields)

@@ -56,6 +56,8 @@ class Node:
         """All nodes of the run, this one included."""
         self.version = ""
         """The version that it runs or starts with; ``""``: the system has only one."""
+        self.rejoined = False
+        """Whether it was removed from its cluster, and is added again with an empty disk."""
         self._runs = runs
         self._writes = writes
 
@@ -218,6 +220,12 @@ class System(ABC):
         """Return environment variables for the program."""
         return {}
 
+    def after_start(self, node: Node) -> Any:
+        """Do what the program needs after each of its starts, such as unsealing.
+
+        It is called again until it raises no exception; only then can the node be ready.
+        """
+
     async def ready(self, node: Node) -> Any:
         """Return when the node serves clients, and raise an exception while it does not.
 
@@ -244,3 +252,20 @@ class System(ABC):
         """Prepare a restart after all nodes were down, where the program needs more than
         a start.
         """
+
+    def remove_member(self, node: Node, members: Sequence[Node]) -> Any:
+        """Take `node` out of the cluster; `members` are the other nodes that run.
+
+        Return only when that is certain, also if an earlier call has done it: the node's disk is
+        wiped next. After an exception it is called again.
+        """
+
+    def add_member(self, node: Node, members: Sequence[Node]) -> Any:
+        """Let the cluster expect a `node` that was removed; it is started next. As `remove_member`,
+        this is called again after an exception.
+        """
+
+    @classmethod
+    def changes_members(cls) -> bool:
+        """Return whether the system has `remove_member`; a node may join by its command alone."""
+        return cls.remove_member is not System.remove_member

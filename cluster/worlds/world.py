@@ -355,6 +355,17 @@ class Programs(Protocol):
         """Return the records after the number `since`: what the program did on its disk."""
 
 
+class MemberChanges(Protocol):
+    """Additional method of a world with the capability ``member-hooks``."""
+
+    async def remove_member(self, node: str, timeout_ns: int) -> bool:
+        """Remove a node from its cluster, stop it and wipe its disk; its next start adds it again.
+
+        Return whether that was done in time. If not, it is still done, and the node is then added
+        again at once. Only one node changes at a time.
+        """
+
+
 class Moments(Protocol):
     """Additional methods of a world with the capability ``moments``."""
 

@@ -160,9 +160,10 @@ def _command_for(request: Request) -> str:
         if not isinstance(step := getattr(request.steps, name), str):
             return ""
         words += [f"--{name}", step] if step else []
-    words += ["--depth", "2"] * (request.depth > 1) + ["--errors"] * request.errors
-    words += ["-o", "names=posix"] * (request.disk_rule != "ext4")
-    words += ["--budget", f"{request.budget_s:g}s"] * (request.budget_s != BUDGET_S)
+    words += ["--depth", "2"] if request.depth > 1 else []
+    words += ["--errors"] if request.errors else []
+    words += ["-o", "names=posix"] if request.disk_rule != "ext4" else []
+    words += ["--budget", f"{request.budget_s:g}s"] if request.budget_s != BUDGET_S else []
     return f"{REPRISE} {shlex.join(words)}"
 
 

@@ -85,7 +85,7 @@ def explore_one_system(
     lines = _describe(found, name_of(kind), phase, power=power)
     lines[1] += "; operations that leave the same disk count once"
     lines += [f"  unknown: {reason}" for reason in found.unknown]
-    lines += [f"  tried:     {tried_phrase(page)}"] * power
+    lines += [f"  tried:     {tried_phrase(page)}"] if power else []
     if found.findings:
         first = found.findings[0]
         lines += [

@@ -113,6 +113,21 @@ class _ProgramAuthor(Author):
             steps += [f"{self.cut_off()} others", "restore majority"]
         return [*steps, *self.failover(), "await-writes 5"]
 
+    def member_replaced(self) -> Steps:
+        """A member is removed, perhaps after it has died, and joins with an empty disk. The others
+        may crash meanwhile, and it may crash while it catches up.
+        """
+        role = self.pick("leader", "follower", "follower")
+        steps = self.pick([f"remove {role}"], [f"kill {role}", *self.failover(), "remove touched"])
+        steps += [*self.failover(), self.writes()]
+        if self._random.below(2):
+            steps += [f"{self.stop()} {self.pick('leader', 'others')}", "restore latest"]
+        steps += ["restore touched"]
+        if self._random.below(2):
+            victim = self.pick("leader", "touched")
+            steps += ["await-writes 1", self.moment(1024), f"{self.stop()} {victim}"]
+        return [*steps, "await-calm", *self.made_leader("touched")[:-1]]
+
     def all_crash(self) -> Steps:
         """All nodes crash while syncs are under way. Those that were out first must go on alone."""
         stop, count = self.power(), len(self.scope.nodes)
@@ -135,6 +150,7 @@ def program_openings(scope: Scope) -> list[str]:
         "late_messages": 3 * (fails_over and has >= {"cut", "pause", "hold-message"}),
         "elections": 4 * ("leaders_lost" in shared),
         "bare_majorities": 3 * (stops and scope.fails_over and scope.starts_in_parts),
+        "member_replaced": 4 * ("remove" in has and scope.starts_in_parts),
         "all_crash": stops,
         "leader_frozen": "leader_frozen" in shared,
     }

@@ -12,7 +12,15 @@ import msgspec
 from cluster.requests import Request
 from cluster.worlds.damage import DamageImpossible
 from cluster.worlds.tape import Stream
-from cluster.worlds.world import DiskCrash, FileDamage, FileFaults, Moments, Programs, World
+from cluster.worlds.world import (
+    DiskCrash,
+    FileDamage,
+    FileFaults,
+    MemberChanges,
+    Moments,
+    Programs,
+    World,
+)
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from nemesis.episodes.crash_points import LOG, REJOIN, START
@@ -173,6 +181,15 @@ class _Runner:
                 self._faults.damaged.append(node)
                 files = ", ".join(dict.fromkeys(path for path, _, _ in done["bits"]))
                 self._saw(f"bits inverted in {files}", "damaged")
+
+    async def remove(self, nodes: list[str]) -> None:
+        """Remove the first node from the cluster; restoring it adds it with an empty disk."""
+        if not self._faults.has_majority():
+            return
+        world = cast("MemberChanges", self._world)
+        self._faults.note(nodes[:1], "down")
+        if await world.remove_member(nodes[0], self._patience.limit_ns):
+            self._saw(f"{nodes[0]} is no member", "members removed")
 
     async def hold_message(self, nodes: list[str]) -> None:
         self._faults.note(nodes)

@@ -63,6 +63,7 @@ VERBS: Final = {
     "slow-clock": Verb(("ROLE",), "clock-rate"),
     "jump-clock": Verb(("ROLE", "OFFSET"), "realtime"),
     "damage": Verb(("ROLE", "NUMBER", "NUMBER"), "file-faults"),
+    "remove": Verb(("ROLE",), "member-hooks"),
     "hold-message": Verb(("ROLE",), "moments"),
     "hold-writes": Verb((), "hold-writes"),
     "release": Verb(),

@@ -138,7 +138,10 @@ def test_child_processes_count_and_so_does_the_rule_of_the_disk(tmp_path, rule, 
     run = "cd {data}; echo begun; echo new > next; mv next config; mkdir done"
     more = ("--prepare", "echo old > {data}/config", "-o", f"names={rule}")
 
-    assert explored(tmp_path, run, "grep -q . {data}/config", *more)["code"] == code
+    found = explored(tmp_path, run, "grep -q . {data}/config", *more)
+
+    assert found["code"] == code
+    assert not code or found["causes"][0]["story"][0]["source"] == ["in mv next"]
 
 
 def test_the_folder_itself_stays_and_keeps_its_mode(tmp_path):

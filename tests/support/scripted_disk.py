@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.worlds.host.crash_images.losses import CrashState, Image, image_of
 from cluster.worlds.host.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.host.recording.operations import ROOT, Operation, Recording
+from cluster.worlds.host.recording.operations import ROOT, Operation, Recording, Stack
 
 PAGE = 4096
 
@@ -55,7 +55,7 @@ class Script:
 
     def disk(self, *, ext4=True) -> ReplayedDisk:
         recording = Recording(
-            operations=self.operations, start=self._start, data="", stacks=[((), "")]
+            operations=self.operations, start=self._start, data="", stacks=[Stack()]
         )
         return ReplayedDisk(
             recording, lambda size, at: bytes(self._data[at : at + size]), ext4=ext4

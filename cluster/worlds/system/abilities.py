@@ -17,18 +17,22 @@ _ABILITIES = {
     "pause",
     "power",
 }
-_LACKING = {"ssh": frozenset({"disk-ledger", "file-faults"})}
+_LACKING = {"ssh": frozenset({"disk-ledger", "file-faults", "member-hooks"})}
 """World -> what it cannot do."""
 
 
-def abilities(nodes: int, versions: int = 0, world: str = "local") -> frozenset[str]:
+def abilities(
+    nodes: int, versions: int = 0, world: str = "local", *, hooks: bool = False
+) -> frozenset[str]:
     """Return what the world `world` can do to a program with so many `versions`.
 
     Links need two nodes, and a minority needs three; wall clocks can be set wrong on x86-64 only.
+    Members change if the system has `hooks` for that.
     """
     upgrades = {"versions"} if versions > 1 else set()
     links = {"cut", "link-faults"} if nodes > 1 else set()
     clocks = {"realtime"} if platform.machine() == "x86_64" else set()
     able = _ABILITIES | links | clocks | upgrades | ({"minority"} if nodes > 2 else set())
+    able |= {"member-hooks"} if hooks and nodes > 2 else set()
     able |= {"clock-rate", "moments"} if world == "sim" else set()
     return frozenset(able - _LACKING.get(world, frozenset()))

@@ -64,6 +64,9 @@ class NodeSlot:
         self.running_version = ""
         """The version of the newest process, see `Node.version`."""
         self.incarnations: list[Incarnation] = []
+        self.starting = self.changing = ""
+        """Why it cannot be ready yet: `System.after_start`, or a change of members, is not done."""
+        self.is_leaving = self.is_out = False
         self.asserts = False
         """Whether the harness gives its processes a file for assertions."""
         self._asserted: set[tuple[str, str, str]] = set()

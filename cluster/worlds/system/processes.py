@@ -115,6 +115,8 @@ class NodeProcesses(WallTimeline):
         async with slot.turn:
             if slot.running or self._closing or (changes.get("by_itself") and slot.intent):
                 return
+            if slot.is_out:
+                return  # it was removed while this start was waiting
             slot.starved = self._is_up and not slot.served
             if slot.host.killed_by is not None and slot.host.killed_by.crash.power:
                 await self._record_lost_work(slot)
@@ -130,6 +132,8 @@ class NodeProcesses(WallTimeline):
             if self.system.assertions and assertions.VARIABLE not in environment:
                 environment[assertions.VARIABLE] = slot.expect_assertions()
             incarnation = slot.begin()
+            has_hook = type(self.system).after_start is not System.after_start
+            slot.starting = "after_start has not returned" if has_hook else ""
             await slot.host.launch(
                 self._hosts.command(command, self.system.install),
                 user=self.system.user,
@@ -137,6 +141,8 @@ class NodeProcesses(WallTimeline):
                 ended=lambda code, at_ns: self._ended(slot, code, at_ns),
             )
             self._record(started(node, incarnation))
+            if has_hook:
+                self.spawn(readiness.after_start(self.system, slot))
             if slot.node.version != slot.running_version:
                 slot.running_version = slot.node.version
                 self._record(
@@ -151,6 +157,8 @@ class NodeProcesses(WallTimeline):
         slot.running, slot.exit_code = False, exit_code
         if slot.host.killed_by is not None:
             slot.intent = "power" if slot.host.killed_by.crash.power else "kill"
+        elif slot.is_leaving or slot.is_out:  # a node that is removed may exit
+            slot.intent = slot.intent or "stop"
         slot.failed_starts = 0 if slot.served else slot.failed_starts + (not slot.intent)
         incarnation = slot.incarnations[-1]
         incarnation.ended_ns = at_ns - self.start_ns

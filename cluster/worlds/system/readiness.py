@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable, Iterable, Sequence
+from typing import Any
 
 from cluster.systems.system import System
 from cluster.trace import Event, Fault
@@ -49,8 +50,10 @@ async def not_ready(system: System, slots: Sequence[NodeSlot]) -> dict[str, str]
 
 
 async def _why_not_ready(system: System, slot: NodeSlot) -> str:
-    if not slot.running:
-        return "it is down"
+    if slot.changing or not slot.running:
+        return slot.changing or "it is down"
+    if slot.starting:
+        return slot.starting
     thread = CallThread()
     try:
         async with asyncio.timeout(max(READY_TIMEOUT_S, system.timeout_s)):
@@ -62,6 +65,31 @@ async def _why_not_ready(system: System, slot: NodeSlot) -> str:
     finally:
         thread.close()
     return "its ready check returned False" if served is False else ""
+
+
+async def try_hook(system: System, hook: Callable[..., Any], *arguments: Any) -> str:
+    """Call a method of `system`, for at most as long as a start may take; return its error."""
+    thread = CallThread()
+    try:
+        async with asyncio.timeout(system.ready_timeout_s):
+            await call(thread, hook, *arguments)
+    except Exception as error:  # noqa: BLE001 - it is tried again
+        return " ".join(str(error).split()) or type(error).__name__
+    finally:
+        thread.close()
+    return ""
+
+
+async def after_start(system: System, slot: NodeSlot) -> None:
+    """Call `System.after_start` for the newest process, until that succeeds or the process ends."""
+    incarnation = slot.incarnations[-1]
+    while slot.running and incarnation is slot.incarnations[-1]:
+        error = await try_hook(system, system.after_start, slot.node)
+        if incarnation is slot.incarnations[-1]:
+            slot.starting = error and f"after_start fails: {error}"
+        if not error:
+            return
+        await asyncio.sleep(READY_INTERVAL_S)
 
 
 async def await_first_start(system: System, slots: Sequence[NodeSlot]) -> None:

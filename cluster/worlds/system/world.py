@@ -2,7 +2,7 @@
 
 It knows nothing about the program but what its `System` says: a command, a ready check, a client.
 This module has the start and the end of a run, and what the harness asks about the nodes; the
-faults are in `processes` and `faults`.
+faults are in `processes`, `faults` and `members`.
 """
 
 from __future__ import annotations
@@ -26,14 +26,14 @@ from cluster.worlds.system.abilities import abilities
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import end_clients, keep_errors, open_client
 from cluster.worlds.system.connection import SystemConnection
-from cluster.worlds.system.faults import HostFaults
 from cluster.worlds.system.hosts import SystemHosts
+from cluster.worlds.system.members import Members
 from cluster.worlds.system.node import NodeSlot, matches
 from cluster.worlds.system.preparation import make_slots, prepare
 from cluster.worlds.system.programs import program_versions
 
 
-class SystemWorld(HostFaults):
+class SystemWorld(Members):
     """A world for any program; see `cluster.worlds.world.World`."""
 
     def __init__(
@@ -54,7 +54,9 @@ class SystemWorld(HostFaults):
         super().__init__(system, nodes, hosts, folder)
         self.name = name
         self.versions = tuple(system.versions)
-        self.capabilities = abilities(len(nodes), len(self.versions), name)
+        self.capabilities = abilities(
+            len(nodes), len(self.versions), name, hooks=system.changes_members()
+        )
         self._first_versions = [*first_versions] or [*self.versions[:1]] * len(self.nodes)
         self._folder = folder
         self._writes_go = asyncio.Event()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import re
 from collections.abc import Callable, Hashable
 
 from cluster.ledger import legible
@@ -22,6 +23,8 @@ from harness.records.crash_causes import (
 from nemesis.episodes.crash_points import file_kind
 
 _LOST_SHOWN, _OUTPUT_SHOWN = 4, 40
+_DRAWN_NAME = re.compile(r"[0-9a-f]{16,}|(?<=[_.-])(?=\w*[A-Z0-9])[A-Za-z0-9]{6,}$|(?<=tmp)\w{6,}")
+"""Hashes, and what mkstemp and its kin make up."""
 _BEFORE, _OPERATIONS_SHOWN = 8, 60
 
 
@@ -30,6 +33,7 @@ class Stories:
 
     def __init__(self, disk: ReplayedDisk, source_of: Callable[[Stack], list[str]]) -> None:
         self._disk, self._operations, self._source_of = disk, disk.operations, source_of
+        self._programs = {stack.program for stack in disk.recording.stacks} - {""}
 
     def kind_of(self, index: int) -> Hashable:
         """Return what operations have in common that the same code makes on such a file."""
@@ -37,7 +41,9 @@ class Stories:
 
     def rough_kind_of(self, index: int) -> tuple[str, str]:
         """Return the same without looking up the source."""
-        return self._operations[index].kind, file_kind(self._operations[index].path)
+        return self._operations[index].kind, file_kind(
+            _DRAWN_NAME.sub("0", self._operations[index].path)
+        )
 
     def cause(self, reduced: Reduced, lead: str = "after") -> CrashCause:
         """Return the story of a failure, which begins with the word `lead`."""
@@ -128,7 +134,8 @@ class Stories:
         if operation.kind == "output":
             printed = self._disk.printed(operation).decode(errors="replace").strip()
             text = legible(" / ".join(printed.splitlines()))
-            words = f'output "{text[:_OUTPUT_SHOWN]}{"..." * (len(text) > _OUTPUT_SHOWN)}"'
+            text = text if len(text) <= _OUTPUT_SHOWN else f"{text[:_OUTPUT_SHOWN]}..."
+            words = f'output "{text}"'
         return Line(label, words, self._source(index), index + 1 - self._disk.recording.start)
 
     def around(self, state: CrashState, since: int | None = None) -> list[Line]:
@@ -158,7 +165,7 @@ class Stories:
         between = self._operations[state.lost[-1] : state.point]
         reason = "no sync lies between them"
         if any(operation.kind in SYNCS for operation in between):
-            reason = "no sync between them stores it"
+            reason = "the syncs between them cover something else"
         cure = f"sync {_to_sync(lost)} after the {lost.kind}"
         kind = NOT_SYNCED if last.kind == "output" else REORDERED
         return kind, f"{reason}: {cure}"
@@ -173,7 +180,11 @@ class Stories:
         return NOT_ATOMIC, advice
 
     def _source(self, index: int) -> list[str]:
-        return self._source_of(self._disk.recording.stacks[self._operations[index].stack])
+        """Return the lines of an operation; without any, its program if there are several."""
+        stack = self._disk.recording.stacks[self._operations[index].stack]
+        return self._source_of(stack) or (
+            [f"in {stack.program}"] if stack.program and len(self._programs) > 1 else []
+        )
 
 
 def _to_sync(operation: Operation) -> str:

@@ -27,7 +27,7 @@ class Reduced(msgspec.Struct, kw_only=True):
     before_first_output: bool = True
     minimal: bool = True
     mended_at: int = 0
-    """If it needs no loss: the first later point that passes; 0: none does."""
+    """If it needs no loss: the first later point that passes; 0: none is known."""
 
 
 def find_causes(
@@ -118,22 +118,34 @@ class _Finder:
         kinds = (tuple(dict.fromkeys(map(self._kind_of, state.lost))), state.part is not None)
         key = (kinds, state.point <= self._first_output)
         if key not in self._by_loss:
-            first = self._earliest(state)
-            signature: tuple[Hashable, bool] = (kinds, first.point <= self._first_output)
-            found = Reduced(
-                signature=signature,
-                state=first,
-                symptom=self._checked.known(first),
-                minimal=len(state.lost) <= 1 or self._go_on(),
-            )
-            self._by_loss[key] = self.causes.setdefault(signature, found)
+            self._by_loss[key] = self._cause_of(self._earliest(state), kinds)
         return self._by_loss[key]
 
+    def _cause_of(self, state: CrashState, kinds: Hashable) -> Reduced:
+        if state.lost == (state.point - 1,) and state.part is None:
+            # To lose the last operation is to be killed before it.
+            before = CrashState(self._points[bisect_left(self._points, state.point) - 1])
+            if self._checked.known(before):
+                return self._of_kill(before)
+        signature = (kinds, state.point <= self._first_output)
+        found = Reduced(
+            signature=signature,
+            state=state,
+            symptom=self._checked.known(state),
+            minimal=len(state.lost) <= 1 or self._go_on(),
+        )
+        return self.causes.setdefault(signature, found)
+
     def _earliest(self, state: CrashState) -> CrashState:
-        """Return the same loss at a point where it fails, but passes just before."""
+        """Return the same loss at a point where it does harm, but does none just before."""
+
+        def does_harm(point: int) -> bool:
+            fails = self._symptom(replace(state, point=point))
+            return bool(fails) and not self._symptom(CrashState(point))
+
         last_lost = max(state.lost, default=-1)
         points = [point for point in self._points if last_lost < point < state.point]
-        at = bisect_left(points, True, key=lambda p: bool(self._symptom(replace(state, point=p))))
+        at = bisect_left(points, True, key=does_harm)
         return replace(state, point=points[at]) if at < len(points) else state
 
     def _of_kill(self, state: CrashState) -> Reduced:
@@ -146,7 +158,7 @@ class _Finder:
             cause = self._by_kill[state.point] = self.causes.setdefault(signature, found)
             for point in self._points[bisect_right(self._points, state.point) :]:
                 if not self._checked.known(CrashState(point)):
-                    found.mended_at = point
+                    found.mended_at = point if self._checked.has_passed(CrashState(point)) else 0
                     break
                 self._by_kill[point] = cause
         return self._by_kill[state.point]

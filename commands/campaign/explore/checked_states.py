@@ -65,6 +65,10 @@ class CheckedStates:
         """Return what is wrong with `state`; ``""`` also if it was not tried."""
         return self._symptoms.get(self._key(state), "")
 
+    def has_passed(self, state: CrashState) -> bool:
+        """Return whether `state` was tried, and nothing is wrong with it."""
+        return self._symptoms.get(self._key(state)) == ""
+
     def symptom(self, state: CrashState) -> str:
         """Return what is wrong with `state`, or ``""``. A check for this is not counted."""
         if (key := self._key(state)) not in self._symptoms:

@@ -210,7 +210,7 @@ class _Exploring:
         done = checked.tried.total()
         late = has_budget and not complete and done != bounds.crashes_max
         what = "single losses" if bounds.power else "kills"
-        unknown = [f"the budget ended before all {what} were tried"] * late
+        unknown = [f"the budget ended before all {what} were tried"] if late else []
         found = self._findings(findings, logs)
         crashes = {crash for crash, _ in self._named.values() if not crash.after}
         counts = Counter(crash.operation for crash in crashes)

@@ -193,13 +193,15 @@ class SingleNode:
         """Wait until the node serves, ends, or `limit_s` are over; return why it does not serve,
         with the last error in its log.
         """
-        deadline = time.monotonic() + limit_s
+        deadline, is_started = time.monotonic() + limit_s, False
         while True:
             if not self._host.is_running:
                 problem = f"it ended with exit code {await self._host.wait()}"
                 break
-            problem = await self._attempt(self._system.ready, self._node)
-            if not problem:
+            if not is_started:
+                problem = await self._attempt(self._system.after_start, self._node, slower=SLOWER)
+                is_started = not problem
+            if is_started and not (problem := await self._attempt(self._system.ready, self._node)):
                 return ""
             if time.monotonic() > deadline:
                 break

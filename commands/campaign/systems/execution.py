@@ -81,7 +81,7 @@ def check_system(scenario: Scenario) -> None:
         if re.fullmatch(r"n\d+", name):
             raise UserMistake(f"{scenario.system}: {{{name}}} is none of n1 to n{scenario.nodes}")
     _refuse_misspelt_promise(system, scenario)
-    check_faults(scenario, system.versions, system.faults)
+    check_faults(scenario, system.versions, system.faults, hooks=system.changes_members())
     _check_plan(scenario, system)
 
 

@@ -60,7 +60,7 @@ class SystemFaults(msgspec.Struct, frozen=True):
 def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> SystemFaults:
     """Return the faults of `scenario`, with the nemeses that end its run. Raises UserMistake."""
     nodes = node_names(scenario.nodes)
-    names = check_faults(scenario, system.versions, system.faults)
+    names = check_faults(scenario, system.versions, system.faults, hooks=system.changes_members())
     if scenario.faults:
         return SystemFaults(names, with_ending([exact_package(scenario, nodes)], ending), {})
     own = {"nodes": nodes, "versions": tuple(system.versions), "kinds": (*system.faults, *names)}
@@ -79,9 +79,10 @@ def _scope(scenario: Scenario, system: System, names: Collection[str]) -> Scope:
     """Return what episodes may do: what the nemeses do that are named beside them, or else the
     system's own.
     """
-    able = abilities(scenario.nodes, world=scenario.world)
+    able = abilities(scenario.nodes, world=scenario.world, hooks=system.changes_members())
     allowed = [name for name in names if name != EPISODES] or system.faults
     verbs = [verb for name, verb in _VERBS.items() if name in allowed]
+    verbs += ["remove"] if "kill" in allowed else []  # it ends the node's process
     kind = type(system)
     return Scope(
         nodes=node_names(scenario.nodes),
@@ -95,19 +96,28 @@ def _scope(scenario: Scenario, system: System, names: Collection[str]) -> Scope:
 
 
 def check_faults(
-    scenario: Scenario, versions: Collection[str] = (), usual: Collection[str] = System.faults
+    scenario: Scenario,
+    versions: Collection[str] = (),
+    usual: Collection[str] = System.faults,
+    *,
+    hooks: bool = False,
 ) -> list[str]:
     """Return the random faults of `scenario`, for a system with these `versions`: `usual` unless
     the scenario names some.
 
     Raises UserMistake if the system cannot have one.
     """
-    able = abilities(scenario.nodes, len(versions), scenario.world)
+    able = abilities(scenario.nodes, len(versions), scenario.world, hooks=hooks)
     if scenario.faults:
         for fault in scenario.faults:
             if (version := fault.value.get("version")) and fault.f in UpgradeNemesis.fs:
                 check_word(f"{fault.f}: version", version, versions)
         lacking = sorted(exact_package(scenario, node_names(scenario.nodes)).needs - able)
+        if lacking == ["member-hooks"]:
+            raise UnsupportedByWorld(
+                f"the step remove needs three nodes, a system with remove_member, and another "
+                f"world than ssh; {scenario.system} lacks one of these"
+            )
         if lacking:
             raise UnsupportedByWorld(
                 f"{scenario.system} cannot have these faults in the world {scenario.world}: "

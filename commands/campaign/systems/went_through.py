@@ -59,6 +59,9 @@ def went_through(
                 "no node was left behind while the others took writes",
             ),
         ]
+    if system.changes_members() and nodes > 2:
+        removed = episodes.get("members removed", 0)
+        rows.append(("members removed and added again", removed, "no member was removed"))
     rows += [("", 0, never) for never in never_met(facts)]
     return {what: count for what, count, _ in rows if count}, [
         never for _, count, never in rows if not count

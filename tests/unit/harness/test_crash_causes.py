@@ -136,6 +136,37 @@ def test_of_two_losses_in_the_journal_the_later_one_is_blamed():
     ]
 
 
+def test_a_loss_is_not_moved_back_into_another_bug():
+    """Between the two renames a kill fails by itself; the lost write matters only after both."""
+    script = Script(db=b"old")
+    script.print("open")
+    script.create("pack")
+    script.write("pack", 0, b"new")
+    script.rename("db", "backup")
+    script.rename("pack", "db")
+    script.fsync("db")
+
+    found = causes(script, lambda files, _: files.get("db") in (b"old", b"new"))
+
+    assert [one[:2] for one in found] == [
+        (NOT_ATOMIC, ["rename db backup", "rename pack db"]),
+        (REORDERED, ["rename pack db", "write pack[0+3]"]),
+    ]
+
+
+def test_names_that_are_made_up_do_not_tell_causes_apart():
+    """Each object is written under a temporary name, and never synced."""
+    script = Script()
+    for word, name in (("a", "tmp_obj_XjIeAF"), ("b", "tmp_obj_qRzcZl")):
+        script.create(name)
+        script.write(name, 0, word.encode())
+        script.rename(name, word)
+        script.fsync("")
+        script.print(word)
+
+    assert len(causes(script, lambda files, printed: all(map(files.get, printed)))) == 1
+
+
 def test_equal_states_are_checked_once():
     """A sync changes neither image nor output, and a lost append leaves an earlier image."""
     script = Script(log=b"")

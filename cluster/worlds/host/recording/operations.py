@@ -37,8 +37,17 @@ HOLE: Final = -1
 
 Place = tuple[int, str]
 """A folder, and a name in it."""
-Stack = tuple[tuple[tuple[str, int], ...], str]
-"""Program files with an address in each, and Python's own traceback; the innermost call first."""
+
+
+class Stack(msgspec.Struct, frozen=True):
+    """Who has made a call; the innermost call comes first."""
+
+    native: tuple[tuple[str, int], ...] = ()
+    """Program files, each with a position in it."""
+    traceback: str = ""
+    """Python's own."""
+    program: str = ""
+    """Its name, and its command if it has one: ``git commit``."""
 
 
 class Operation(msgspec.Struct, frozen=True, gc=False):
@@ -78,7 +87,7 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
         """How it is shown, such as ``write db[0+512]``."""
         path = legible(self.path) or "."
         if self.kind == "write":
-            return f"write {path}[{self.offset}+{self.length}]" + " (mapped)" * self.mapped
+            return f"write {path}[{self.offset}+{self.length}]{' (mapped)' if self.mapped else ''}"
         if self.kind == "truncate":
             return f"truncate {path} {self.offset}"
         if self.kind == "rename":

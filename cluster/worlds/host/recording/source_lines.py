@@ -43,7 +43,7 @@ class SourceLines:
     def load(self, stacks: Iterable[Stack]) -> None:
         """Look up the addresses of all these stacks at once, which is faster."""
         missing: dict[str, dict[int, None]] = {}
-        for file, position in (one for native, _ in stacks for one in native):
+        for file, position in (one for stack in stacks for one in stack.native):
             if (file, position) not in self._known and not _RUNTIME.search(file):
                 missing.setdefault(file, {})[position] = None
         for file, positions in missing.items():
@@ -56,9 +56,8 @@ class SourceLines:
         Standard libraries are left out, and so is code without debug information.
         """
         self.load([stack])
-        native, traceback = stack
-        lines = [line for address in native for line in self._known.get(address, ())]
-        for file, number, function in _PYTHON_LINE.findall(traceback):
+        lines = [line for address in stack.native for line in self._known.get(address, ())]
+        for file, number, function in _PYTHON_LINE.findall(stack.traceback):
             if file.startswith(_OUR_FILES):
                 break  # it has called the user's function
             if not _LIBRARY_SOURCE.search(file) or file == "<string>":
@@ -68,8 +67,8 @@ class SourceLines:
 
 def missing_tools() -> str:
     """Return what to install so that compiled programs get source lines, or ``""``."""
-    packages = ["libdw1"] * (unwinder() is None) + ["binutils"] * (not shutil.which("addr2line"))
-    return " and ".join(packages)
+    tools = {"libdw1": unwinder(), "binutils": shutil.which("addr2line")}
+    return " and ".join(package for package, found in tools.items() if found is None)
 
 
 def _look_up(file: str, positions: list[int]) -> dict[int, list[str]]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import resource
 import signal
 from contextlib import suppress
@@ -16,7 +17,7 @@ ORDER = "REPRISE_PYTHON_STACKS"
 """The variable of the environment that `python_start.sitecustomize` reads."""
 _SIGNAL = 61
 """A real-time signal that neither the C library nor a common runtime uses."""
-_PYTHON_LINES_MAX = 16
+_PYTHON_LINES_MAX, _NAME_MAX = 16, 40
 
 
 def python_descriptor() -> int:
@@ -38,7 +39,7 @@ class Stacks:
 
     def __init__(self, file: str, *, begun: bool = True) -> None:
         """Until it has `begun`, every stack is the empty one."""
-        self._numbers: dict[Stack, int] = {((), ""): 0}
+        self._numbers: dict[Stack, int] = {Stack(): 0}
         self._begun = begun
         self._native = NativeStacks()
         self._tracebacks = os.open(file, os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600)
@@ -57,7 +58,7 @@ class Stacks:
         """Return the number of the stack of a thread that has returned from its call."""
         if not self._begun:
             return 0
-        stack = (self._native.of(call.thread), self._traceback(call))
+        stack = Stack(self._native.of(call.thread), self._traceback(call), _program(call.thread))
         return self._numbers.setdefault(stack, len(self._numbers))
 
     def close(self) -> None:
@@ -74,6 +75,14 @@ class Stacks:
                 lines = os.pread(self._tracebacks, 1 << 16, 0).decode(errors="replace").split("\n")
                 return "\n".join(lines[1 : 1 + _PYTHON_LINES_MAX])
         return ""
+
+
+def _program(thread: int) -> str:
+    with suppress(OSError):
+        name, *words = read_file(f"/proc/{thread}/cmdline").decode(errors="replace").split("\0")
+        commands = [word for word in words if re.fullmatch(r"[a-z][a-z-]+", word)]
+        return " ".join([os.path.basename(name)[:_NAME_MAX], *commands[:1]])
+    return ""
 
 
 def _takes_signal(thread: int) -> bool:

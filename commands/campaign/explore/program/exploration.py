@@ -151,9 +151,9 @@ class Explorer:
         calls = in_turns(
             enumerate(recording.may_fail, 1), lambda one: self._stories.rough_kind_of(one[1])
         )
+        of_sync, of_write = (errno.EIO, errno.ENOSPC), (errno.ENOSPC, errno.EIO)
         errors = [
-            (errno.EIO, errno.ENOSPC)[:: 1 if recording.operations[index].kind in SYNCS else -1]
-            for _, index in calls
+            of_sync if recording.operations[index].kind in SYNCS else of_write for _, index in calls
         ]
         usual, other = (
             [(number, pair[which]) for (number, _), pair in zip(calls, errors, strict=True)]

@@ -96,7 +96,8 @@ class Workplace:
     def kill_step(self, *, only_children: bool = False) -> None:
         """Kill the step that runs, with its children."""
         if self._child:
-            for kill in (os.killpg, os.kill)[: 2 - only_children]:  # at first it has no group
+            # At first it has no group.
+            for kill in (os.killpg,) if only_children else (os.killpg, os.kill):
                 with suppress(ProcessLookupError, PermissionError):
                     kill(self._child, signal.SIGKILL)
 
@@ -123,7 +124,7 @@ class Workplace:
         ended = starter.has_ended(limit_s)
         self.kill_step(only_children=ended)
         code, self._child = starter.exit_code(), 0
-        return Ending(code if ended else None, _tail(log) if code else "", limit_s)
+        return Ending(code if ended else None, self._tail() if code else "", limit_s)
 
     def record(
         self,
@@ -170,7 +171,7 @@ class Workplace:
             os.close(traced)
             undo.callback(os.close, may_begin)
             code = self._trace(calls, pid, may_begin, limit_s)
-            return calls.recording(file), Ending(code, _tail(log), limit_s)
+            return calls.recording(file), Ending(code, self._tail(), limit_s)
 
     def _trace(self, calls: Calls, pid: int, may_begin: int, limit_s: float) -> int | None:
         late = False
@@ -206,10 +207,11 @@ class Workplace:
         os.ftruncate(self._log, 0)
         return self._log
 
-
-def _tail(log: int) -> str:
-    size = os.fstat(log).st_size
-    return os.pread(log, _LOG_BYTES, max(0, size - _LOG_BYTES)).decode(errors="replace")
+    def _tail(self) -> str:
+        """Return the end of the log, with a path that is the same in every exploration."""
+        size = os.fstat(self._log).st_size
+        text = os.pread(self._log, _LOG_BYTES, max(0, size - _LOG_BYTES)).decode(errors="replace")
+        return text.replace(self.data, "{data}")
 
 
 @contextmanager

@@ -1,0 +1,87 @@
+"""Removes a node of a system from its cluster and adds it again, by the system's own hooks.
+
+A call of a hook that fails may still have taken effect. So each is repeated until it succeeds,
+whatever faults come meanwhile, and a disk is wiped only once the cluster has let go of its node.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from cluster.systems.system import System
+from cluster.worlds.damage import DamageImpossible
+from cluster.worlds.system import readiness
+from cluster.worlds.system.faults import HostFaults
+from cluster.worlds.system.hosts import SystemHosts
+from cluster.worlds.system.node import NodeSlot
+from cluster.worlds.system.preparation import prepare
+from cluster.worlds.world import FileDamage
+
+_AGAIN_S = 0.2
+
+
+class Members(HostFaults):
+    """The part of `cluster.worlds.system.world.SystemWorld` that changes the members."""
+
+    def __init__(
+        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path
+    ) -> None:
+        super().__init__(system, nodes, hosts, folder)
+        self._change: asyncio.Event | None = None
+        """While a node leaves, is out or joins: set once it is wanted back."""
+        self._changing = ""
+
+    async def remove_member(self, node: str, timeout_ns: int) -> bool:
+        """See `MemberChanges`."""
+        if self._change is not None:
+            return False
+        self._changing, self._change, has_left = node, asyncio.Event(), asyncio.Event()
+        self.spawn(self._leave_and_join(self._slots[node], has_left, self._change))
+        with suppress(TimeoutError):
+            await asyncio.wait_for(has_left.wait(), timeout_ns / 1e9)
+        if not has_left.is_set():
+            self._change.set()
+        return has_left.is_set()
+
+    async def launch(self, nodes: Sequence[str], **changes: Any) -> None:
+        """See `Programs`. A node that was removed starts later, once it has been added."""
+        if self._change is not None and self._changing in nodes:
+            self._change.set()
+        await super().launch([one for one in nodes if not self._slots[one].is_out], **changes)
+
+    async def _leave_and_join(
+        self, slot: NodeSlot, has_left: asyncio.Event, wanted: asyncio.Event
+    ) -> None:
+        name, slot.is_leaving = slot.node.name, True
+        await self._until_done(self.system.remove_member, slot)
+        slot.is_leaving, slot.is_out = False, True
+        self._fault("remove", name)
+        await self.kill(name)
+        with suppress(DamageImpossible):  # it has no files
+            await asyncio.to_thread(self._directories.damage, [name], FileDamage(kind="wipe"))
+        has_left.set()
+        await wanted.wait()
+        slot.node.rejoined = True
+        await prepare(self.system, slot, self._thread)
+        await self._until_done(self.system.add_member, slot)
+        slot.is_out, slot.changing, self._change = False, "", None
+        self._fault("add", name)
+        await self.launch([name])
+
+    async def _until_done(self, hook: Callable[..., Any], slot: NodeSlot) -> None:
+        """Call `hook` with the other nodes that run, each time with another one first."""
+        name, turn = hook.__name__.lstrip("_"), 0
+        slot.changing = f"{name} has not returned"
+        while True:
+            others = [one for one in self._running_nodes() if one is not slot.node]
+            if others:
+                turn = (turn + 1) % len(others)
+                members = [*others[turn:], *others[:turn]]
+                if not (error := await readiness.try_hook(self.system, hook, slot.node, members)):
+                    return
+                slot.changing = f"{name} fails: {error}"
+            await asyncio.sleep(_AGAIN_S)

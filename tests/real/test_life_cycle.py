@@ -1,0 +1,158 @@
+"""The hooks of a system: after each start, and for members that leave and join."""
+
+from __future__ import annotations
+
+import pytest
+
+import reprise
+from cluster.systems.described import described
+from cluster.systems.system import Node
+from harness.errors import HarnessError
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+SERVER = """
+import os, socket, sys
+
+log = open("log", "a+")
+log.seek(0)
+elements, sealed = set(log.read().split()), True
+listener = socket.create_server((sys.argv[1], 7000), backlog=100)
+while True:
+    with listener.accept()[0] as connection:
+        try:
+            word, *new = connection.makefile().readline().split() or [""]
+            sealed = sealed and word != "unseal"
+            print(*new, file=log, flush=True)
+            os.fsync(log.fileno())
+            elements.update(new)
+            answer = ["ok", *(elements if word in ("all", "copy") else ())]
+            connection.sendall(b"sealed" if sealed and word == "all" else " ".join(answer).encode())
+        except OSError:
+            pass
+"""
+
+SYSTEM = """
+import socket, sys
+from pathlib import Path
+
+from reprise import System
+
+
+def ask(node, *words):
+    with socket.create_connection((node.address, 7000), timeout=1) as connection:
+        connection.sendall(" ".join(map(str, words)).encode() + b"\\n")
+        word, *elements = connection.makefile().read().split() or ["nothing"]
+    if word != "ok":
+        raise ConnectionError(word)
+    return elements
+
+
+class Mirrors(System):
+    '''Each element is written to and read from every node. A node is sealed after each start.'''
+
+    nodes, port, faults, ready_timeout_s = 3, 7000, ("kill",), 5
+    promises = {"set": "durable"}
+    options = {"mistake": ("none", "no copy", "no unsealing")}
+
+    def command(self, node):
+        return [sys.executable, "-S", Path(__file__).with_name("server.py"), node.address]
+
+    def after_start(self, node):
+        if self.options["mistake"] == "no unsealing":
+            raise LookupError("the key is missing")
+        copies = node.rejoined and self.options["mistake"] != "no copy"
+        ask(node, "unseal", *(ask(node.peers[0], "copy") if copies else ()))
+
+    def remove_member(self, node, members):
+        assert node not in members
+        ask(members[0], "ping")
+
+    def client(self, node) -> "Client":
+        return Client(node)
+
+
+class Client:
+    def __init__(self, node):
+        self._node = node
+
+    def add(self, element):
+        for node in self._node.nodes:
+            ask(node, "keep", element)
+
+    def elements(self):
+        everywhere = set.intersection(*(set(ask(node, "all")) for node in self._node.nodes))
+        return [int(one) for one in everywhere]
+"""
+
+REPLACEMENT = """
+workload = "set"
+world = "sim"
+nodes = 3
+rate = 10.0
+time_limit_s = 2.0
+
+[[faults]]
+f = "episode"
+value = { steps = ["await-writes 3", "remove n3", "kill n1", "restore all", "await-calm"] }
+when = { kind = "at", time_s = 0.1 }
+"""
+
+
+@pytest.fixture
+def given(tmp_path):
+    (tmp_path / "server.py").write_text(SERVER)
+    (tmp_path / "mirrors.py").write_text(SYSTEM)
+    return {"system": str(tmp_path / "mirrors.py"), "store": tmp_path / "store", "seed": 1}
+
+
+def test_a_member_is_replaced_while_another_crashes(given):
+    """Both are unsealed again, and the new one has all elements."""
+    result = reprise.run(scenario=REPLACEMENT, **given)
+
+    assert result.valid is True, result.data["evidence"]
+    assert result.data["facts"]["episodes"]["members removed"] == 1
+
+
+def test_the_default_search_finds_a_member_that_joins_without_data(given):
+    """Kills alone lose nothing here."""
+    load = {"options": {"mistake": "no copy", "read_percent": 0}, "rate": 2.0, "concurrency": 1}
+
+    found = reprise.search("set", world="sim", seeds=100, jobs=1, **load, **given)
+
+    assert found.valid is False
+    assert "remove " in (found.folder / "history.jsonl").read_text()
+
+
+def test_a_hook_that_never_succeeds_is_quoted(given):
+    """The node listens, but is not ready."""
+    with pytest.raises(HarnessError, match="after_start fails: the key is missing"):
+        reprise.run("set", world="sim", options={"mistake": "no unsealing"}, **given)
+
+
+def test_a_system_without_the_hook_cannot_lose_a_member(tmp_path):
+    """The scenario is refused before the start."""
+    with pytest.raises(HarnessError, match="a system with remove_member"):
+        reprise.run(scenario=REPLACEMENT, system="etcd", store=tmp_path)
+
+
+def test_hooks_in_toml_run_on_a_member_with_the_placeholders_of_the_node(tmp_path):
+    """A description without them changes no members."""
+    plain = '[system]\ncommand = ["db", "--again={rejoined}"]\nprotocol = "redis"\n'
+    hooks = 'remove_member = [["ctl", "{member}", "{name}"]]\nafter_start = [["open", "{name}"]]\n'
+    ran = []
+    place = {"port": 1, "data": tmp_path, "folder": tmp_path}
+    n1, n2 = (
+        Node(f"n{n}", number=n, address=f"a{n}", runs=lambda c, n=n: ran.append((n, c)), **place)
+        for n in (1, 2)
+    )
+    system = described(plain + hooks, tmp_path / "db.toml")()
+
+    system.remove_member(n2, [n1])
+    system.after_start(n2)
+    n2.rejoined = True
+
+    assert ran == [(1, ["ctl", "a1", "n2"]), (2, ["open", "n2"])]
+    assert system.command(n2) == ["db", "--again=true"]
+    assert system.changes_members()
+    assert not described(plain, tmp_path / "db.toml").changes_members()
