@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+import json
+import re
+
 import pytest
 
 import reprise
 from cluster.systems.described import described
 from cluster.systems.system import Node
+from cluster.worlds.tape import Stream
 from harness.errors import HarnessError
+from nemesis.episodes.program_schedule import draw_program_episode, program_openings
+from nemesis.episodes.schedule import Scope
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -114,14 +120,19 @@ def test_a_member_is_replaced_while_another_crashes(given):
     assert result.data["facts"]["episodes"]["members removed"] == 1
 
 
-def test_the_default_search_finds_a_member_that_joins_without_data(given):
-    """Kills alone lose nothing here."""
-    load = {"options": {"mistake": "no copy", "read_percent": 0}, "rate": 2.0, "concurrency": 1}
+def test_a_member_that_joins_without_data_is_found(given):
+    """By an episode that a search draws; kills alone lose nothing here."""
+    scope = Scope(nodes=("n1", "n2", "n3"), verbs=("kill", "remove"), tells_leader=False)
+    assert "member_replaced" in program_openings(scope)
+    steps = draw_program_episode("member_replaced", scope, Stream("episode", 1))
+    scenario = re.sub(
+        r"steps = .*\]", f"steps = {json.dumps(['await-writes 3', *steps])}", REPLACEMENT
+    )
 
-    found = reprise.search("set", world="sim", seeds=100, jobs=1, **load, **given)
+    result = reprise.run(scenario=scenario, options={"mistake": "no copy"}, rate=2.0, **given)
 
-    assert found.valid is False
-    assert "remove " in (found.folder / "history.jsonl").read_text()
+    assert result.valid is False
+    assert "lost" in result.data["evidence"][0]["what"]
 
 
 def test_a_hook_that_never_succeeds_is_quoted(given):
