@@ -148,8 +148,9 @@ handle = os.pidfd_open(pid := child(lambda: time.sleep(100)))
 show(select.select([handle], [], [], 0.001)[0]), signal.pidfd_send_signal(handle, 15)
 select.select([handle], [], []), show(os.waitid(os.P_PIDFD, handle, os.WEXITED).si_status)
 tried("pidfd_send_signal", handle, 15), tried("pidfd_send_signal", 1, 15), tried("pidfd_open", pid)
+tried("pidfd_send_signal", os.open("/proc/self", 0), 0)
 """,
-        "[] 15 ESRCH EBADF ESRCH",
+        "[] 15 ESRCH EBADF ESRCH ok",
     ),
     "blocked signals are taken later, and queue if they are of real time": (
         """

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import signal
 from contextlib import suppress
 
@@ -67,14 +68,18 @@ class Signals:
 
     @handles("pidfd_send_signal")
     def _kill_by_descriptor(self, thread: Thread, descriptor: int, number: int, *_: int) -> None:
+        """The folder of a process in /proc serves as a pidfd too."""
+        found = None
         with suppress(FileNotFoundError):
+            folder = os.readlink(f"/proc/{thread.tid}/fd/{int32(descriptor)}").encode()
             about = read_file(f"/proc/{thread.tid}/fdinfo/{int32(descriptor)}")
-            if pid := about.partition(b"\nPid:")[2].split()[:1]:
-                self._send(
-                    thread, int(pid[0]), int32(number), _threads_of(thread.node, int(pid[0]))
-                )
-                return
-        thread.answer(-errno.EBADF)
+            found = re.fullmatch(rb"/proc/(\d+)", folder) or re.search(rb"\nPid:\s*(-?\d+)", about)
+        if found:
+            self._send(
+                thread, int(found[1]), int32(number), _threads_of(thread.node, int(found[1]))
+            )
+        else:
+            thread.answer(-errno.EBADF)
 
     def _send(self, thread: Thread, pid: int, number: int, targets: list[Thread]) -> None:
         if not targets:

@@ -20,7 +20,7 @@ from struct import Struct, pack
 from time import CLOCK_MONOTONIC, CLOCK_PROCESS_CPUTIME_ID
 
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS, SECOND_NS, WALL_CLOCKS
-from cluster.worlds.lockstep.cpu_clocks import user_of
+from cluster.worlds.lockstep.cpu_clocks import ASKING_NS, use, user_of
 from cluster.worlds.lockstep.guests import PAIR, Node, Process, Thread
 from cluster.worlds.lockstep.linux import int32, libc
 from cluster.worlds.lockstep.pending_signals import FROM_TIMER, INFO, interrupt, queued, send
@@ -89,6 +89,7 @@ class Timers:
         if int32(which) not in range(len(_ALARMS)) or times is None:
             return  # the kernel refuses it
         timer = self._alarm_of(thread.process, _ALARMS[int32(which)])
+        use(thread, ASKING_NS if timer.user and not sets else 0)
         thread.poke(old if sets else new, self._state(timer, 1000))
         thread.answer(0)
         if sets:
@@ -147,6 +148,7 @@ class Timers:
     @handles("timer_gettime")
     def _get_posix(self, thread: Thread, name: int, address: int, *_: int) -> None:
         if timer := _posix_timer(thread, name):
+            use(thread, ASKING_NS if timer.user else 0)
             thread.poke(address, self._state(timer))
             thread.answer(0)
 
