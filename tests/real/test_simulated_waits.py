@@ -269,9 +269,9 @@ show(os.waitpid(child(sleeper), 0)[1], subprocess.call(["timeout", "0.01", "slee
     "a timerfd counts, and can be copied and inherited": (
         TIMER_TOOLS
         + """
-file = raw("timerfd_create", 1, 0)
+file = raw("timerfd_create", 0, 0)
 ticks = lambda: struct.unpack("q", os.read(file, 8))[0]
-raw("timerfd_settime", os.dup(file), 1, times(time.monotonic() - 250, 100)), show(ticks())
+raw("timerfd_settime", os.dup(file), 1, times(time.time() - 2500, 1000)), show(ticks())
 child(lambda: raw("timerfd_settime", file, 0, times(0.005))), os.wait(), show(ticks())
 raw("timerfd_settime", file, 0, times(0.001)), select.select([file], [], [])
 raw("timerfd_settime", file, 0, times(5000, 9)), show(state("timerfd_gettime", file))
