@@ -58,11 +58,11 @@ class Load:
         for word, number in map(str.split, output.splitlines()):
             counted[word] = max(counted[word], int(number) + 1)
         store = self._left_open = self._opened(str(data))  # closing it would only cost time
-        count = int(store.get("count") or 0)
+        found = {key: value for key in ("count", *KEYS) if (value := store.get(key))}
+        count = int(found.get("count", 0))
         assert count >= counted["done"], "acknowledged transactions are lost"
         assert count <= counted["begin"], "it has a transaction that never began"
         expected: dict[str, str] = {}
         for number in range(count):
             expected |= transaction(number)
-        found = {key: value for key in ("count", *KEYS) if (value := store.get(key))}
         assert found == expected, "the content matches no prefix of the transactions"

@@ -1,8 +1,12 @@
-//! The load of ../load.py for redb with its defaults: init FOLDER | run FOLDER | check FOLDER OUTPUT.
-use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
+//! The load of ../load.py: prepare FOLDER | run FOLDER TRANSACTIONS | check FOLDER OUTPUT.
 use std::collections::BTreeMap;
 
-const TABLE: TableDefinition<&str, &str> = TableDefinition::new("kv");
+#[cfg_attr(feature = "fjall", path = "fjall_store.rs")]
+#[cfg_attr(feature = "jammdb", path = "jammdb_store.rs")]
+#[cfg_attr(feature = "redb", path = "redb_store.rs")]
+#[cfg_attr(feature = "sled", path = "sled_store.rs")]
+mod store;
+
 type Pairs = BTreeMap<String, String>;
 
 fn transaction(number: usize) -> Pairs {
@@ -13,36 +17,20 @@ fn transaction(number: usize) -> Pairs {
     pairs
 }
 
-fn put(db: &Database, pairs: &Pairs) {
-    let writing = db.begin_write().unwrap();
-    let mut table = writing.open_table(TABLE).unwrap();
-    for (key, value) in pairs {
-        table.insert(key.as_str(), value.as_str()).unwrap();
-    }
-    drop(table);
-    writing.commit().unwrap();
-}
-
-fn all(db: &Database) -> Pairs {
-    let Ok(table) = db.begin_read().unwrap().open_table(TABLE) else { return Pairs::new() };
-    let rows = table.iter().unwrap().map(Result::unwrap);
-    rows.map(|(key, value)| (key.value().into(), value.value().into())).collect()
-}
-
 fn main() {
     let words: Vec<String> = std::env::args().collect();
-    let mut db = Database::create(format!("{}/db", words[2])).unwrap();
-    let found = all(&db);
+    let mut store = store::Store::open(&format!("{}/db", words[2]));
+    let found = store.all();
     let count: usize = found.get("count").map_or(0, |count| count.parse().unwrap());
     match words[1].as_str() {
-        "init" => put(&db, &Pairs::new()),
+        "prepare" => store.put(&Pairs::new()),
         "run" => {
-            for number in count..count + 24 {
+            for number in count..count + words[3].parse::<usize>().unwrap() {
                 println!("begin {number}");
-                put(&db, &transaction(number));
+                store.put(&transaction(number));
                 println!("done {number}");
                 if number % 4 == 3 {
-                    db.compact().unwrap();
+                    store.checkpoint();
                 }
             }
         }
@@ -56,6 +44,7 @@ fn main() {
             assert!(count <= counted("begin "), "it has a transaction that never began");
             let expected: Pairs = (0..count).flat_map(transaction).collect();
             assert!(found == expected, "the content matches no prefix of the transactions");
+            std::process::exit(0); // closing it would only cost time
         }
     }
 }
