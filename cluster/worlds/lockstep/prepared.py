@@ -161,5 +161,5 @@ def _unpack(path: str, entry: _Entry, archive: int) -> None:
             file.truncate(entry.size)
             for at, start, length in entry.pieces:
                 file.seek(at)
-                os.sendfile(file.fileno(), archive, start, length)
+                file.write(os.pread(archive, length, start))  # a signal would cut sendfile short
     os.chmod(path, stat.S_IMODE(entry.mode))
