@@ -36,7 +36,7 @@ _MACHINE = """
 -name couchdb@{node.address} -setcookie test -start_epmd false -erl_epmd_port 9100
 -kernel inet_dist_use_interface {{{interface}}}
 -kernel error_logger silent -kernel prevent_overlapping_partitions false
--mode embedded +Bd -noinput +sbwt none +sbwtdcpu none +sbwtdio none +IOs false
+-mode embedded +Bd -noinput +sbwt none +sbwtdcpu none +sbwtdio none
 """
 """In another mode Erlang looks for each module in each of its folders."""
 _ADMINISTRATOR = {"Authorization": f"Basic {b64encode(b'test:test').decode()}"}

@@ -32,10 +32,8 @@ _UNTIL_KEPT = 'until grep -q "$1" "$2"; do sleep 0.1; done'
 that, it never has a leader again: https://github.com/rabbitmq/rabbitmq-server/issues/15725.
 """
 
-_SCHEDULERS = "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none +IOs false"
-"""Several schedulers wait for each other actively: on a busy machine a start takes a minute. One
-that also polls makes twice the system calls for each file that Erlang looks for.
-"""
+_SCHEDULERS = "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"
+"""Several schedulers wait for each other actively: on a busy machine a start takes a minute."""
 
 _SETTINGS = """
 listeners.tcp.default = {port}
