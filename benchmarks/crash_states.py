@@ -39,7 +39,7 @@ SQLITE = Library("module", "sqlite3")
 KNOWN: dict[Library, tuple[dict[str, Any], str]] = {
     Library("crate", "redb", "4.1.0"): ({}, r"reordered.* loses truncate db"),
     Library("pypi", "pyturso", "0.7.1", "turso"): ({}, r"not synced.* loses write db-wal"),
-    Library("pypi", "duckdb", "1.1.3"): ({"depth": 2}, r"are lost.* db\.wal.* second"),
+    Library("pypi", "duckdb", "1.1.3"): ({"depth": 2}, r"tears write db\.wal.* next run"),
     Library("pypi", "rocksdict", "0.3.29"): ({"prepare": None}, r"write db/rocksdict-config"),
 }
 """With the arguments of `explore`, and a pattern for kind, symptom and story of the cause."""
