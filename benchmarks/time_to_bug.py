@@ -175,7 +175,7 @@ def memory(_given: argparse.Namespace) -> None:
     with tempfile.TemporaryDirectory() as folder:
         program = built(folder)
         for kind, name in KINDS.items():
-            for times in (3 * TIMES, 30 * TIMES):
+            for times in (TIMES, 10 * TIMES):
                 scenario = Scenario(
                     workload="set",
                     system=str(CALLS / "system.py"),
