@@ -94,6 +94,10 @@ _KEYS: Mapping[str, Rule] = {
 }
 """The keys of a system in TOML, where methods are values too."""
 
+_METHODS = (
+    *("command", "client", "prepare", "setup", "environment", "ready", "launcher"),
+    *("after_start", "remove_member", "add_member"),
+)
 _NUMBERS = ("nodes", "port", "settle_s", "timeout_s", "ready_timeout_s")
 _TABLES = ("options", "promises", "versions", "faults", "sizes", "draws", "maintenance")
 
@@ -127,6 +131,6 @@ def check_attributes(kind: type[System]) -> None:
             and (value is not None or name in (*_NUMBERS, *_TABLES))
         }
     )
-    for name in ("command", "client", "prepare", "setup", "environment", "ready", "launcher"):
+    for name in _METHODS:
         if not callable(method := getattr(kind, name)):
             raise ValueError(f"{name}: {reprlib.repr(method)} is not allowed; it is a method")  # noqa: TRY004

@@ -265,7 +265,7 @@ class System(ABC):
         this is called again after an exception.
         """
 
-    @classmethod
-    def changes_members(cls) -> bool:
-        """Return whether the system has `remove_member`; a node may join by its command alone."""
-        return cls.remove_member is not System.remove_member
+
+def changes_members(kind: type[System]) -> bool:
+    """Return whether a system has `remove_member`; a node may join by its command alone."""
+    return kind.remove_member is not System.remove_member

@@ -27,7 +27,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 ROOT = Path(__file__).parents[2]
 EXAMPLE = ROOT / "examples" / "crash_states" / "db.py"
 PAGE = 4096
-LONG = "30m"
+LONG = "600h"
 """A budget that no test reaches, however busy the machine is."""
 
 
@@ -152,6 +152,78 @@ def test_the_folder_itself_stays_and_keeps_its_mode(tmp_path):
     found = explored(tmp_path, run, check, "--prepare", "chmod 700 {data}")
 
     assert (found["code"], found["operations"]) == (0, 2)
+
+
+@pytest.mark.parametrize(
+    ("code", "steps", "more"),
+    [
+        pytest.param(
+            1,
+            (
+                ":",
+                "test -s f || { echo v >f; sync f .; }; echo ok; :>z",
+                "test ! -s {output} || test -s f",
+            ),
+            ["--depth", "2"],
+            id="what a killed run has not synced is lost in the next",
+        ),
+        pytest.param(
+            1,
+            (
+                ":",
+                "echo v >k; echo put; echo deleting; rm k; sync",
+                'test "$(tail -n1 {output})" != put || test -s k',
+            ),
+            [],
+            id="a crash falls between two lines",
+        ),
+        pytest.param(
+            1,
+            (
+                "echo 0 >a; echo 0 >b; :>j",
+                "echo >>j; sync j; for f in a b; do echo 1<>$f && sync $f || exit; done; echo; :>z",
+                "test -s j || cmp a b",
+            ),
+            ["--errors"],
+            id="a crash follows an error that was ignored",
+        ),
+        pytest.param(
+            1,
+            (
+                "echo 0 >a; echo 0 >b",
+                "ln a t; mv t b; echo ok; :>z; sync",
+                "test ! -s {output} || test -e t || test a -ef b",
+            ),
+            [],
+            id="a hard link is not a copy",
+        ),
+        pytest.param(
+            0,
+            (
+                ":>f",
+                "printf 'put '; echo v >>f; sync; echo ok",
+                "test $(wc -l <{output}) -le $(wc -l <f)",
+            ),
+            ["--depth", "2"],
+            id="an unfinished line stays unfinished",
+        ),
+        pytest.param(
+            0,
+            (
+                "mkdir d; echo a >d/f",
+                "mv d/f f; rmdir d; sync .; echo ok; :>z",
+                "test -s f -o -s d/f",
+            ),
+            ["-o", "names=posix"],
+            id="a folder is not removed without the rename that emptied it",
+        ),
+    ],
+)
+def test_scripts_get_their_known_verdict(tmp_path, code, steps, more):
+    """Each shows one rule."""
+    prepare, run, check = (f"cd {{data}}; {step}" for step in steps)
+
+    assert explored(tmp_path, run, check, "--prepare", prepare, *more)["code"] == code
 
 
 def two_pages(data):

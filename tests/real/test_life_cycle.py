@@ -9,7 +9,7 @@ import pytest
 
 import reprise
 from cluster.systems.described import described
-from cluster.systems.system import Node
+from cluster.systems.system import Node, changes_members
 from cluster.worlds.tape import Stream
 from harness.errors import HarnessError
 from nemesis.episodes.program_schedule import draw_program_episode, program_openings
@@ -165,5 +165,5 @@ def test_hooks_in_toml_run_on_a_member_with_the_placeholders_of_the_node(tmp_pat
 
     assert ran == [(1, ["ctl", "a1", "n2"]), (2, ["open", "n2"])]
     assert system.command(n2) == ["db", "--again=true"]
-    assert system.changes_members()
-    assert not described(plain, tmp_path / "db.toml").changes_members()
+    assert changes_members(type(system))
+    assert not changes_members(described(plain, tmp_path / "db.toml"))

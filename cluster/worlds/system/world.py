@@ -19,7 +19,7 @@ import msgspec
 
 from cluster.ledger import LedgerPart, LedgerRecord
 from cluster.requests import CrashOrder
-from cluster.systems.system import System
+from cluster.systems.system import System, changes_members
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.system import readiness
 from cluster.worlds.system.abilities import abilities
@@ -55,7 +55,7 @@ class SystemWorld(Members):
         self.name = name
         self.versions = tuple(system.versions)
         self.capabilities = abilities(
-            len(nodes), len(self.versions), name, hooks=system.changes_members()
+            len(nodes), len(self.versions), name, hooks=changes_members(type(system))
         )
         self._first_versions = [*first_versions] or [*self.versions[:1]] * len(self.nodes)
         self._folder = folder

@@ -54,9 +54,12 @@ class Stories:
                 story.append(self.line("and comes before", reduced.mended_at - 1))
         elif state.part is not None and state.point - 1 == state.lost[0]:
             kind = NOT_ATOMIC
-            advice = "no sync helps; let recovery notice a torn write, by a checksum for instance"
+            advice = (
+                "no sync helps; let recovery drop a torn write, or restore it from another copy"
+            )
         else:
             kind, advice = self._of_loss(state)
+            advice = advice if reduced.minimal else "one of the lost operations needs a sync"
         return CrashCause(
             kind=kind,
             symptom=reduced.symptom,
@@ -107,7 +110,7 @@ class Stories:
     def crash(self, state: CrashState, lead: str = "after") -> list[Line]:
         """Return a crash in a few lines."""
         last = state.point - 1
-        if state.point == self._disk.recording.start:
+        if state.point == self._disk.recording.first_point:
             return [Line(f"{lead} a crash", "before the first operation")]
         if state.part is not None and state.lost == (last,):
             first, end = state.part
@@ -171,7 +174,7 @@ class Stories:
         return kind, f"{reason}: {cure}"
 
     def _of_kill(self, state: CrashState) -> tuple[str, str]:
-        if state.point == self._disk.recording.start:
+        if state.point == self._disk.recording.first_point:
             return NOT_ATOMIC, "the check refuses the files with which the run begins"
         if self._operations[state.point - 1].kind == "output":
             advice = "even a kill loses it: write it before the output, where recovery finds it"

@@ -72,12 +72,16 @@ class _Finder:
         """Count a failure for its cause, which may be new."""
         cause = None if self._go_on() else self._by_symptom.get(symptom)
         if cause is None:
-            small = self._fewest_losses(state)
-            cause = self._of_loss(small) if small.lost or small.power else self._of_kill(small)
+            cause = self._reduced(state)
             cause.symptom = cause.symptom or symptom
             self._by_symptom.setdefault(symptom, cause)
+            self._by_symptom.setdefault(cause.symptom, cause)
         cause.failures += 1
         cause.before_first_output &= state.point <= self._first_output
+
+    def _reduced(self, state: CrashState) -> Reduced:
+        small = self._fewest_losses(state)
+        return self._of_loss(small) if small.lost or small.power else self._of_kill(small)
 
     def _symptom(self, state: CrashState) -> str:
         return self._checked.symptom(state) if self._go_on() else self._checked.known(state)
@@ -122,11 +126,16 @@ class _Finder:
         return self._by_loss[key]
 
     def _cause_of(self, state: CrashState, kinds: Hashable) -> Reduced:
-        if state.lost == (state.point - 1,) and state.part is None:
-            # To lose the last operation is to be killed before it.
-            before = CrashState(self._points[bisect_left(self._points, state.point) - 1])
-            if self._checked.known(before):
-                return self._of_kill(before)
+        if (
+            state.lost[-1:] == (state.point - 1,)
+            and not state.part
+            and state.point > self._points[0]
+        ):
+            # To lose the last operation is to crash before it.
+            point = self._points[bisect_left(self._points, state.point) - 1]
+            lost = tuple(index for index in state.lost if index < point)
+            if self._symptom(before := CrashState(point, lost, power=state.power)):
+                return self._reduced(before)
         signature = (kinds, state.point <= self._first_output)
         found = Reduced(
             signature=signature,
@@ -151,7 +160,7 @@ class _Finder:
     def _of_kill(self, state: CrashState) -> Reduced:
         """Failures at points in a row have one cause: the operation before the first."""
         if state.point not in self._by_kill:
-            at_start = state.point == self._disk.recording.start
+            at_start = state.point == self._disk.recording.first_point
             kind = "start" if at_start else self._kind_of(state.point - 1)
             signature = (("kill", kind), state.point <= self._first_output)
             found = Reduced(signature=signature, state=state, symptom=self._checked.known(state))

@@ -23,6 +23,8 @@ Item = TypeVar("Item")
 
 _PARTS_MAX, _PAIRS_MAX, _DRAWN = 8, 28, 8
 """At each point of `further_states`: parts of one write, pairs of losses, and drawn sets."""
+_AFTER_ERROR = 12
+"""The points just after a failed call at which the power is cut."""
 _EARLY_OUTPUTS = 3
 """A second run gets all basic states until so many outputs, since recovery is at its start."""
 
@@ -32,11 +34,11 @@ def crash_points(recording: Recording) -> list[int]:
     operations, end = recording.operations, len(recording.operations)
     inner = [
         point
-        for point in range(recording.start + 1, end)
+        for point in range(recording.first_point + 1, end)
         if operations[point - 1].kind not in UNSEEN
         and not (operations[point - 1].mapped and operations[point].mapped)
     ]
-    return [*dict.fromkeys([recording.start, *inner, end])]
+    return [*dict.fromkeys([recording.first_point, *inner, end])]
 
 
 def basic_states(disk: ReplayedDisk, points: Sequence[int] | None = None) -> Iterator[Candidate]:
@@ -95,7 +97,7 @@ def further_states(disk: ReplayedDisk, points: Sequence[int] | None = None) -> I
 
 def second_states(disk: ReplayedDisk) -> Iterator[Candidate]:
     """Yield the states of a run that began on an image."""
-    outputs = _after_outputs(disk.recording, disk.recording.start)
+    outputs = _after_outputs(disk.recording, disk.recording.first_point)
     last = [*outputs[_EARLY_OUTPUTS - 1 :], len(disk.operations)]
     early = [point for point in crash_points(disk.recording) if point <= last[0]]
     yield from (("second", state) for _, state in basic_states(disk, early))
@@ -105,12 +107,16 @@ def second_states(disk: ReplayedDisk) -> Iterator[Candidate]:
 
 
 def states_after_error(disk: ReplayedDisk, failed: int) -> Iterator[Candidate]:
-    """Yield power losses at the next outputs after the operation `failed`, and at the end."""
+    """Yield power losses in the work that follows the operation `failed`, at the next outputs,
+    and at the end.
+    """
     outputs, end = _after_outputs(disk.recording, failed), len(disk.operations)
-    for point in dict.fromkeys([*outputs[:2], *outputs[-1:], end]):
+    until = min([*outputs, end])
+    soon = [point for point in crash_points(disk.recording) if failed + 1 < point < until]
+    for point in dict.fromkeys([*soon[:_AFTER_ERROR], *outputs[:2], *outputs[-1:], end]):
         disk.seek(point)
         yield "error", CrashState(point, tuple(disk.unsynced()), power=True)
-    yield "error", CrashState(end, power=True)
+        yield "error", CrashState(point, power=True)
     yield "error", CrashState(end)
 
 
@@ -158,8 +164,9 @@ def _last_before(indexes: list[int], point: int) -> int:
 
 
 def _after_outputs(recording: Recording, since: int) -> list[int]:
-    operations = recording.operations
-    return [at + 1 for at in range(since, len(operations)) if operations[at].kind == "output"]
+    """Return the points after the last of each row of outputs."""
+    printing = [operation.kind == "output" for operation in recording.operations] + [False]
+    return [at + 1 for at in range(since, len(printing)) if printing[at] and not printing[at + 1]]
 
 
 def _nothing_kept(disk: ReplayedDisk, point: int) -> list[Candidate]:
@@ -170,7 +177,7 @@ def _nothing_kept(disk: ReplayedDisk, point: int) -> list[Candidate]:
 def _torn(disk: ReplayedDisk, point: int) -> list[Candidate]:
     """Return the last write cut after its first piece, in its middle, and before its last."""
     write = disk.operations[point - 1]
-    if write.kind != "write" or point == disk.recording.start:
+    if write.kind != "write" or point == disk.recording.first_point:
         return []
     disk.seek(point)
     edges, end = _edges(disk, point - 1), write.offset + write.length

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.systems.system import System
+from cluster.systems.system import System, changes_members
 from cluster.worlds.platforms import require_simulator
 from cluster.worlds.process.log_watch import LogWatch
 from cluster.worlds.ssh.addresses import SshAccess
@@ -81,7 +81,7 @@ def check_system(scenario: Scenario) -> None:
         if re.fullmatch(r"n\d+", name):
             raise UserMistake(f"{scenario.system}: {{{name}}} is none of n1 to n{scenario.nodes}")
     _refuse_misspelt_promise(system, scenario)
-    check_faults(scenario, system.versions, system.faults, hooks=system.changes_members())
+    check_faults(scenario, system.versions, system.faults, hooks=changes_members(type(system)))
     _check_plan(scenario, system)
 
 

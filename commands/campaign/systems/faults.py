@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 import msgspec
 
-from cluster.systems.system import System
+from cluster.systems.system import System, changes_members
 from cluster.worlds.system.abilities import abilities
 from commands.campaign.run.requirements import UnsupportedByWorld
 from commands.campaign.run.shared_plan import (
@@ -60,7 +60,9 @@ class SystemFaults(msgspec.Struct, frozen=True):
 def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> SystemFaults:
     """Return the faults of `scenario`, with the nemeses that end its run. Raises UserMistake."""
     nodes = node_names(scenario.nodes)
-    names = check_faults(scenario, system.versions, system.faults, hooks=system.changes_members())
+    names = check_faults(
+        scenario, system.versions, system.faults, hooks=changes_members(type(system))
+    )
     if scenario.faults:
         return SystemFaults(names, with_ending([exact_package(scenario, nodes)], ending), {})
     own = {"nodes": nodes, "versions": tuple(system.versions), "kinds": (*system.faults, *names)}
@@ -79,7 +81,7 @@ def _scope(scenario: Scenario, system: System, names: Collection[str]) -> Scope:
     """Return what episodes may do: what the nemeses do that are named beside them, or else the
     system's own.
     """
-    able = abilities(scenario.nodes, world=scenario.world, hooks=system.changes_members())
+    able = abilities(scenario.nodes, world=scenario.world, hooks=changes_members(type(system)))
     allowed = [name for name in names if name != EPISODES] or system.faults
     verbs = [verb for name, verb in _VERBS.items() if name in allowed]
     verbs += ["remove"] if "kill" in allowed else []  # it ends the node's process

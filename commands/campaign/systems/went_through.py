@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from cluster.systems.system import System
+from cluster.systems.system import System, changes_members
 from harness.checkers.run.assertions import never_met
 
 
@@ -59,7 +59,7 @@ def went_through(
                 "no node was left behind while the others took writes",
             ),
         ]
-    if system.changes_members() and nodes > 2:
+    if changes_members(system) and nodes > 2:
         removed = episodes.get("members removed", 0)
         rows.append(("members removed and added again", removed, "no member was removed"))
     rows += [("", 0, never) for never in never_met(facts)]

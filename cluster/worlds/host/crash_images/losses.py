@@ -57,7 +57,11 @@ class Image(msgspec.Struct):
     @property
     def digest(self) -> int:
         """Equal for images that hold the same, within one process."""
-        files = [(path, mode, *content.digest) for path, (_, mode, content) in self.files.items()]
+        first_names: dict[int, str] = {}
+        files = [
+            (path, first_names.setdefault(number, path), mode, *content.digest)
+            for path, (number, mode, content) in self.files.items()
+        ]
         return hash(repr((self.folders, self.links, files)))
 
 

@@ -56,7 +56,7 @@ class ReplayedDisk:
     ) -> None:
         """`read(size, position)` returns bytes of the recording's data."""
         self.recording, self.operations, self.ext4 = recording, recording.operations, ext4
-        self._read = read
+        self.read = read
         self._begin()
 
     def _begin(self) -> None:
@@ -97,7 +97,7 @@ class ReplayedDisk:
 
     def printed(self, output: Operation) -> bytes:
         """Return the bytes of an output."""
-        return self._read(output.length, output.data_at)
+        return self.read(output.length, output.data_at)
 
     def _apply(self, operation: Operation) -> None:
         kind, file, journal = operation.kind, operation.file, self._syncs.journal
@@ -169,7 +169,7 @@ class ReplayedDisk:
         if operation.data_at == HOLE:
             content.punch((offset, end))
         else:
-            content.write(offset, self._read(operation.length, operation.data_at))
+            content.write(offset, self.read(operation.length, operation.data_at))
 
     def _truncate(self, file: int, size: int) -> None:
         content = self.contents[file]

@@ -172,13 +172,19 @@ class UnsyncedNames:
         `may_lose` holds for one of its names.
         """
         lost_between = False
+        # Directories that keep a file because its rename is lost: they cannot have been removed.
+        not_empty: dict[int, None] = {}
 
         def survives(change: Change) -> bool:
             nonlocal lost_between
             drawn = below is not None and bool(below(2))
             drawn = drawn or not any(may_lose(name) for _, name in _places(change))
+            removed = change.replaced if change.come else change.link
+            if removed is not None and removed.inode in not_empty:
+                drawn, not_empty[change.target] = False, None
             if change.between:
                 lost_between = lost_between or not drawn
+                not_empty.update({change.source: None} if lost_between else {})
                 return not lost_between
             return drawn
 

@@ -189,8 +189,8 @@ class Calls:
         self.catch_up()
         call.answer(len(data))
         if data:
-            again = self._files.operations and self._files.operations[-1].kind == "output"
-            self._files.add("output", None, data, stack=0 if again else self._stacks.of(call))
+            stack = 0 if self._files.joins_output else self._stacks.of(call)
+            self._files.add("output", None, data, stack=stack)
 
     def _copy(self, call: Call, _: int, __: int, target: int, *___: int) -> None:
         """Refuse a copy within the kernel as some file systems do; programs then read and write."""

@@ -15,6 +15,7 @@ from cluster.worlds.host.recording.operations import ROOT, Kind, Operation, Plac
 OPERATIONS_MAX = 200_000
 DATA_BYTES_MAX = 512 << 20
 """Limits of a recording, the files that it begins with included."""
+OUTPUTS_IN_A_ROW = 4
 
 
 class File:
@@ -39,6 +40,7 @@ class Files:
     def __init__(self, folder: str, data: BinaryIO) -> None:
         self.operations: list[Operation] = []
         self._data = data
+        self._line_is_open = False
         self._by_identity: dict[tuple[int, int], File] = {}
         self._by_number: dict[int, File] = {}
         self._names: dict[Place, File] = {}
@@ -118,6 +120,14 @@ class Files:
             if os.fstat(file.descriptor).st_nlink:
                 file.place = next((at for at, one in self._names.items() if one is file), place)
 
+    @property
+    def joins_output(self) -> bool:
+        """Whether an output now counts with the one before: no crash falls into a line, or between
+        many outputs in a row.
+        """
+        last = self.operations[-OUTPUTS_IN_A_ROW:]
+        return self._line_is_open or [one.kind for one in last].count("output") == OUTPUTS_IN_A_ROW
+
     def add(self, kind: Kind, file: File | None = None, data: bytes = b"", **more: Any) -> None:
         """Add an operation; `more` are its other fields."""
         if data:
@@ -126,10 +136,10 @@ class Files:
         if file is not None:
             more |= {"file": file.number, "path": self._path(file.place)}
         operation = Operation(kind, at_ns=time.monotonic_ns(), **more)
-        if kind == "output" and self.operations and self.operations[-1].kind == kind:
-            # No crash between two outputs leaves anything new.
+        if kind == "output" and self.joins_output:
             earlier = self.operations.pop()
             operation = msgspec.structs.replace(earlier, length=earlier.length + len(data))
+        self._line_is_open = kind == "output" and not data.endswith(b"\n")
         self.operations.append(operation)
         if len(self.operations) > OPERATIONS_MAX:
             raise TooLong(f"{OPERATIONS_MAX:,} operations")

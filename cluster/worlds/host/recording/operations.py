@@ -107,6 +107,8 @@ class Recording(msgspec.Struct, kw_only=True):
     """The path of the file with all bytes that were written or printed."""
     stacks: list[Stack]
     """The first one is empty."""
+    resumed_at: int = 0
+    """If the run follows a kill: where its operations begin, after those of the killed one."""
     may_fail: list[int] = []
     """The writes and syncs that can be made to fail, in the order in which they are counted."""
     refused: list[str] = []
@@ -115,6 +117,11 @@ class Recording(msgspec.Struct, kw_only=True):
     """Whether it has called sync_file_range, which is no sync."""
     uncertain: list[int] = []
     """Files whose writer was killed in a call, so that their last change may be missing."""
+
+    @property
+    def first_point(self) -> int:
+        """The number of operations before the first of this run."""
+        return self.resumed_at or self.start
 
 
 class TooLong(Exception):

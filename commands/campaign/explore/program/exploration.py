@@ -42,6 +42,7 @@ _FOR_FURTHER_LOSSES = 0.25
 """Their share of the time that is left, if second runs want it too."""
 _BEFORE_SECOND_RUNS, _EARLY_SECOND_RUNS = 0.4, 6
 """The share of the budget after which second runs no longer wait, and how many come then."""
+_HANGS = "--run hung after an error at"
 _LATE_S = 3.0
 """How long causes are still reduced after the budget, or after Ctrl-C."""
 
@@ -188,6 +189,8 @@ class Explorer:
         )
         for task, trial in results:
             done += trial.complete
+            if trial.hung_at and not any(_HANGS in one for one in self._result.remarks):
+                self._result.remarks.append(f"{_HANGS} {trial.hung_at}, and was killed")
             if is_second and trial.complete:
                 self._run_again.add(task)
             self._tried["second" if is_second else "error"] += trial.states
@@ -207,12 +210,17 @@ class Explorer:
             end_s = max(end_s, self._began_s + self._request.budget_s * _FOR_TRYING)
         found = find_causes(self._checked, self._stories.kind_of, lambda: time.monotonic() < end_s)
         causes = [self._stories.cause(one) for one in found]
+        by_symptom = {cause.symptom: signature for signature, cause in self._known.items()}
+        # The same operations may have source lines in one place, and none in another.
+        aliases = [(one.symptom, *(line.operation for line in one.story)) for one in causes]
         for at, one in enumerate(found):
+            if not one.minimal:  # it is likely to lose what a known cause does
+                one.signature = by_symptom.get(one.symptom, one.signature)
             if one.signature not in self._known:
                 causes[at] = self.workers.ask(Trials.keep, one.state, causes[at])
         self._checked.failures.clear()
-        for one, cause in zip(found, causes, strict=True):
-            self._add(cause, one.signature)
+        for one, cause, alias in zip(found, causes, aliases, strict=True):
+            self._add(cause, one.signature, alias)
 
     def _add(self, cause: CrashCause, *signatures: Hashable) -> None:
         known = next((self._known[one] for one in signatures if one in self._known), cause)

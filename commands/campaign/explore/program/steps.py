@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import select
 import signal
@@ -19,6 +20,8 @@ _SHELL = "/bin/sh"
 _RESET = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGALRM)
 _IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)
 _NUMBER_BYTES = 8
+_WAIT_MAX_S = 2_000_000
+"""poll takes no more."""
 
 
 class Steps(msgspec.Struct, frozen=True, kw_only=True):
@@ -158,7 +161,7 @@ def become(
 def _is_readable(descriptor: int, limit_s: float) -> bool:
     waiting = select.poll()
     waiting.register(descriptor, select.POLLIN)
-    return bool(waiting.poll(limit_s * 1000))
+    return bool(waiting.poll(min(limit_s, _WAIT_MAX_S) * 1000))
 
 
 def _enter(step: Step, streams: tuple[int, int]) -> None:
@@ -175,11 +178,16 @@ def _enter(step: Step, streams: tuple[int, int]) -> None:
 def _fork_on_order(
     function: Callable[..., Any], place: str, pipes: tuple[int, int], *, is_check: bool
 ) -> None:
-    data, output = Path(place, "data"), Path(place, "output")
+    """Touch as little memory as possible, here and in the child: each page is copied first."""
+    data = Path(place, "data")
+    os.fspath(data)  # it keeps its text
+    gc.freeze()
+    output = os.open(f"{place}/output", os.O_RDONLY | os.O_CREAT, 0o600) if is_check else -1
     while os.read(pipes[0], 1):
-        text = [output.read_bytes().decode(errors="replace")] if is_check else []
+        printed = os.pread(output, os.lseek(output, 0, os.SEEK_END), 0) if is_check else b""
+        text = [printed.decode(errors="replace")] if is_check else []
         if not (pid := os.fork()):
-            os.setsid()
+            os.setpgid(0, 0)  # cheaper than a session
             _call(function, data, *text)
         os.write(pipes[1], pid.to_bytes(_NUMBER_BYTES))
         os.write(pipes[1], os.waitpid(pid, 0)[1].to_bytes(_NUMBER_BYTES))
@@ -203,7 +211,8 @@ def _call(function: Callable[..., Any], *arguments: object) -> NoReturn:
             error.args = (traceback.extract_tb(frames)[-1].line,)
         traceback.print_exception(type(error), error, frames)
     finally:
-        with suppress(Exception):
+        try:
             sys.stdout.flush()
             sys.stderr.flush()
-        os._exit(code)
+        finally:
+            os._exit(code)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import subprocess
 import time
 from collections.abc import Hashable, Iterable, Iterator
 from contextlib import ExitStack, suppress
@@ -12,6 +13,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.worlds.host.crash_images.after_kill import after_kill
 from cluster.worlds.host.crash_images.image_files import (
     differences,
     empty,
@@ -59,6 +61,8 @@ class Trial(msgspec.Struct):
     states: int = 0
     causes: dict[Hashable, CrashCause] = {}
     complete: bool = True
+    hung_at: str = ""
+    """The failed call after which the run has not ended."""
     aliases: dict[Hashable, Hashable] = {}
     """Signature -> a second one. Causes that share either are one."""
 
@@ -143,7 +147,8 @@ class Trials:
 
     def check_kept(self, folder: Path, limit_s: float, with_output: bool) -> Ending:  # noqa: FBT001
         """Check a copy of the image that `keep` has stored."""
-        shutil.copytree(folder / "data", self.workplace.data, symlinks=True)
+        # Unlike shutil, cp keeps holes and hard links.
+        subprocess.run(["cp", "-a", folder / "data", self.workplace.data], check=True)
         output = (folder / "output").read_bytes() if with_output else None
         return self.workplace.carry_out(self._steps.check, limit_s, output)
 
@@ -171,7 +176,8 @@ class Trials:
                 self._store(self._disk, state, cause, ending)
             return Trial(1, {signature: cause})
         first_kind = stories.rough_kind_of(max(state.lost, default=state.point - 1))
-        with opened_disk(recording, ext4=self._ext4) as disk:
+        with opened_disk(recording, ext4=self._ext4) as recorded:
+            disk = recorded if state.lost else after_kill(self._disk, state.point, recorded)
             trial, reduced = self._try(disk, second_states(disk), end_s)
             for one in reduced:
                 cause = Stories(disk, self._lines.of).second_crash(one, stories.crash(state))
@@ -182,13 +188,14 @@ class Trials:
 
     def error_run(self, failing: tuple[int, int], known: list[Hashable], end_s: float) -> Trial:
         """Run from the start, let the n-th write or sync fail with an errno, and cut the power."""
-        recording, _ = self._record(CrashState(self._disk.recording.start), failing)
+        recording, ending = self._record(CrashState(self._disk.recording.start), failing)
         failed = next((at for at, one in enumerate(recording.operations) if one.error), None)
         if failed is None:  # its threads have made fewer calls this time
             return Trial()
         with opened_disk(recording, ext4=self._ext4) as disk:
             stories = Stories(disk, self._lines.of)
             trial, reduced = self._try(disk, states_after_error(disk, failed), end_s)
+            trial.hung_at = recording.operations[failed].words if ending.code is None else ""
             for one in reduced:
                 if one.signature not in known:  # else it needs no error
                     one.signature = ("error", stories.kind_of(failed), one.before_first_output)

@@ -145,7 +145,7 @@ class Workplace:
             files = Files(self.data, data)
             undo.callback(files.close)
             if printed:
-                files.add("output", None, printed.removesuffix(b"\n") + b"\n")
+                files.add("output", None, printed)
             files.scan()
             tracebacks = f"{self.place}/tracebacks"
             taken = stacks.Stacks(tracebacks, begun=not failing[0])
