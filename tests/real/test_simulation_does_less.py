@@ -80,7 +80,8 @@ def test_a_search_runs_only_a_failure_twice(
     made, simulate = [], simulation.simulate
 
     def counted(module, wanted, *more):
-        made.append(wanted.seed)
+        if wanted.loses_only is None:  # the others find the losses that matter
+            made.append(wanted.seed)
         return simulate(module, wanted, *more)
 
     monkeypatch.setattr(simulation, "simulate", counted)
