@@ -3,11 +3,17 @@
 The system states its timeouts (`cluster.systems.system.System`); this module fills in the defaults.
 """
 
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
 import msgspec
 
-from cluster.systems.system import System
 from harness.checkers.run.availability import recovery_limit_ns, rejoin_limit_ns
 from harness.generator import SECOND_NS
+
+if TYPE_CHECKING:  # it loads asyncio, which `--help` must not
+    from cluster.systems.system import System
 
 FINAL_TIMEOUT_S = 60.0
 """The least time for a final operation, unless the system states one."""

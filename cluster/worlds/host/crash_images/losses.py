@@ -128,6 +128,8 @@ class _Loss:
         self._undo: list[Undo] = []
         self._old_pages: list[Span] = []
         """Pages that were not stored again after a lost write."""
+        self._overwritten: set[tuple[int, int]] = set()
+        """The overwrites that are lost; any later one of the same bytes changes nothing."""
         self._size = self._written = 0
         """The length on the disk, and the one that the program saw."""
 
@@ -140,7 +142,10 @@ class _Loss:
         for record in records:
             index = made_by(record)
             operation = self._disk.operations[index]
-            if operation.kind == "truncate":
+            if record[:2] in self._overwritten and operation.kind == "write":
+                self._image.undone[index] = None  # the usual case in a page that is never synced
+            elif operation.kind == "truncate":
+                self._overwritten.clear()
                 self._truncate(record, operation.offset, is_lost=index in lost)
             elif index in lost and self._part is not None:
                 for piece, is_lost in _split(record, self._part):
@@ -182,6 +187,8 @@ class _Loss:
         self._written = max(before, end)
         if is_lost or (index >= self._cut and first + len(old) < end):
             self._image.undone[index] = None
+            if end <= before:
+                self._overwritten.add((first, end))
             # The last page of the file can be stored while its length is not.
             self._lose(record, first + -first % PAGE_BYTES if first >= before else first)
             return
