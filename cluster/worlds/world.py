@@ -363,7 +363,9 @@ class Programs(Protocol):
         """Return a number that rises whenever a `DiskFault` fails a write or sync of a node."""
 
     def disk_records(self, node: str, since: int) -> list[LedgerRecord]:
-        """Return the records after the number `since`: what the program did on its disk."""
+        """Return the records after the number `since`: what the program did on its disk, without
+        the data that it wrote.
+        """
 
 
 class MemberChanges(Protocol):

@@ -17,6 +17,7 @@ import threading
 import time
 from pathlib import Path
 
+import msgspec
 import pytest
 from power_lab import mounted_disk, sync_directory
 
@@ -84,6 +85,18 @@ def test_an_unlinked_file_stays_usable(disk):
     assert list(disk.mount.iterdir()) == []
     sync_directory(disk.mount)
     os.close(descriptor)
+
+
+def test_the_ledger_can_be_read_without_the_written_data(disk):
+    """Episodes read it under load, and clients stand still meanwhile."""
+    write(disk.mount / "a", b"old")
+    before = disk.ledger()[-1].sequence
+    write(disk.mount / "b", b"new")
+
+    whole, brief = disk.ledger(before), disk.ledger(before, with_data=False)
+
+    assert [record.data for record in whole if record.data] == [b"new"]
+    assert brief == [msgspec.structs.replace(record, data=b"") for record in whole]
 
 
 def test_a_rename_over_an_open_file_is_one_step(disk):

@@ -329,9 +329,9 @@ class Disk:
         """Limit the size of all files; 0: no limit."""
         self.volume.device.room_bytes = room_bytes
 
-    def ledger(self, since: int = 0) -> list[LedgerRecord]:
+    def ledger(self, since: int = 0, *, with_data: bool = True) -> list[LedgerRecord]:
         """Return the records after number `since`."""
-        return self.volume.recorder.since(since)
+        return self.volume.recorder.since(since, with_data=with_data)
 
     def status(self) -> StatusReply:
         """Return the state of the disk."""

@@ -237,7 +237,7 @@ class SystemWorld(Members):
 
     def disk_records(self, node: str, since: int) -> list[LedgerRecord]:
         """See `Programs`."""
-        return list(self._hosts.hosts[node].disk.ledger(since))
+        return list(self._hosts.hosts[node].disk.ledger(since, with_data=False))
 
     async def client_methods(self) -> frozenset[str]:
         """Return the names of everything that the clients of all services have."""

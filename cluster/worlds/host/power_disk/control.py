@@ -115,8 +115,8 @@ class Control:
                     operations.healed.set()
                 case Limit(room_bytes):
                     volume.device.room_bytes = room_bytes
-                case Ledger(since):
-                    return volume.recorder.since(since)
+                case Ledger(since, with_data):
+                    return volume.recorder.since(since, with_data=with_data)
                 case Status():
                     return StatusReply(
                         volume.off,

@@ -47,9 +47,10 @@ class Limit(msgspec.Struct, frozen=True, tag="limit"):
 
 
 class Ledger(msgspec.Struct, frozen=True, tag="ledger"):
-    """Return the ledger records after number `since`."""
+    """Return the ledger records after number `since`, perhaps without what was written."""
 
     since: int = 0
+    with_data: bool = True
 
 
 class Arm(msgspec.Struct, frozen=True, tag="arm"):

@@ -81,7 +81,7 @@ def _operation(method: Callable[P, R]) -> Callable[P, R]:
         self = arguments[0]
         assert isinstance(self, Operations)
         paths = [str(path)[1:] for path in arguments[1 : 3 if kind == "rename" else 2]]
-        crash = self.gate.meet(kind, *paths) if kind and _HIDDEN not in paths[-1] else None
+        crash = self.gate.meet(kind, *paths) if _HIDDEN not in paths[-1] else None
         if crash is not None and not crash.after:
             self.gate.hold(kind, paths[-1])
         try:
@@ -90,6 +90,7 @@ def _operation(method: Callable[P, R]) -> Callable[P, R]:
             if crash is not None and crash.after:
                 self.gate.hold(kind, paths[-1])
 
+    @wraps(method)
     def guarded(*arguments: P.args, **keywords: P.kwargs) -> R:
         self = arguments[0]
         assert isinstance(self, Operations)
@@ -106,7 +107,7 @@ def _operation(method: Callable[P, R]) -> Callable[P, R]:
                 self.mistake = self.mistake or traceback.format_exc()
                 raise
 
-    return held
+    return held if kind else guarded
 
 
 class Operations:

@@ -248,9 +248,13 @@ class PowerDisk:
         """Let the held operation fail; its program must be dead."""
         self._request(Release())
 
-    def ledger(self, since: int = 0) -> list[LedgerRecord]:
-        """Return the ledger records after number `since`, oldest first; see `recorder`."""
-        return msgspec.json.decode(self._request(Ledger(since)), type=list[LedgerRecord])
+    def ledger(self, since: int = 0, *, with_data: bool = True) -> list[LedgerRecord]:
+        """Return the ledger records after number `since`, oldest first; see `recorder`.
+
+        What was written can be many megabytes, and the caller stands still while they are sent.
+        """
+        reply = self._request(Ledger(since, with_data))
+        return msgspec.json.decode(reply, type=list[LedgerRecord])
 
     def status(self) -> StatusReply:
         """Return whether the power is off, and how often it was lost."""

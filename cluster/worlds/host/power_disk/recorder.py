@@ -19,6 +19,7 @@ directories is one record. These operations are added:
 from __future__ import annotations
 
 from collections import deque
+from itertools import takewhile
 
 import msgspec
 
@@ -93,9 +94,13 @@ class Recorder:
         """The number of the newest record."""
         return self._sequence
 
-    def since(self, sequence: int) -> list[LedgerRecord]:
+    def since(self, sequence: int, *, with_data: bool = True) -> list[LedgerRecord]:
         """Return the records after number `sequence`, oldest first."""
-        return [record for record in self._records if record.sequence > sequence]
+        newer = [*takewhile(lambda record: record.sequence > sequence, reversed(self._records))]
+        newer.reverse()
+        if with_data:
+            return newer
+        return [msgspec.structs.replace(one, data=b"") if one.data else one for one in newer]
 
     def _number(self, inode: int) -> int:
         number = self._files.get(inode)
