@@ -204,8 +204,11 @@ def _complete(new: Path, place: Path, lock: Path) -> None:
     about = packages / "reprise_checkout-0.dist-info"  # where pytest finds the plug-in
     _write(about / "METADATA", "Metadata-Version: 2.1\nName: reprise-checkout\nVersion: 0\n")
     _write(about / "entry_points.txt", "[pytest11]\nreprise_pytest = reprise_pytest\n")
-    for_users = lock.with_name("requirements.lock")  # there Python compiles the rest on import
-    folders = [packages / name for name in _ALWAYS_IMPORTED] if lock == for_users else [packages]
+    for_users = lock.with_name("requirements.lock")
+    # Python compiles the rest on import. If it may not keep that, as in many container images,
+    # every seed and every disk of a search would do so again.
+    is_enough = lock == for_users and not os.environ.get("PYTHONDONTWRITEBYTECODE")
+    folders = [packages / name for name in _ALWAYS_IMPORTED] if is_enough else [packages]
     _compile(new, *folders, *(new.parent / name for name in _PACKAGES))
     for script in (new / "bin").iterdir():
         text = b"" if script.is_symlink() or script.is_dir() else script.read_bytes()

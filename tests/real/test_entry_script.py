@@ -129,6 +129,19 @@ def test_first_start_installs_and_the_next_does_not(checkout: Checkout) -> None:
     assert checkout.installed() == asked
 
 
+@pytest.mark.parametrize(("forbidden", "compiled"), [("", False), ("1", True)])
+def test_all_packages_are_compiled_where_python_may_not_keep_bytecode(
+    checkout: Checkout, forbidden: str, compiled: bool
+) -> None:
+    """Each process would compile them again. Elsewhere the first start saves that time."""
+    installs = f'[ "$1" != pip ] || : >"$("$5" -c "{PURELIB}")/library.py"\n'
+    checkout.program("uv", UV + installs)
+
+    assert checkout.run("run", PYTHONDONTWRITEBYTECODE=forbidden).returncode == 0
+    assert any(checkout.root.glob(".venv/lib/*/site-packages/library.py"))
+    assert any(checkout.root.glob(".venv/**/library.*.pyc")) == compiled
+
+
 def test_changed_lock_installs_again(checkout: Checkout) -> None:
     """A new lock is installed, with the development tools where they were before."""
     checkout.run()
