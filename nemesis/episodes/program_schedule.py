@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from harness.generator import Context, Generatorish, RandomSource, once
+from harness.generator import SECOND_NS, Context, Generatorish, RandomSource, once
 from nemesis.episodes.crash_points import LOAD, START
 from nemesis.episodes.schedule import Author, Item, Scope, Steps, draw_episode, episodes, openings
 from nemesis.episodes.steps import DISK_ERRORS, EIO_ONCE, EPISODE, FULL
@@ -30,6 +30,10 @@ FAILOVER_SYNCS: Final = 4
 MAINTENANCE_MAX: Final = 2
 """So many maintenance operations are drawn where they only prepare a fault."""
 CLOCK_ERRORS_MS: Final = (2_000, 60_000, 3_600_000)
+LONG_RUN_NS: Final = 15 * SECOND_NS
+"""A run that was told to end after at least so long, and is late, leaves out its last episode. The
+search would cut it off before its verdict, and all its other episodes would count for nothing.
+"""
 
 CLUSTER_HANDS: Final = (
     ("leader_cut_off", "clean_restarts", "state_transfer"),
@@ -312,7 +316,8 @@ class _ProgramAuthor(Author):
         stop = self.power()
         if not (self.scope.fails_over and self.scope.starts_in_parts):
             armed = [f"arm-disk all {stop} before fsync '*' {self.pick(1, 2)}", "await-crash"]
-            return [*self.pick([], self.in_sync("all"), armed * self.arms), f"{stop} all"]
+            in_sync = self.in_sync("all")
+            return [*self.pick(in_sync, in_sync, armed * self.arms), f"{stop} all"]
         role = self.pick("follower", "follower", "leader")
         steps = [*self.minority_out(), "await-writes 3"]
         steps += [*self.in_sync(role), f"{stop} all"]
@@ -382,10 +387,12 @@ def program_episodes(scope: Scope) -> Package:
 
 def last_episode(scope: Scope) -> Generatorish:
     """Return the episode that ends a run: all nodes crash under load, so that whatever the run has
-    left on their disks must carry them. Nothing if they cannot crash.
+    left on their disks must carry them. Nothing if they cannot crash, or see `LONG_RUN_NS`.
     """
 
     def draw_last(context: Context) -> Generatorish:
+        if LONG_RUN_NS <= scope.end_ns < context.time_ns:
+            return None
         steps = draw_program_episode("all_crash", scope, context.random)
         return {"f": EPISODE, "value": {"steps": steps, "order": shuffled(context, scope.nodes)}}
 

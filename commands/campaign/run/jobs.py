@@ -22,7 +22,7 @@ from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.extras import fetch_compiler
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.places import Say, ignore, prepare_place
-from commands.campaign.run.stages import LOAD, RECOVERY, report_stage
+from commands.campaign.run.stages import LAST_EPISODES, LOAD, RECOVERY, report_stage
 from commands.campaign.run.storing import command_of, store_finished, with_cpu_parts
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.dask_pool import dask_pool
@@ -46,6 +46,7 @@ from harness.records.coverage_files import Coverage, coverage_file, page_file
 from harness.run_result import Summary
 from harness.scenario import Scenario, workloads_in
 from harness.store import RunFolder, Store, open_run
+from nemesis.episodes.schedule import EPISODES
 
 __all__ = ["command_of", "prepare", "run_seed", "run_seeds", "store_finished"]
 
@@ -122,7 +123,8 @@ def run_seed(
     subject = subject_of(scenario.system)
     name = subject.run_name(scenario)
     load_s = scenario.time_limit_s
-    after_load = Timer(load_s, report_stage, (RECOVERY, "waiting for recovery and last reads"))
+    rest = LAST_EPISODES if EPISODES in scenario.nemesis else RECOVERY
+    after_load = Timer(load_s, report_stage, (rest, f"waiting for {rest}"))
 
     def begin() -> None:
         if not scenario.simulated:

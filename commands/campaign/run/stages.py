@@ -15,6 +15,8 @@ import msgspec
 START: Final = "the start of the nodes"
 LOAD: Final = "load and faults"
 RECOVERY: Final = "recovery and last reads"
+LAST_EPISODES: Final = f"the last episodes, {RECOVERY}"
+"""In place of `RECOVERY` where episodes go on beyond the time limit."""
 CHECKERS: Final = "the checkers"
 
 

@@ -172,7 +172,7 @@ def fresh_attempt(scenario: Scenario, number: int, mode: SearchMode) -> Attempt:
     drawn = _drawn(scenario, number, mode)
     if mode.profiles and number < EARLY_RUNS:
         earlier = (_drawn(scenario, one, mode) for one in range(number))
-        drawn = subject_of(scenario.system).searching.in_turn(drawn, earlier)
+        drawn = subject_of(scenario.system).searching.in_turn(drawn, earlier, mode.chosen)
     return Attempt(number, drawn, may_be_longer=mode.profiles and "time_limit_s" not in mode.chosen)
 
 

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import shutil
 import time
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
 from contextlib import closing, suppress
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -27,7 +27,9 @@ from commands.campaign.search.parallel_runs import (
 from commands.campaign.search.seed_hosts import seed_hosts
 from commands.campaign.search.worker_process import Workers
 from commands.campaign.systems.repeats import LOST_MAX
+from harness.checkers.run.episode_facts import LAST_EPISODE
 from harness.errors import RunFailed
+from harness.generator import SECOND_NS
 from harness.records.cause_groups import cause_of
 from harness.run_result import Summary
 from harness.scenario import NO_NEMESIS, PROFILE, Scenario
@@ -36,18 +38,24 @@ from nemesis.episodes.schedule import END, EPISODES
 
 BESIDES_LOAD_S: Final = 6.0
 """How much longer than its load a run takes, until that was measured."""
+WINDING_DOWN: Final = 2.0
+"""Episodes are told to end so many times that long before the budget does. The one that is under
+way still undoes its faults, and a run that is cut off loses all that it has seen.
+"""
 LOAD_MIN_S: Final = 2.0
 EPISODE_MAX_S: Final = 60.0
 """With more time than this after its load, the episodes of a run get no end."""
 
 
-def fitted(scenario: Scenario, left_s: float) -> Scenario | None:
+def fitted(scenario: Scenario, left_s: float, besides_s: float = 0.0) -> Scenario | None:
     """Return `scenario` with a load of at most `left_s`; None if it cannot be that short. Only a
     kind of run that a search drew is shortened. Its episodes, which may outlast the time limit, end
-    then too.
+    then too, or sooner if a run needs `besides_s` besides its load: see `WINDING_DOWN`.
     """
     has_episodes = PROFILE in scenario.options and EPISODES in scenario.nemesis
     if has_episodes and LOAD_MIN_S <= left_s < EPISODE_MAX_S + scenario.time_limit_s:
+        # A short load has no time to give away.
+        left_s = max(left_s - (WINDING_DOWN - 1) * besides_s, min(left_s, besides_s))
         options = {END: round(left_s, 1), **scenario.options}
         scenario = msgspec.structs.replace(scenario, options=options)
     if scenario.time_limit_s <= left_s:
@@ -57,8 +65,18 @@ def fitted(scenario: Scenario, left_s: float) -> Scenario | None:
     return msgspec.structs.replace(scenario, time_limit_s=round(left_s, 1))
 
 
-def _besides_load_s(measured_s: Sequence[float]) -> float:
-    """Return the lower quartile: in longer runs an episode has outlasted the load."""
+def besides_load_s(ran: Scenario, facts: Mapping[str, Any], took_s: float) -> float:
+    """Return how much time a run like one that `took_s` needs besides its load.
+
+    Episodes go on beyond the time limit. That time is load: a run that must end sooner has fewer.
+    """
+    if last_episode_ns := facts.get(LAST_EPISODE):
+        return took_s - float(last_episode_ns) / SECOND_NS
+    return took_s - ran.time_limit_s
+
+
+def _lower_quartile(measured_s: Sequence[float]) -> float:
+    """Some runs wait long for a node, and the others must not be shortened for that."""
     return sorted(measured_s)[len(measured_s) // 4] if measured_s else BESIDES_LOAD_S
 
 
@@ -99,11 +117,12 @@ class RealTimeRuns:
         with closing(seed_hosts(self._run, self._store, jobs, workers, budget)) as hosts:
             while attempt is not None or hosts.running:
                 if attempt is not None and hosts.has_room():
-                    left_s = end_s - time.time() - _besides_load_s(besides_s)
+                    usual_s = _lower_quartile(besides_s)
+                    left_s = end_s - time.time() - usual_s
                     if not attempt.number:
                         left_s = max(left_s, LOAD_MIN_S)
                     first = None if attempt.number else attempt.scenario
-                    if scenario := fitted(attempt.scenario, left_s) or first:
+                    if scenario := fitted(attempt.scenario, left_s, usual_s) or first:
                         began[attempt.number] = time.time()
                         timed = msgspec.structs.replace(attempt, scenario=scenario)
                         first_run = first_run if attempt.number else timed
@@ -113,7 +132,7 @@ class RealTimeRuns:
                     ran = result.attempt.scenario
                     took_s = time.time() - began[result.attempt.number]
                     if not result.failure and ran.nemesis != [NO_NEMESIS]:
-                        besides_s.append(took_s - ran.time_limit_s)
+                        besides_s.append(besides_load_s(ran, result.brief.facts, took_s))
                     first_run = first_run if result.failure and result.attempt.number else None
                     yield result
                 if time.time() > max(budget.cut_s, budget.first_end_s if first_run else 0.0):

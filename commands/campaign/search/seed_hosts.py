@@ -49,6 +49,8 @@ IDLE_LOOKS: Final = 4
 END_S: Final = 20.0
 """How long a run whose search is gone may take to undo its faults."""
 
+_PRELOADED: Final = ("commands.campaign.run.jobs", "harness.checkers.linearizable.compiled")
+"""What every seed imports."""
 _KEEP: Final = signal.SIGUSR1
 """Cuts a run off like SIGTERM, but its folder stays."""
 _is_kept: list[bool] = []
@@ -160,7 +162,7 @@ class _Processes:
     def __init__(self, run: Run, store: Store, jobs: int, cleanup_s: float) -> None:
         self._run, self._store, self._jobs, self._cleanup_s = run, store, jobs, cleanup_s
         self._context = multiprocessing.get_context("forkserver")
-        self._context.set_forkserver_preload(["commands.campaign.run.jobs"])
+        self._context.set_forkserver_preload([*_PRELOADED])
         self._processes: dict[Any, _Seed] = {}
         self._looks: deque[str] = deque(maxlen=IDLE_LOOKS + 1)
 

@@ -41,9 +41,11 @@ class Searching(Protocol):
         """
         return scenario
 
-    def in_turn(self, drawn: Scenario, earlier: Iterable[Scenario]) -> Scenario:
+    def in_turn(
+        self, drawn: Scenario, earlier: Iterable[Scenario], chosen: AbstractSet[str]
+    ) -> Scenario:
         """Return a run that was `drawn` early in a search, so that it makes up for what the
-        `earlier` ones lack.
+        `earlier` ones lack. The fields `chosen` stay.
         """
         return drawn
 

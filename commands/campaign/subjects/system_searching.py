@@ -44,8 +44,10 @@ class SystemSearching(Searching):
     ) -> Scenario:
         return draw_kind(scenario, load_system(self._name), chosen, tape.stream("kind of run"))
 
-    def in_turn(self, drawn: Scenario, earlier: Iterable[Scenario]) -> Scenario:
-        return in_turn(drawn, earlier)
+    def in_turn(
+        self, drawn: Scenario, earlier: Iterable[Scenario], chosen: AbstractSet[str]
+    ) -> Scenario:
+        return in_turn(drawn, earlier, chosen)
 
     def first_look(self, drawn: Scenario, given: Scenario, chosen: AbstractSet[str]) -> Scenario:
         return first_look(drawn, given, chosen)

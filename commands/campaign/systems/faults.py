@@ -26,7 +26,12 @@ from harness.generator import SECOND_NS
 from harness.runner.client import Nemesis
 from harness.scenario import ALL_NEMESES, NO_NEMESIS, PROFILE, Scenario
 from nemesis.catalogue import NEMESES, REFERENCE_ONLY, strikes_of
-from nemesis.episodes.program_schedule import first_openings, program_openings
+from nemesis.episodes.program_schedule import (
+    CLUSTER_HANDS,
+    SINGLE_HANDS,
+    first_openings,
+    program_openings,
+)
 from nemesis.episodes.schedule import END, EPISODES, TURN, WRITES_MAX, Scope
 from nemesis.episodes.steps import VERBS
 from nemesis.fault_arguments import check_word
@@ -39,6 +44,11 @@ nemesis. Other nemeses keep their own pace; the option ``interval_s`` sets one f
 """
 _UNNAMED_S = {**INTERVALS_S, "disk": 4.0, "realtime": 4.0}
 """The same where no nemesis is named: these two must leave time for the others."""
+
+HAND_HZ_MAX = 300.0
+"""The highest rate of a run that is dealt a hand of openings. Such a run is long, and at a higher
+rate it leaves no processor for the runs with the other hands.
+"""
 
 _VERBS = {
     **{name: name for name in ("kill", "power", "pause", "damage")},
@@ -91,10 +101,10 @@ def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> Syste
     return SystemFaults(names, package, strikes)
 
 
-def in_turn(drawn: Scenario, earlier: Iterable[Scenario]) -> Scenario:
+def in_turn(drawn: Scenario, earlier: Iterable[Scenario], chosen: Collection[str]) -> Scenario:
     """Return an early run of a search with the option `TURN`, if it has episodes of all kinds.
 
-    Clusters and single nodes have their own turns.
+    Clusters and single nodes have their own turns. The fields `chosen` stay.
     """
 
     def takes_turn(one: Scenario) -> bool:
@@ -104,7 +114,10 @@ def in_turn(drawn: Scenario, earlier: Iterable[Scenario]) -> Scenario:
     if not takes_turn(drawn):
         return drawn
     options = {TURN: sum(map(takes_turn, earlier)), **drawn.options}
-    return msgspec.structs.replace(drawn, options=options)
+    hands = CLUSTER_HANDS if drawn.nodes > 2 else SINGLE_HANDS
+    is_slowed = options[TURN] in range(len(hands)) and "rate" not in chosen
+    rate = min(drawn.rate, HAND_HZ_MAX) if is_slowed else drawn.rate
+    return msgspec.structs.replace(drawn, rate=rate, options=options)
 
 
 def _of_episodes(scenario: Scenario, system: System) -> tuple[str, ...]:

@@ -110,8 +110,8 @@ BURSTS: Final = (1, 1, 3, 6)
 """How many operations begin at once. At these rates most others are over before the next begins,
 so that transactions, for one, would hardly ever meet at a key.
 """
-CONTENDED_KEYS: Final = (1, 2, 2, 3)
-"""The lists of transactions at full speed."""
+CONTENDED_KEYS: Final = (2, 2, 3)
+"""The lists of transactions at full speed. Most anomalies of isolation need two."""
 JOINT_HZ_MIN: Final = 10.0
 """The least rate for each workload of a joint run: with less, one of them may prove nothing."""
 JOINT_CLIENTS: Final = (1, 1, 2)

@@ -5,6 +5,9 @@ from collections import Counter
 from harness.checkers.checker import Run, Verdict
 from harness.history.operation import NEMESIS
 
+LAST_EPISODE = "last_episode_at_ns"
+"""The fact for when the last episode began. That may be long after the time limit."""
+
 
 class EpisodeFacts:
     """Sums the ``counts`` in the completions of episodes."""
@@ -14,7 +17,13 @@ class EpisodeFacts:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the fact ``episodes`` is a table of what happened how often."""
         counts: Counter[str] = Counter()
+        began_ns = last_began_ns = 0
         for operation in run.history:
-            if operation.process == NEMESIS and "counts" in (operation.value or ()):
+            if operation.process != NEMESIS:
+                continue
+            if "counts" in (operation.value or ()):
                 counts.update({"episodes": 1, **operation.value["counts"]})
-        return Verdict(valid=True, facts={"episodes": dict(sorted(counts.items()))})
+                last_began_ns = began_ns
+            began_ns = operation.time_ns
+        facts = {"episodes": dict(sorted(counts.items())), LAST_EPISODE: last_began_ns}
+        return Verdict(valid=True, facts=facts)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -14,7 +15,7 @@ from cluster.trace import Event, Fault
 from cluster.worlds.host.power_disk.device import Device, DeviceFault
 from cluster.worlds.system.node import started
 from cluster.worlds.tape import Stream
-from commands.campaign.search.many_seeds import MIXED, fresh_attempt
+from commands.campaign.search.many_seeds import MIXED, SearchMode, fresh_attempt
 from commands.campaign.systems.faults import faults_left_out, system_faults
 from commands.campaign.systems.went_through import left_out
 from harness.checkers.checker import Run
@@ -22,7 +23,12 @@ from harness.checkers.run.rejoin import Rejoin, broken_at
 from harness.generator import generator, new_context
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import Scenario
-from nemesis.episodes.program_schedule import draw_program_episode, first_openings, program_openings
+from nemesis.episodes.program_schedule import (
+    draw_program_episode,
+    first_openings,
+    last_episode,
+    program_openings,
+)
 from nemesis.episodes.schedule import TURN, Scope
 from tests.unit.nemesis.test_episodes import FAULTS, NODES, drawn
 
@@ -49,6 +55,30 @@ def test_the_first_seeds_of_a_search_deal_every_kind_of_fault(first_seed: int) -
     dealt = {name for scope in scopes for name in first_openings(scope)}
 
     assert dealt >= {*KINDS, "state_transfer", "member_replaced", "elections"}
+
+
+def test_the_runs_with_the_first_hands_leave_processors_for_each_other() -> None:
+    """Later runs have the highest rate too, and a rate that the user chose stays."""
+    real = partial(etcd, world="local")
+    runs = [fresh_attempt(real(seed=seed), 0, MIXED).scenario for seed in range(60)]
+    later = [fresh_attempt(real(seed=seed), 30, MIXED).scenario for seed in range(60)]
+    chosen = SearchMode(profiles=True, chosen=frozenset({"rate"}))
+    given = [fresh_attempt(real(seed=seed, rate=900.0), 0, chosen).scenario for seed in range(60)]
+
+    assert max(one.rate for one in runs if TURN in one.options) == 300
+    assert max(one.rate for one in later if one.options.get(TURN, 0) > 6) == 1000
+    assert {one.rate for one in given} == {900}
+
+
+@pytest.mark.parametrize(
+    ("end_s", "now_s", "has_one"), [(0, 50, True), (40, 39, True), (40, 41, False), (5, 8, True)]
+)
+def test_a_long_run_that_is_late_leaves_out_its_last_episode(end_s, now_s, has_one) -> None:
+    """A short one has little else."""
+    closing = last_episode(Scope(nodes=NODES, end_ns=end_s * 10**9))
+    context = msgspec.structs.replace(new_context(1, Draws()), time_ns=now_s * 10**9)
+
+    assert (generator(closing).operation(context) is not None) == has_one
 
 
 def begun_at(episode_s: int, **options: float) -> list[int]:

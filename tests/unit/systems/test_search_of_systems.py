@@ -7,6 +7,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import msgspec
 import pytest
 
 from commands.campaign.run import jobs
@@ -15,11 +16,13 @@ from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import budget_from
 from commands.campaign.search.many_seeds import SearchState
 from commands.campaign.search.parallel_runs import AttemptResult, RunBrief
-from commands.campaign.search.real_time_runs import carry_out, fitted
+from commands.campaign.search.real_time_runs import besides_load_s, carry_out, fitted
 from commands.campaign.search.seed_hosts import idle_share
 from commands.cli import main
 from commands.cli.output import cause_lines, print_summary
+from harness.checkers.run.episode_facts import EpisodeFacts
 from harness.errors import RunFailed
+from harness.history.operation import NEMESIS, Operation
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import Store
@@ -163,6 +166,36 @@ def test_episodes_near_the_end_of_the_budget_are_told_when_to_end() -> None:
         20,
         7,
     ]
+
+
+def test_episodes_end_early_enough_for_their_run_to_be_judged() -> None:
+    """But a short load is not made shorter for that."""
+    drawn = Scenario(
+        workload="set", nemesis=["episodes"], time_limit_s=10, options={"profile": "x"}
+    )
+
+    fits = [fitted(drawn, left_s, besides_s=6) for left_s in (50, 14, 9, 3)]
+
+    assert [(one.options["episodes_end_s"], one.time_limit_s) for one in fits] == [
+        (44, 10),
+        (8, 8),
+        (6, 6),
+        (3, 3),
+    ]
+
+
+def test_episodes_beyond_the_time_limit_do_not_make_a_run_seem_slow_to_end() -> None:
+    """The search would begin no run in the last half of a minute."""
+    ran = Scenario(workload="set", time_limit_s=10)
+    episode = Operation(time_ns=0, process=NEMESIS, type="info", f="episode", value={})
+    history = [
+        msgspec.structs.replace(episode, time_ns=at_s * 10**9, value=value)
+        for at_s, value in [(1, {}), (33, {"counts": {}}), (34, {}), (37, {"counts": {}})]
+    ]
+    facts = EpisodeFacts().check(SimpleNamespace(history=history)).facts
+
+    assert besides_load_s(ran, facts, took_s=40) == 6
+    assert besides_load_s(ran, {}, took_s=14) == 4
 
 
 def test_the_idle_share_leaves_out_what_others_use_and_the_wait_for_disks() -> None:
