@@ -30,9 +30,10 @@ FAILOVER_SYNCS: Final = 4
 MAINTENANCE_MAX: Final = 2
 """So many maintenance operations are drawn where they only prepare a fault."""
 CLOCK_ERRORS_MS: Final = (2_000, 60_000, 3_600_000)
-LONG_RUN_NS: Final = 15 * SECOND_NS
-"""A run that was told to end after at least so long, and is late, leaves out its last episode. The
-search would cut it off before its verdict, and all its other episodes would count for nothing.
+LONG_RUN_NS, LATE_NS = 15 * SECOND_NS, 2 * SECOND_NS
+"""A long run is late if its episodes were told to end, and have needed more than `LATE_NS` for
+that. It leaves out its last episode then. Or else the search would cut it off before its verdict,
+and all its other episodes would count for nothing.
 """
 
 CLUSTER_HANDS: Final = (
@@ -387,11 +388,11 @@ def program_episodes(scope: Scope) -> Package:
 
 def last_episode(scope: Scope) -> Generatorish:
     """Return the episode that ends a run: all nodes crash under load, so that whatever the run has
-    left on their disks must carry them. Nothing if they cannot crash, or see `LONG_RUN_NS`.
+    left on their disks must carry them. Nothing if they cannot crash, or if a long run is late.
     """
 
     def draw_last(context: Context) -> Generatorish:
-        if LONG_RUN_NS <= scope.end_ns < context.time_ns:
+        if LONG_RUN_NS <= scope.end_ns < context.time_ns - LATE_NS:
             return None
         steps = draw_program_episode("all_crash", scope, context.random)
         return {"f": EPISODE, "value": {"steps": steps, "order": shuffled(context, scope.nodes)}}

@@ -28,7 +28,9 @@ Steps = list[str]
 EPISODES: Final = "episodes"
 """The name of the nemesis. It has all kinds of fault, so ``all`` does not include it."""
 END: Final = "episodes_end_s"
-"""The option for the time after which an episode goes straight to its last step."""
+"""The option for the time after which an episode goes straight to its last step. See also
+`nemesis.episodes.program_schedule.LATE_NS`.
+"""
 WRITES_MAX: Final = "episodes_writes_max"
 """The option for the most writes that a step of a program's random episodes waits for."""
 TURN: Final = "episodes_turn"

@@ -34,6 +34,7 @@ from commands.campaign.search.steering import Steering
 from commands.campaign.search.worker_process import Workers, noted_interrupts
 from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.checker import Valid
+from harness.checkers.run.episode_facts import LAST_EPISODE
 from harness.records.cause_groups import CAUSES_KEPT_MAX, Group, grouped
 from harness.records.coverage import Cell
 from harness.scenario import Scenario
@@ -44,7 +45,7 @@ UNKNOWN_SHARE_MAX = 0.01
 """Fraction of runs that may prove nothing in a valid search."""
 EARLY_RUNS = 40
 """So many runs may depend on those before them, so that a short search leaves nothing out."""
-_NOT_SUMMED = ("latency_ns", "ok_fraction")
+_NOT_SUMMED = ("latency_ns", "ok_fraction", LAST_EPISODE)
 
 
 class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True):

@@ -39,8 +39,8 @@ from nemesis.episodes.schedule import END, EPISODES
 BESIDES_LOAD_S: Final = 6.0
 """How much longer than its load a run takes, until that was measured."""
 WINDING_DOWN: Final = 2.0
-"""Episodes are told to end so many times that long before the budget does. The one that is under
-way still undoes its faults, and a run that is cut off loses all that it has seen.
+"""A run with episodes gets so many times `besides_load_s` to end: the episode that is under way
+still undoes its faults, and a run that is cut off loses all that it has seen.
 """
 LOAD_MIN_S: Final = 2.0
 EPISODE_MAX_S: Final = 60.0
@@ -55,7 +55,7 @@ def fitted(scenario: Scenario, left_s: float, besides_s: float = 0.0) -> Scenari
     has_episodes = PROFILE in scenario.options and EPISODES in scenario.nemesis
     if has_episodes and LOAD_MIN_S <= left_s < EPISODE_MAX_S + scenario.time_limit_s:
         # A short load has no time to give away.
-        left_s = max(left_s - (WINDING_DOWN - 1) * besides_s, min(left_s, besides_s))
+        left_s = max(left_s - (WINDING_DOWN - 1) * besides_s, min(left_s, besides_s), LOAD_MIN_S)
         options = {END: round(left_s, 1), **scenario.options}
         scenario = msgspec.structs.replace(scenario, options=options)
     if scenario.time_limit_s <= left_s:
@@ -68,15 +68,16 @@ def fitted(scenario: Scenario, left_s: float, besides_s: float = 0.0) -> Scenari
 def besides_load_s(ran: Scenario, facts: Mapping[str, Any], took_s: float) -> float:
     """Return how much time a run like one that `took_s` needs besides its load.
 
-    Episodes go on beyond the time limit. That time is load: a run that must end sooner has fewer.
+    The load lasts until the time limit, or until the last episode begins if that is later. A run
+    that must end sooner has fewer episodes, but still a last one.
     """
-    if last_episode_ns := facts.get(LAST_EPISODE):
-        return took_s - float(last_episode_ns) / SECOND_NS
-    return took_s - ran.time_limit_s
+    return took_s - max(ran.time_limit_s, float(facts.get(LAST_EPISODE, 0)) / SECOND_NS)
 
 
 def _lower_quartile(measured_s: Sequence[float]) -> float:
-    """Some runs wait long for a node, and the others must not be shortened for that."""
+    """Return the usual time besides the load, or `BESIDES_LOAD_S` if none was measured. Some runs
+    wait long for a node, and the others must not be shortened for that.
+    """
     return sorted(measured_s)[len(measured_s) // 4] if measured_s else BESIDES_LOAD_S
 
 

@@ -50,7 +50,7 @@ END_S: Final = 20.0
 """How long a run whose search is gone may take to undo its faults."""
 
 _PRELOADED: Final = ("commands.campaign.run.jobs", "harness.checkers.linearizable.compiled")
-"""What every seed imports."""
+"""What every seed would import; the second module loads numpy."""
 _KEEP: Final = signal.SIGUSR1
 """Cuts a run off like SIGTERM, but its folder stays."""
 _is_kept: list[bool] = []

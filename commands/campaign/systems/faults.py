@@ -114,7 +114,7 @@ def in_turn(drawn: Scenario, earlier: Iterable[Scenario], chosen: Collection[str
     if not takes_turn(drawn):
         return drawn
     options = {TURN: sum(map(takes_turn, earlier)), **drawn.options}
-    hands = CLUSTER_HANDS if drawn.nodes > 2 else SINGLE_HANDS
+    hands = CLUSTER_HANDS if drawn.nodes > 1 else SINGLE_HANDS  # two may have an arbiter
     is_slowed = options[TURN] in range(len(hands)) and "rate" not in chosen
     rate = min(drawn.rate, HAND_HZ_MAX) if is_slowed else drawn.rate
     return msgspec.structs.replace(drawn, rate=rate, options=options)

@@ -15,7 +15,9 @@ class EpisodeFacts:
     name = "episodes"
 
     def check(self, run: Run) -> Verdict:
-        """See `Checker`; the fact ``episodes`` is a table of what happened how often."""
+        """See `Checker`; the fact ``episodes`` is a table of what happened how often. The other
+        fact is `LAST_EPISODE`.
+        """
         counts: Counter[str] = Counter()
         began_ns = last_began_ns = 0
         for operation in run.history:

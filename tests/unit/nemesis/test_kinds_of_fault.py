@@ -71,7 +71,7 @@ def test_the_runs_with_the_first_hands_leave_processors_for_each_other() -> None
 
 
 @pytest.mark.parametrize(
-    ("end_s", "now_s", "has_one"), [(0, 50, True), (40, 39, True), (40, 41, False), (5, 8, True)]
+    ("end_s", "now_s", "has_one"), [(0, 50, True), (40, 41, True), (40, 43, False), (5, 8, True)]
 )
 def test_a_long_run_that_is_late_leaves_out_its_last_episode(end_s, now_s, has_one) -> None:
     """A short one has little else."""

@@ -182,6 +182,7 @@ def test_episodes_end_early_enough_for_their_run_to_be_judged() -> None:
         (6, 6),
         (3, 3),
     ]
+    assert fitted(drawn, 2.5, besides_s=1).time_limit_s == 2
 
 
 def test_episodes_beyond_the_time_limit_do_not_make_a_run_seem_slow_to_end() -> None:
@@ -196,6 +197,7 @@ def test_episodes_beyond_the_time_limit_do_not_make_a_run_seem_slow_to_end() -> 
 
     assert besides_load_s(ran, facts, took_s=40) == 6
     assert besides_load_s(ran, {}, took_s=14) == 4
+    assert besides_load_s(Scenario(workload="set", time_limit_s=60), facts, took_s=65) == 5
 
 
 def test_the_idle_share_leaves_out_what_others_use_and_the_wait_for_disks() -> None:
