@@ -38,12 +38,12 @@ and all its other episodes would count for nothing.
 
 CLUSTER_HANDS: Final = (
     ("leader_cut_off", "clean_restarts", "state_transfer"),
-    ("failing_disk", "elections"),
+    ("failing_disk", *["elections"] * TURNS),
     ("all_maintenance", "leader_frozen", "bare_majorities"),
     ("wrong_clocks", "crash_at_step", "crashes_in_recovery"),
     ("partial_partition", "member_replaced", "idle_clients", "late_messages"),
     ("interrupted_failovers",),
-    ("elections",),
+    ("elections",) * TURNS,
 )
 SINGLE_HANDS: Final = (
     ("all_maintenance", "clean_restarts", "crashes_in_recovery"),
@@ -52,7 +52,8 @@ SINGLE_HANDS: Final = (
 """The openings with which the first runs of a search begin. A minute has time for few runs of two
 or three episodes, so a shuffled deck would leave out whole kinds of fault. A run goes on beyond its
 time limit to play its hand, see `nemesis.episodes.schedule.OVERRUN`; the longest of a hand is its
-last, because an episode that has begun is completed.
+last, because an episode that has begun is completed. Elections are dealt several times, because
+the program's own timers decide whether one goes as it was meant to.
 """
 
 
@@ -363,7 +364,7 @@ def first_openings(scope: Scope) -> list[str]:
         for hand in (CLUSTER_HANDS if scope.fails_over else SINGLE_HANDS)
     ]
     if scope.writes_max:
-        hands = [[name] for hand in hands for name in hand]
+        hands = [[name] for hand in hands for name in dict.fromkeys(hand)]
     return hands[scope.turn] if scope.turn is not None and scope.turn < len(hands) else []
 
 

@@ -57,6 +57,15 @@ def test_the_first_seeds_of_a_search_deal_every_kind_of_fault(first_seed: int) -
     assert dealt >= {*KINDS, "state_transfer", "member_replaced", "elections"}
 
 
+def test_a_hand_repeats_its_elections_but_brief_runs_do_not() -> None:
+    """These have one opening each, and the later kinds would come too late."""
+    scope = Scope(nodes=NODES, verbs=FAULTS, turn=1)
+    brief = [msgspec.structs.replace(scope, turn=turn, writes_max=5) for turn in range(8)]
+
+    assert first_openings(scope).count("elections") == 3
+    assert [*map(first_openings, brief)].count(["elections"]) == 1
+
+
 def test_the_runs_with_the_first_hands_leave_processors_for_each_other() -> None:
     """Later runs have the highest rate too, and a rate that the user chose stays."""
     real = partial(etcd, world="local")
