@@ -13,7 +13,7 @@ A short run has 10 s of load at 50 operations a second; the workloads take turns
 each system went through 10 to 36 kills and 10 to 32 power losses, as far as its default faults have
 them.
 
-The long searches of that page were ``reprise search --system NAME --budget TIME --keep-going``,
+The longer searches of that page were ``reprise search --system NAME --budget TIME --keep-going``,
 several at a time on two virtual cores of a Xeon at 2.6 GHz:
 
 * etcd 3.4.23, 30 minutes: 1 of 73 not valid (a false alarm: a member was still catching up at its
