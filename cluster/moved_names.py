@@ -394,7 +394,7 @@ NAMES: Final = {
     "harness.campaign.search.coverage_files:write_coverage": (
         "commands.campaign.run.jobs:write_coverage"
     ),
-    "harness.campaign.search:Brief": "commands.campaign.search.parallel_runs:RunBrief",
+    "harness.campaign.search:Brief": "commands.campaign.search.run_brief:RunBrief",
     "harness.campaign.search:Manner": "SearchMode",
     "harness.campaign.search:Memory": "SearchState",
     "harness.campaign.search:amount_of": "fact_total",

@@ -13,6 +13,7 @@ from copy import copy
 from typing import Any, NamedTuple, Self, dataclass_transform
 
 from harness.checkers.checker import Valid
+from harness.checkers.run.cut_off import BUDGET
 
 
 @dataclass_transform(kw_only_default=True, frozen_default=True)
@@ -112,6 +113,13 @@ class RunResult(_Judged):
     """Which programs the machine of a simulated run cannot make repeat, and why."""
     stepped_aside: list[str] = []
     """The checkers that were left out because the system does not promise what they check."""
+    first_start_ns: int = 0
+    """How long it took to prepare all nodes and to start them."""
+
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether a search ended the run before its end."""
+        return BUDGET in self.checkers and not self.checkers[BUDGET].user_defined
 
     @classmethod
     def of(cls, fields: Mapping[str, Any]) -> Self:
@@ -151,12 +159,24 @@ class Summary(RunResult):
     did not.
     """
     never: list[str] = []
+    never_yet: list[str] = []
+    """The first sentences of `never`: those that more time would mend."""
+    thin: dict[str, Any] = {}
+    """Of a valid search that ended before each of its kinds of fault had struck: the ``missing``
+    kinds, and a ``budget`` that should do.
+    """
     losses_that_matter: str = ""
     """Of a simulated system that failed after a power loss: which lost changes that needs."""
     passed: Summary | None = None
     """In an unknown search: the totals of the seeds that were valid."""
+    runs: dict[str, int] = {}
+    """How many runs a search has ``begun``, and how many of these were ``valid``, ``invalid``,
+    ``unknown``, ``not_started`` and ``cut_off``.
+    """
+    set_aside: list[dict[str, Any]] = []
+    """The runs beside the `seeds`, in groups; see `commands.campaign.search.accounts.SetAside`."""
     cut_off: int = 0
-    """Real-time runs that were not over when the budget was, and do not count."""
+    """As in `runs`."""
     wall_s: float = 0.0
     cpu_s: float = 0.0
     cpu_parts: dict[str, float] = {}

@@ -85,14 +85,15 @@ def judge(
     )
     verdicts[STIMULI] = _stimuli_verdict(seen)
     valid = merge_valid([_merged_checkers(verdicts), *[verdicts[name].valid for name in OWN]])
-    user_defined = frozenset(
-        checker.name
-        for checker in checkers
-        if type(checker).__module__.partition(".")[0] not in _PACKAGES
-    )
+    user_defined = frozenset(checker.name for checker in checkers if is_user_defined(checker))
     return Judgement(
         valid=valid, verdicts=verdicts, facts=facts, stimuli=seen, user_defined=user_defined
     )
+
+
+def is_user_defined(checker: Checker) -> bool:
+    """Return whether `checker` comes from a file or a package of the user."""
+    return type(checker).__module__.partition(".")[0] not in _PACKAGES
 
 
 def _name_groups(verdicts: Iterable[Verdict]) -> None:

@@ -47,6 +47,15 @@ class ReadyChecks(Protocol):
         """
 
 
+class AwaitedNodes(ReadyChecks, Protocol):
+    """Where `until_ready` notes the nodes that it is waiting for, with the reason, and since when.
+    A run that is cut off reports them.
+    """
+
+    awaited: Mapping[str, str]
+    awaited_since_ns: int
+
+
 def _limits(world: World) -> RecoveryLimits:
     first_start_ns = cast("ReadyChecks", world).first_start_ns
     return recovery_limits(getattr(world, "system", System), first_start_ns)
@@ -66,15 +75,19 @@ async def until_ready(world: World, names: Sequence[str] = ()) -> Mapping[str, s
     """Wait until `names`, or all nodes, serve; return those that do not within the time that
     they may take, with the reason.
     """
-    checks = cast("ReadyChecks", world)
+    checks = cast("AwaitedNodes", world)
     began_ns, limit_ns = world.now_ns(), _limits(world).rejoin_ns
+    checks.awaited_since_ns = began_ns
     while waiting := await checks.not_ready(names):
+        checks.awaited = waiting
         late_ns = world.now_ns() - began_ns - limit_ns
         if late_ns >= 0 and late_ns >= checks.grace_ns(limit_ns):
             break
         if all(map(checks.is_given_up, waiting)):
+            checks.awaited = {}
             return dict.fromkeys(waiting, CANNOT_START)
         await world.sleep(_POLL_NS)
+    checks.awaited = {}
     if isinstance(world, Programs):
         world.give_up(waiting)
     return waiting

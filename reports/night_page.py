@@ -29,7 +29,15 @@ from harness.store import write_atomically
 from harness.version import FORMAT
 from reports.guarantees import guarantee_table, guarantees
 from reports.night_details import details, shrunk_page
-from reports.night_summary import NightRow, NightView, Past, night_view, past_of, verdict_of
+from reports.night_summary import (
+    NightRow,
+    NightView,
+    Past,
+    account_of,
+    night_view,
+    past_of,
+    verdict_of,
+)
 from reports.page import render_template
 from reports.verdicts import portable_command, shrink_command
 from reports.wording import start_phrase
@@ -83,6 +91,7 @@ def render_night(view: NightView, folder: Path) -> str:
         verdict_of=verdict_of,
         unexpected=_unexpected,
         details=details,
+        account_of=account_of,
         shrunk_page=shrunk_page,
         shrink_command=_shrink_command,
         trends=(folder / "trends.png").exists(),

@@ -14,6 +14,7 @@ import msgspec
 from harness.checkers.checker import verdict_word
 from harness.records.night_plan import NightPlan, Step
 from harness.records.night_progress import Outcome, Progress, RunLine, grade
+from reports.accounts import runs_phrase, thin_phrase
 from reports.verdicts import planted_bug
 from reports.wording import counted
 
@@ -170,7 +171,7 @@ def _words(step: Step, outcome: Outcome | None) -> str:
         verdict = verdict_of(run)
         if verdict != step.expect:
             finding = f"; {run.words}" if run.words else ""
-            return f"{verdict} on {run.world}, expected {step.expect}{finding}"
+            return f"{verdict} on {run.world}, expected {step.expect}{finding}{account_of(run)}"
     seeds = sum(run.seeds for run in outcome.runs)
     scope = ", ".join(run.world for run in outcome.runs)
     if step.kind == "search":
@@ -180,4 +181,10 @@ def _words(step: Step, outcome: Outcome | None) -> str:
         for run in outcome.runs
         if run.not_exercised
     ]
-    return f"{step.expect} as expected: {scope}{''.join(gaps)}"
+    return f"{step.expect} as expected: {scope}{''.join([*gaps, *map(account_of, outcome.runs)])}"
+
+
+def account_of(run: RunLine) -> str:
+    """Return the end of a sentence about a search that is thin or had more runs than seeds."""
+    parts = [thin_phrase(run.thin), runs_phrase(run.runs) if run.set_aside else ""]
+    return "".join(f"; {part}" for part in parts if part)

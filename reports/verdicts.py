@@ -14,6 +14,7 @@ from cluster.node_names import first_service
 from cluster.reference.bugs.catalogue import CATALOGUE
 from harness.run_result import RunResult
 from harness.verdict import OWN, Stimulus
+from reports.accounts import thin_phrase
 from reports.findings import Card
 from reports.wording import counted, fact_name
 
@@ -40,9 +41,10 @@ def headline(
     if results.valid is True:
         own_checkers = [name for name in checkers if name not in OWN]
         passed = f"{counted(len(own_checkers), 'checker')} found no violation"
-        if (search := results.search) and search.valid is True and search.seeds > 1:
-            return f"{passed} in {counted(search.seeds - search.seeds_unknown, 'seed')}."
-        return f"{passed}."
+        search = results.search
+        if search and search.valid is True and search.seeds > 1:
+            passed += f" in {counted(search.seeds - search.seeds_unknown, 'seed')}"
+        return f"{passed}; {thin_phrase(search.thin)}." if search and search.thin else f"{passed}."
     if results.valid is False:
         failed = [name for name, checker in checkers.items() if checker.valid is False]
         if not total:

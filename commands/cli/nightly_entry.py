@@ -38,7 +38,7 @@ from commands.campaign.subjects.catalogue import subject_of, subject_of_run
 from commands.campaign.subjects.repeating import Job
 from commands.cli.isolation import ensure_isolation
 from commands.cli.options import known_in
-from commands.cli.output import cause_lines
+from commands.cli.output import account_lines, cause_lines
 from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
 from harness.errors import HarnessError
@@ -202,6 +202,6 @@ def _run_scenario(
             scheduler=scheduler,
             say=click.echo,
         )
-    for line in cause_lines(summary.causes):
+    for line in [*cause_lines(summary.causes), *account_lines(summary)]:
         click.echo(line)
     return with_all_guarantees(scenario, summary)

@@ -27,6 +27,7 @@ from harness.records.failure_cause import Cause
 from harness.run_result import RunResult, Summary
 from harness.store import open_run
 from harness.verdict import STIMULI
+from reports.accounts import aside_phrase, runs_phrase, thin_phrase
 from reports.guarantees import faults_phrase, guarantee_table, guarantees
 from reports.services import services_phrase
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
@@ -40,16 +41,20 @@ CAUSES_SHOWN = 10
 WIDTH = 100
 
 
-def finish(summary: Mapping[str, Any], *, quiet: bool, verbose: bool = False) -> None:
+def finish(
+    summary: Mapping[str, Any], *, quiet: bool, verbose: bool = False, all_runs: bool = False
+) -> None:
     """Write the HTML reports of a run or search, and print its summary unless `quiet`."""
     from reports.loading import write_report
 
     summary = Summary.of(summary)
-    for run in dict.fromkeys([summary.run, *(group["run"] for group in summary.causes)]):
+    # A page for a run that was cut off is not worth more time after the budget.
+    aside = [group for group in summary.set_aside if group["outcome"] != "cut_off"]
+    for run in dict.fromkeys([summary.run, *(one["run"] for one in [*summary.causes, *aside])]):
         if run:
             write_report(open_run(Path(run)))
     if not quiet:
-        print_summary(summary, verbose=verbose)
+        print_summary(summary, verbose=verbose, all_runs=all_runs)
 
 
 def print_reproduction(summary: Mapping[str, Any]) -> None:
@@ -72,8 +77,12 @@ def print_reproduction(summary: Mapping[str, Any]) -> None:
     click.echo("\n".join(lines))
 
 
-def print_summary(summary: Mapping[str, Any], *, verbose: bool = False) -> None:
-    """Print the verdict of a run or search, what it proved or found, and what to do next."""
+def print_summary(
+    summary: Mapping[str, Any], *, verbose: bool = False, all_runs: bool = False
+) -> None:
+    """Print the verdict of a run or search, what it proved or found, and what to do next. With
+    `all_runs` a failure, too, comes with the runs that were set aside.
+    """
     summary = Summary.of(summary)
     print_finding(summary)
     lines = []
@@ -95,9 +104,8 @@ def print_summary(summary: Mapping[str, Any], *, verbose: bool = False) -> None:
         lines += [*guarantee_lines([passed]), *_went_through(passed)]
     elif summary.valid is True or verbose:
         lines += _went_through(summary)
-    if summary.cut_off and (summary.valid is not False or verbose):
-        late = f"{counted(summary.cut_off, 'run')} still going at the end of the budget"
-        lines.append(f"  cut off:   {late}; a run that fails may take a minute longer")
+    if summary.valid is not False or verbose or all_runs:
+        lines += account_lines(summary)
     lines += _promise(summary, verbose=verbose)
     if verbose:
         lines += _counters(summary)
@@ -108,11 +116,26 @@ def print_summary(summary: Mapping[str, Any], *, verbose: bool = False) -> None:
 
 def _went_through(summary: Summary) -> list[str]:
     happened = ", ".join(f"{count:,} {what}" for what, count in summary.happened.items())
+    others = [words for words in summary.never if words not in summary.never_yet]
     return [
         *_wrapped("  faults:    ", faults_phrase([summary])),
         *_wrapped("  rests on:  ", happened),
-        *(line for words in summary.never for line in _wrapped("  never:     ", words)),
+        *(line for words in summary.never_yet for line in _wrapped("  never yet: ", words)),
+        *(line for words in others for line in _wrapped("  never:     ", words)),
     ]
+
+
+def account_lines(summary: Summary) -> list[str]:
+    """Return what became of all runs of a search, if it had more runs than seeds."""
+    if not summary.set_aside:
+        return []
+    beside = f"; beside the {counted(summary.seeds, 'seed')}:"
+    lines = _wrapped("  runs:      ", runs_phrase(summary.runs) + beside)
+    for group in summary.set_aside:
+        lines += _wrapped(f"  {group['runs']:>8,}   ", aside_phrase(group))
+        if group["run"]:
+            lines.append(f"  {'':>8}   kept: {group['run']}")
+    return lines
 
 
 def print_finding(results: Mapping[str, Any]) -> None:
@@ -304,4 +327,5 @@ def _headline(summary: Summary) -> str:
             where += f", seed {summary.seed}"
     interrupted = "; interrupted" if summary.interrupted else ""
     amount = f"{counted(seeds, 'seed')} in {summary.wall_s:.1f} s"
-    return f"{verdict}  {where}: {amount}, {result}{interrupted}"
+    thin = f"; {thin_phrase(summary.thin)}" if summary.thin else ""
+    return f"{verdict}  {where}: {amount}, {result}{interrupted}{thin}"

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import secrets
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -36,6 +38,7 @@ from harness.scenario import Scenario
 from harness.store import Store, open_run
 
 if TYPE_CHECKING:
+    from commands.campaign.search.joint_workloads import Trials
     from commands.campaign.search.many_seeds import SearchMode
     from commands.campaign.systems.supported_workloads import Probe
 
@@ -119,6 +122,7 @@ def command(
     from commands.campaign.run.jobs import run_seeds
     from commands.campaign.run.places import ignore
     from commands.campaign.search.budget import budget_from
+    from commands.campaign.search.joint_workloads import Trials
     from commands.campaign.search.many_seeds import SearchState
     from commands.campaign.systems.supported_workloads import Probe, ProbeTooSlow
 
@@ -133,34 +137,43 @@ def command(
     store, until = Store(request.store), budget_from(time.time(), budget_s).first_end_s
     prepare = partial(prepare_first_start, scheduler)
     probe = Probe(prepare=prepare, store=store, start_time=start_time, until=until)
+    trials = Trials(probe, scheduler)
     try:
-        scenario, workloads = _prepared(request, probe, scheduler, wide=wide, mixed=mixed)
+        with _accounting_for_a_failed_start(request):
+            scenarios = _scenarios(request, probe, wide=wide, mixed=mixed)
+            scenario, workloads = _prepared(request, scenarios, trials, scheduler)
     except ProbeTooSlow as late:
         return _conclude(late.summary, request)
     mode = _mode(request, workloads, self_check_percent, steered=steered, wide=wide)
     what = f"searching {', '.join(dict.fromkeys(workloads)) or scenario.workload}"
     quick = scenario.simulated and request.subject.quick_seeds
     scenario = scenario if quick else _with_first_seed(scenario, request, what)
-    if click.get_current_context().get_parameter_source("jobs") is ParameterSource.DEFAULT:
-        jobs = 0
     if seeds is None and budget_s is None:
         seeds = USUAL_SEEDS if quick else REAL_TIME_SEEDS
-    with progress(what, seeds or 0, quiet=request.quiet) as bar, ticking(bar, budget_s) as count:
+    with (
+        _accounting_for_a_failed_start(request),
+        progress(what, seeds or 0, quiet=request.quiet) as bar,
+        ticking(bar, budget_s) as count,
+    ):
         summary = run_seeds(
             scenario,
             store,
             start_time,
             seeds=seeds,
             budget_s=budget_s,
-            jobs=jobs,
+            jobs=jobs if _is_given("jobs") else 0,
             stop_at_first=not keep_going,
             mode=mode,
             progress=lambda done, failed: count(done, f"{failed} not valid" if failed else ""),
-            memory=SearchState((), time.monotonic() - began_s, ignore),
+            memory=SearchState(trials.briefs, time.monotonic() - began_s, ignore),
             scheduler=scheduler,
             say=bar.say,
         )
     return _conclude(summary, request)
+
+
+def _is_given(option: str) -> bool:
+    return click.get_current_context().get_parameter_source(option) is not ParameterSource.DEFAULT
 
 
 def _mode(
@@ -179,10 +192,24 @@ def _mode(
 
 
 def _conclude(summary: Summary, request: Request) -> int:
-    finish(summary, quiet=request.json and request.quiet, verbose=request.verbose)
+    if summary.run:
+        quiet = request.json and request.quiet
+        finish(summary, quiet=quiet, verbose=request.verbose, all_runs=True)
     if request.json:
         print_json(summary)
     return exit_for(summary.valid, interrupted=summary.interrupted)
+
+
+@contextmanager
+def _accounting_for_a_failed_start(request: Request) -> Iterator[None]:
+    """Print what a search has come to before the error that its nodes did not start."""
+    from commands.campaign.run.jobs import DidNotStart
+
+    try:
+        yield
+    except DidNotStart as failure:
+        _conclude(failure.summary, request)
+        raise
 
 
 def _with_first_seed(scenario: Scenario, request: Request, what: str) -> Scenario:
@@ -194,23 +221,21 @@ def _with_first_seed(scenario: Scenario, request: Request, what: str) -> Scenari
 
 
 def _prepared(
-    request: Request, probe: Probe, scheduler: str, *, wide: bool, mixed: bool
+    request: Request, scenarios: list[Scenario], trials: Trials, scheduler: str
 ) -> tuple[Scenario, tuple[str, ...]]:
     """Return the scenario to search, whose world is ready, and the workloads at which its seeds
     take turns if the request names none.
     """
     from commands.campaign.run.places import ignore
-    from commands.campaign.search.joint_workloads import run_trial, turns_of
+    from commands.campaign.search.joint_workloads import turns_of
 
-    scenarios = _scenarios(request, probe, wide=wide, mixed=mixed)
     if scheduler in ("", "local"):  # other workers have worlds of their own
         prepare_worlds(scenarios[0])
     if request.workload is not None:
         return scenarios[0], ()
     if request.concurrency is not None:  # a joint run has so many clients for each workload
         return scenarios[0], tuple(scenario.workload for scenario in scenarios)
-    trial = partial(run_trial, probe, scheduler)
-    return scenarios[0], turns_of(scenarios, trial, ignore if request.quiet else print_notice)
+    return scenarios[0], turns_of(scenarios, trials.run, ignore if request.quiet else print_notice)
 
 
 def _scenarios(request: Request, probe: Probe, *, wide: bool, mixed: bool) -> list[Scenario]:

@@ -30,7 +30,7 @@ class DurableRegisters:
         last = {
             (run.history[one.returned].node, one.result[0]): one.returned
             for one in reads
-            if one.called > healed
+            if one.called > healed and not run.is_cut_off
         }
         history, fresh = [*run.history], {*last.values()}
         for one in reads:

@@ -64,7 +64,8 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     `history` is in index order, `trace` in time order, and `options` are those of the workload.
     `final_state` maps node -> group -> the last inspected state of the node
     (`cluster.reference.node.inspection`); nodes that did not answer are missing. `ledgers` maps
-    node -> the exported ledger of its disk, for disks that keep one.
+    node -> the exported ledger of its disk, for disks that keep one. A run that `is_cut_off` lacks
+    its end, and with it its last reads.
     """
 
     nodes: tuple[str, ...]
@@ -73,6 +74,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     options: Mapping[str, Any]
     final_state: Mapping[str, Any]
     ledgers: Mapping[str, Iterable[LedgerPart]] = {}
+    is_cut_off: bool = False
 
 
 class Checker(Protocol):

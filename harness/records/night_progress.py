@@ -54,6 +54,14 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     system: str = ""
     cause: str = ""
     """The checker and the invariant of an invalid run, which tell one failure from another."""
+    runs: dict[str, int] = {}
+    set_aside: list[dict[str, Any]] = []
+    thin: dict[str, Any] = {}
+    """Of a search: as in its `Summary`."""
+
+    def __hash__(self) -> int:
+        """Pages cache the details of a line, whose tables have no hash."""
+        return hash(self.report)
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True):
@@ -166,6 +174,9 @@ def run_line(summary: dict[str, Any], latencies_ns: Sequence[int] = ()) -> RunLi
         not_exercised=tuple(summary.not_exercised),
         system=summary.system,
         cause=Cause(cause.checker, cause.anomaly).words if (cause := main_cause(summary)) else "",
+        runs=summary.runs,
+        set_aside=summary.set_aside,
+        thin=summary.thin,
         operations=count,
         latency_ms=(
             latencies_ns[(count - 1) // 2] / 1e6,

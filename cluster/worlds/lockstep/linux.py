@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ctypes
 import os
+import signal
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +25,8 @@ NEW_USERS, NEW_PROCESSES, NEW_NETWORK = 0x10000000, 0x20000000, 0x40000000
 BIND, RECURSIVE, PRIVATE = 0x1000, 0x4000, 0x40000
 """Flags of mount."""
 AT_CWD = -100
+CUT_SIGNAL = signal.SIGUSR1
+"""Tells the runner to cut its run off."""
 
 
 def call(function: str, *arguments: Any) -> int:

@@ -54,7 +54,7 @@ _LIMITS = {resource.RLIMIT_CORE: 0, resource.RLIMIT_NOFILE: 1 << 20, resource.RL
 
 class Ending(msgspec.Struct, kw_only=True):
     """How a simulation has ended. At most one of the first three is set; none at
-    `Simulation.until_ns`.
+    `Simulation.until_ns`, or if the runner did not finish after `Simulation.cut_s`.
     """
 
     result: bytes | None = None
@@ -65,6 +65,8 @@ class Ending(msgspec.Struct, kw_only=True):
     """Why this machine cannot simulate, or a defect of the simulator."""
     crash: tuple[int, str] | None = None
     """If the obstacle is that a client has ended its process: exit code and last output."""
+    spinning: tuple[str, float] | None = None
+    """See `Supervisor.spinning`."""
     refused: dict[str, list[str]] = {}
     ignored: dict[str, list[str]] = {}
     """See `departures`."""
@@ -211,6 +213,7 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
         finally:
             signal.setitimer(signal.ITIMER_REAL, 0)
     ending.cpu_parts = supervisor.processor_time.parts()
+    ending.spinning = supervisor.spinning
     if simulation.debugged and ending.result is None and not ending.obstacle:
         node = supervisor.node(simulation.debugged)
         ending.stopped = hand_over(node, supervisor.tracer, outside)
@@ -248,6 +251,7 @@ def _check(supervisor: Supervisor) -> None:
     with suppress(OSError):
         os.write(0, POSITION.pack(now_ns - START_NS, now_ns - began_ns if began_ns else 0))
     supervisor.check_progress()
+    supervisor.check_time()
 
 
 def _copy_files(folder: int) -> None:

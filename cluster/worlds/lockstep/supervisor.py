@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
+from math import inf
 from pathlib import Path
 from random import Random
 from signal import SIGCONT, SIGSTOP, SIGTERM
@@ -36,7 +37,7 @@ from cluster.worlds.lockstep.fixed_world import RUN, FixedWorld
 from cluster.worlds.lockstep.futexes import Futexes
 from cluster.worlds.lockstep.guests import Node, Program, Thread
 from cluster.worlds.lockstep.links import CLIENTS, Links
-from cluster.worlds.lockstep.linux import read_file
+from cluster.worlds.lockstep.linux import CUT_SIGNAL, read_file
 from cluster.worlds.lockstep.logs import Logs
 from cluster.worlds.lockstep.long_receives import LongReceives
 from cluster.worlds.lockstep.moments import ArmedMoment
@@ -64,6 +65,8 @@ from cluster.worlds.process.node import log_tail
 
 _FIRST_DEADLINE_S = 600
 _BLOCKED_CHECKS = 4
+_CUT_GRACE_S = 1.2
+"""How long the runner has to end a run that is cut off."""
 
 
 class Simulation(msgspec.Struct, frozen=True, kw_only=True):
@@ -84,6 +87,10 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     calls_of: str = ""
     until_ns: int | None = None
     """Stop so long after the load has begun."""
+    cut_s: float = inf
+    """At this time of the real machine (`time.time`) the runner gets `CUT_SIGNAL`. If it does not
+    finish soon, perhaps because another guest spins, the simulation stops without its result.
+    """
     debugged: str = ""
     """The node that is left stopped at `until_ns`, until `Ending.release`."""
     project: str = ""
@@ -99,8 +106,8 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Stopped(Exception):
-    """The simulation has ended, with the result of the runner or at
-    `Simulation.until_ns` (None).
+    """The simulation has ended: with the result of the runner, or with None at
+    `Simulation.until_ns` or `Simulation.cut_s`.
     """
 
 
@@ -180,6 +187,11 @@ class Supervisor:
         """The time at the last check, the processor time since it moves, and checks with a blocked
         thread.
         """
+        self._cut_s = inf
+        """When the cut was noticed."""
+        self._must_tell_runner = False
+        self.spinning: tuple[str, float] | None = None
+        """The node whose thread has kept the clock still at the last check, and the seconds."""
 
     def run(self, runner: int, network: int) -> None:
         """Run the stopped child `runner`, which is in `network`, and all that it orders.
@@ -190,11 +202,15 @@ class Supervisor:
         self._world.show_named(self._simulation.named)
         self._page.install(self.tracer.adopt(runner, Program(self._clients, _runner_ended)))
         with self._spins.watching(lambda: self._running):
-            self._run_threads()
+            self._run_threads(runner)
 
-    def _run_threads(self) -> None:
+    def _run_threads(self, runner: int) -> None:
         sent = self.network.sent.poll
         while True:
+            if self._must_tell_runner:
+                self._must_tell_runner = False
+                os.kill(runner, CUT_SIGNAL)
+                interrupt(self._scheduler, self._clients.processes[runner].threads.values())
             self._running = self._scheduler.next_thread()
             try:
                 self.tracer.run(self._running)
@@ -206,13 +222,23 @@ class Supervisor:
             if events := sent(0, 1024):
                 self.network.collect(events)
 
+    def check_time(self) -> None:
+        """Act on `Simulation.cut_s`; raises Stopped. Call it often. A signal handler may do that,
+        so the scheduler is left to the loop of the threads.
+        """
+        now_s = time.time()
+        if now_s > self._cut_s + _CUT_GRACE_S:
+            raise Stopped(None)
+        if self._simulation.cut_s <= now_s < self._cut_s:
+            self._cut_s, self._must_tell_runner = now_s, True
+
     def check_progress(self) -> None:
         """Raise NotModelled if a thread spins, or waits in the kernel. Call it about once a second.
 
         Neither depends on how busy this machine is: one is measured in processor time, the other is
         a state.
         """
-        thread = self._running
+        thread, self.spinning = self._running, None
         if thread is None or not thread.runs:
             return
         with suppress(OSError):  # it has just ended
@@ -223,6 +249,7 @@ class Supervisor:
             if seen_ns != self.clock[NOW]:
                 since_s, blocked = used_s, 0
             self._progress = (self.clock[NOW], since_s, blocked)
+            self.spinning = (thread.node.name, used_s - since_s)
             if blocked >= _BLOCKED_CHECKS:
                 raise NotModelled(f"{thread} waits in a way that is not modelled")
             if used_s - since_s > self._simulation.spin_s:

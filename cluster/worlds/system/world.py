@@ -72,6 +72,9 @@ class SystemWorld(Members):
         """What the program says about its version."""
         self.service_programs: dict[str, str] = {}
         """The same for each further service."""
+        self.awaited: Mapping[str, str] = {}
+        self.awaited_since_ns = 0
+        """See `nemesis.ready.AwaitedNodes`."""
 
     def run(self, main: Any) -> None:
         """See `WallTimeline.run`. Nothing is left at the end, also after an exception."""
@@ -119,6 +122,11 @@ class SystemWorld(Members):
             msgspec.structs.force_setattr(event, "at_ns", 0)
         for leadership in self._leaderships.values():
             self.spawn(leadership.watch())
+
+    def end_early(self, error: Exception) -> None:
+        """End `run` with `error`, unless the run is over: `down` must not be interrupted."""
+        if not self._closing:
+            self.fail(error)
 
     async def down(self) -> None:
         """See `World`. Kills everything, and searches the logs for errors."""

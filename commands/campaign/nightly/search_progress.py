@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from commands.campaign.search.parallel_runs import RunBrief
+from commands.campaign.search.run_brief import RunBrief
 from harness.records.night_folder import whole_lines
 
 

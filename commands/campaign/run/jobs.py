@@ -24,6 +24,7 @@ from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.places import Say, ignore, prepare_place
 from commands.campaign.run.stages import LAST_EPISODES, LOAD, RECOVERY, report_stage
 from commands.campaign.run.storing import command_of, store_finished, with_cpu_parts
+from commands.campaign.search.accounts import accounts_of
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.dask_pool import dask_pool
 from commands.campaign.search.determinism_check import NotDeterministic
@@ -38,15 +39,18 @@ from commands.campaign.search.many_seeds import (
     search,
     sum_facts,
 )
-from commands.campaign.search.parallel_runs import RunBrief
 from commands.campaign.search.real_time_runs import RealTimeRuns
+from commands.campaign.search.run_brief import CUT_OFF, AttemptResult, RunBrief
 from commands.campaign.search.simulated_runs import SimulatedRuns, most_replayed
+from commands.campaign.search.thin import with_faults_judged
 from commands.campaign.subjects.catalogue import subject_of
+from harness.errors import RunFailed
 from harness.records.coverage_files import Coverage, coverage_file, page_file
 from harness.run_result import Summary
 from harness.scenario import Scenario, workloads_in
 from harness.store import RunFolder, Store, open_run
 from nemesis.episodes.schedule import EPISODES
+from reports.accounts import runs_phrase
 
 __all__ = ["command_of", "prepare", "run_seed", "run_seeds", "store_finished"]
 
@@ -61,6 +65,10 @@ _SHOWN = (
     "seeds_unknown",
     "seeds_not_valid",
     "causes",
+    "runs",
+    "set_aside",
+    "cut_off",
+    "thin",
     "seed",
     "fingerprint",
     "wall_s",
@@ -89,11 +97,22 @@ _OF_ALL_SEEDS = (
     "seeds_unknown",
     "seeds_not_valid",
     "causes",
+    "runs",
+    "set_aside",
+    "thin",
     "facts",
     "seeds_with",
     "wall_s",
 )
 """Parts of a search's summary that the results of its most interesting run keep as ``search``."""
+
+
+class DidNotStart(RunFailed):
+    """The nodes of a seed did not start, which has ended its search. `summary` accounts for all
+    runs; it shows one only if a seed had a verdict.
+    """
+
+    summary = Summary()
 
 
 def prepare(scenario: Scenario, say: Say = ignore, reach: SshAccess | None = None) -> None:
@@ -160,7 +179,7 @@ def run_seeds(
     Seeds run in `jobs` processes (0: as many as this machine carries), or on the workers of a
     `scheduler`; runs are stored here. The summary shows the first run with the verdict of the
     search. A valid search shows the fresh run that replayed most, or the last if runs cannot be
-    repeated.
+    repeated. Raises DidNotStart, unless a seed was invalid before.
     """
     cores = jobs or os.cpu_count() or 1
     if scenario.simulated and (seeds is None or seeds >= _LONG_SEARCH_SEEDS):
@@ -192,13 +211,43 @@ def run_seeds(
                 workers=workers,
                 runner=simulated if scenario.simulated else real,
             )
-        if scenario.simulated:
+        if not found.briefs:
+            summary = Summary(valid="unknown", seeds=0).replace(**accounts_of([], found.aside))
+        elif scenario.simulated:
             summary = _of_simulation(scenario, found, mode, simulated)
         else:
-            summary = _of_real_time(found, store).replace(cut_off=real.cut_off)
+            summary = _of_real_time(scenario, found, mode)
+    _tidy(store, summary, found, keeps_disks=scenario.keep_disks)
+    if found.lost is not None and found.valid is not False:
+        raise _did_not_start(found.lost, summary, simulated)
     if summary.valid == "unknown":
-        summary = _with_passed_seeds(scenario, summary, found)
-    return _passed_summary(scenario, summary, found) if found.valid is True else summary
+        summary = _with_passed_seeds(scenario, summary, found, mode)
+    return _passed_summary(scenario, summary, found, mode) if found.valid is True else summary
+
+
+def _tidy(store: Store, summary: Summary, found: Search, *, keeps_disks: bool) -> None:
+    """Let the run that is shown be the latest, and free the disks of a healthy one that was cut
+    off.
+    """
+    if summary.run:
+        store.point_latest_at(Path(summary.run))
+    for brief in found.aside:
+        if brief.run and brief.aside == CUT_OFF:
+            RunFolder(Path(brief.run)).settle_disks(keep=keeps_disks)
+
+
+def _did_not_start(lost: AttemptResult, summary: Summary, runner: SimulatedRuns) -> DidNotStart:
+    """Return the error for the run that is `lost`. Raises SystemFailed if that is its reason."""
+    reason = lost.brief.what
+    if lost.attempt.scenario.simulated:
+        try:
+            runner.start_again(lost)
+        except RunFailed as failure:
+            reason = str(failure)
+    ending = f"the search ended at seed {lost.brief.seed}; {runs_phrase(summary.runs)}"
+    error = DidNotStart(f"{reason}\n  {ending}")
+    error.summary = summary
+    return error
 
 
 def _of_simulation(
@@ -209,31 +258,33 @@ def _of_simulation(
         run = found.first.run
     else:
         run = runner.keep(_attempt_of(most_replayed(found.briefs), scenario, mode))
-    summary = _summed_summary(scenario, found, folder := open_run(Path(run)))
-    if found.first is not None and found.first.valid is False and not found.interrupted:
-        failed = _attempt_of(found.first, scenario, mode).scenario
+    folder = open_run(Path(run))
+    summary = _summed_summary(scenario, found, _summary(scenario, found, mode, folder))
+    first = found.first
+    if first is not None and first.valid is False and not (found.interrupted or first.is_trial):
+        failed = _attempt_of(first, scenario, mode).scenario
         if losses := runner.losses_that_matter(failed, folder):
             summary = summary.replace(losses_that_matter=losses)
             _store_totals(summary, "losses_that_matter")
     return summary
 
 
-def _of_real_time(found: Search, store: Store) -> Summary:
+def _of_real_time(scenario: Scenario, found: Search, mode: SearchMode) -> Summary:
     passed = [one for one in found.briefs if one.valid is True]
-    shown = open_run(Path((found.first or passed[-1]).run))
-    store.point_latest_at(shown.path)
-    return _summary(found, shown)
+    return _summary(scenario, found, mode, open_run(Path((found.first or passed[-1]).run)))
 
 
-def _with_passed_seeds(scenario: Scenario, summary: Summary, found: Search) -> Summary:
+def _with_passed_seeds(
+    scenario: Scenario, summary: Summary, found: Search, mode: SearchMode
+) -> Summary:
     """Return the `summary` of an unknown search with what its valid seeds showed, if any."""
     passed = [one for one in found.briefs if one.valid is True]
     facts: dict[str, Any] = {}
     for brief in passed:
         sum_facts(facts, brief.facts)
     searching = subject_of(scenario.system).searching
-    happened, never = searching.went_through(scenario, facts, _passed_workloads(found))
-    totals = Summary(valid=True, seeds=len(passed), facts=facts, happened=happened, never=never)
+    seen = searching.went_through(scenario, facts, _passed_workloads(found), profiles=mode.profiles)
+    totals = Summary(valid=True, seeds=len(passed), facts=facts).replace(**seen)
     return summary.replace(passed=totals.replace(checkers=_checkers(found))) if passed else summary
 
 
@@ -264,22 +315,21 @@ def _require_same_again(scenario: Scenario, found: Search, mode: SearchMode) -> 
             raise NotDeterministic(f"{problem}; {call}" if call else problem)
 
 
-def _passed_summary(scenario: Scenario, summary: Summary, found: Search) -> Summary:
+def _passed_summary(
+    scenario: Scenario, summary: Summary, found: Search, mode: SearchMode
+) -> Summary:
     """Return `summary` with what all seeds proved and went through."""
     if len(passed := _passed_workloads(found)) > 1:
         workloads = ", ".join(sorted(passed))
         summary = summary.replace(workload=workloads, checkers=_checkers(found), promise="")
     searching = subject_of(scenario.system).searching
-    happened, never = searching.went_through(scenario, found.facts, passed)
-    if happened or never:
-        summary = summary.replace(
-            facts=found.facts, seeds_with=found.seeds_with, happened=happened, never=never
-        )
+    if seen := searching.went_through(scenario, found.facts, passed, profiles=mode.profiles):
+        summary = summary.replace(facts=found.facts, seeds_with=found.seeds_with, **seen)
         given = summary.system_options.keys() & scenario.options  # the others are one seed's draws
         summary = summary.replace(
             system_options={name: summary.system_options[name] for name in sorted(given)}
         )
-        _store_totals(summary, "happened", "never")
+        _store_totals(summary, *seen)
     return summary
 
 
@@ -295,9 +345,9 @@ def _attempt_of(brief: RunBrief, scenario: Scenario, mode: SearchMode) -> Attemp
     return attempt.longer() if brief.longer else attempt
 
 
-def _summary(found: Search, folder: RunFolder) -> Summary:
-    """Return the results of the run in `folder`, with the verdict and the seeds of the search."""
-    return Summary.of(folder.read_results()).replace(
+def _summary(scenario: Scenario, found: Search, mode: SearchMode, folder: RunFolder) -> Summary:
+    """Return the results of the run in `folder`, with the verdict and the runs of the search."""
+    summary = Summary.of(folder.read_results()).replace(
         run=str(folder.path),
         report=str(folder.report),
         valid=found.valid,
@@ -307,15 +357,19 @@ def _summary(found: Search, folder: RunFolder) -> Summary:
         causes=msgspec.to_builtins(found.causes),
         wall_s=round(found.wall_s, 3),
         interrupted=found.interrupted,
+        thin={},
+        **accounts_of(found.briefs, found.aside),
     )
+    drawn = subject_of(scenario.system).searching.kinds_of_fault(scenario, profiles=mode.profiles)
+    return with_faults_judged(summary, drawn, found.facts)
 
 
-def _summed_summary(scenario: Scenario, found: Search, folder: RunFolder) -> Summary:
-    """Return `_summary` with the facts and the coverage of all seeds in place of the details of one
-    run, and store both beside that run. A fact that is too rare over all seeds makes a valid search
-    unknown.
+def _summed_summary(scenario: Scenario, found: Search, shown: Summary) -> Summary:
+    """Return the `_summary` that is `shown` with the facts and the coverage of all seeds in place
+    of the details of one run, and store both beside that run. A fact that is too rare over all
+    seeds makes a valid search unknown.
     """
-    seeds, shown = len(found.briefs), _summary(found, folder)
+    seeds, folder = len(found.briefs), RunFolder(Path(shown.run))
     missing = [
         {
             "checker": "stimuli",
@@ -328,7 +382,7 @@ def _summed_summary(scenario: Scenario, found: Search, folder: RunFolder) -> Sum
         if fact_total(found.facts.get(fact, 0)) < least
     ]
     summary = Summary.of({name: shown[name] for name in _SHOWN if name in shown}).replace(
-        valid="unknown" if missing and found.valid is True else found.valid,
+        valid="unknown" if missing and shown.valid is True else shown.valid,
         cells=dict(Counter(str(cell[0]) for cell in found.cells)),
         ways=dict(Counter(brief.how for brief in found.briefs)),
         checked_twice=sum(brief.checked for brief in found.briefs),

@@ -16,6 +16,7 @@ from commands.campaign.project.keeping import Used, keep_project
 from commands.campaign.run.shared_plan import Planned
 from commands.campaign.run.stages import CHECKERS, report_stage
 from harness.checkers.checker import Checker, Run
+from harness.checkers.run.cut_off import Unfinished
 from harness.code_version import environment
 from harness.history.journal import Journal
 from harness.history.operation import Operation
@@ -76,6 +77,7 @@ def judge_run(
         options=plan.test.options,
         final_state=state,
         ledgers=ledgers,
+        is_cut_off=any(isinstance(one, Unfinished) for one in plan.test.checkers),
     )
     judgement = judge(
         (*plan.test.checkers, *([raft] if raft else ())),

@@ -65,6 +65,11 @@ def replay(
             f"({CALLED} run --scenario {folder.scenario}), but not replayed byte for byte"
         )
     before = folder.read_results()
+    if before.is_cut_off:
+        raise CannotReplay(
+            f"{folder.path} was cut off by its search, so a replay cannot be compared with it; "
+            f"run its seed to the end: {CALLED} run --scenario {folder.scenario}"
+        )
     history, trace = _bytes(folder.history), _bytes(folder.trace)
     finished = simulate(scenario, recorded=folder.read_tape())
     now = finished.results

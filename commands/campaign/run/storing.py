@@ -22,14 +22,16 @@ def command_of(
     reach: SshAccess | None = None,
     *,
     replayable: bool = False,
+    is_cut_off: bool = False,
 ) -> str:
     """Return the command that repeats the run.
 
     A simulated run is replayed byte for byte, and a `replayable` one several times;
-    any other runs its scenario file again, on the same hosts.
+    any other runs its scenario file again, on the same hosts. So does a simulated run that
+    `is_cut_off`: its seed makes the same run, and goes on.
     """
     command = [REPRISE, "run", "--scenario", str(folder.scenario)]
-    if scenario.simulated or replayable:
+    if (scenario.simulated and not is_cut_off) or replayable:
         command = [REPRISE, "replay", str(folder.path)]
     if scenario.world == "ssh" and reach is not None:
         options = {
@@ -47,7 +49,13 @@ def store_finished(
 ) -> Summary:
     """Write the run to `folder`, with the command that repeats it, and return its summary."""
     finished = with_differing_rows(finished)
-    command = command_of(finished.scenario, folder, reach, replayable=finished.replayable)
+    command = command_of(
+        finished.scenario,
+        folder,
+        reach,
+        replayable=finished.replayable,
+        is_cut_off=finished.results.is_cut_off,
+    )
     results = finished.results.replace(command=command, started=folder.start_time)
     store_run(msgspec.structs.replace(finished, results=results), folder)
     summary = Summary.of(results).replace(run=str(folder.path), report=str(folder.report))

@@ -1,4 +1,4 @@
-"""Store a run that the budget ended before it had a result: it is unknown, and says why."""
+"""Store a run that was cut off and could not judge itself: it is unknown, and says why."""
 
 from __future__ import annotations
 
@@ -7,48 +7,33 @@ from contextlib import suppress
 
 from cluster.command_name import REPRISE
 from cluster.systems.catalogue import registered_systems
+from commands.campaign.run.cutting_off import cut_words
 from commands.campaign.run.outcome import Finished, store_run
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.systems.catalogue import is_file, load_system, name_of
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import untested
+from harness.checkers.checker import Run
+from harness.checkers.run.cut_off import Unfinished, pending_operations
 from harness.errors import HarnessError
-from harness.history.operation import Operation
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import RunFolder
 from harness.verdict import judge, results
 from harness.version import FORMAT
 
-BUDGET = "budget"
-"""The checker that the results of such a run name."""
 
-
-class _TimeUp:
-    name = BUDGET
-
-    def __init__(self, what: str) -> None:
-        self._what = what
-
-    def check(self, run: Run) -> Verdict:
-        return untested(self.name, {}, self._what)
-
-
-def store_unfinished(scenario: Scenario, folder: RunFolder, times: str) -> Summary:
+def store_unfinished(
+    scenario: Scenario, folder: RunFolder, times: str, *, is_first: bool = True
+) -> Summary:
     """Complete `folder`, which may have logs and a part of a history. `times` says what the run
-    spent its time on.
+    spent its time on, `is_first` whether it is the first of its search.
     """
-    spent = "; ".join(filter(None, [times, _waiting_for(folder)]))
-    what = (
-        f"the time was up before the first run had a result{f' ({spent})' if spent else ''}; "
-        "give more (--budget), or make the runs shorter (--time-limit)"
-    )
+    what = cut_words("; ".join(filter(None, [times, _waiting_for(folder)])), is_first=is_first)
     is_named = is_file(scenario.system) or scenario.system in registered_systems()
     system = name_of(load_system(scenario.system)) if is_named else ""
     nodes = node_names(scenario.nodes)
     run = Run(nodes=nodes, history=[], trace=[], options={}, final_state={})
     found = results(
-        judge([_TimeUp(what)], run, stimuli={}, harness_facts={}),
+        judge([Unfinished(what)], run, stimuli={}, harness_facts={}),
         format=FORMAT,
         name=folder.test_name,
         workload=scenario.workload,
@@ -68,12 +53,6 @@ def store_unfinished(scenario: Scenario, folder: RunFolder, times: str) -> Summa
 def _waiting_for(folder: RunFolder) -> str:
     """Return the oldest operation of the history that has no completion, or ``""``."""
     with suppress(OSError, HarnessError):
-        operations = folder.read_history().operations
-        pending: dict[int, Operation] = {}
-        for one in operations:
-            # The nemesis has the same type for the beginning and the end of a fault.
-            if pending.pop(one.process, None) is None:
-                pending[one.process] = one
-        for one in pending.values():
+        for one in pending_operations(folder.read_history().operations):
             return f"{one.f}, begun at {one.time_ns / 1e9:.1f} s, had not ended"
     return ""

@@ -1,7 +1,7 @@
 """The moments at which a search with a budget must end. Pure.
 
 A search ends within a tenth of its budget or 5 s, whichever is more. That *slack* is shared: runs
-may go on for a part of it, then undo their faults, and the rest is for the report.
+may go on for a part of it, then undo their faults and are judged, and the rest is for the report.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 FIRST_RUN_S: Final = 30.0
 """How long the first run of a search may last, however short the budget is."""
 _SLACK_SHARE, _SLACK_MIN_S = 0.1, 5.0
-_OF_RUNS, _OF_CLEANUP = 0.2, 0.4
+_OF_RUNS, _OF_CLEANUP = 0.1, 0.7
 _CLEANUP_MAX_S = 20.0
 
 
@@ -31,14 +31,17 @@ class Budget(NamedTuple):
 
     @property
     def cleanup_s(self) -> float:
-        """How long a run that is cut off may take to undo its faults before it is killed."""
+        """How long a run that is cut off may take to end and be judged before it is killed."""
         return min(_CLEANUP_MAX_S, _OF_CLEANUP * self.slack_s)
+
+
+NO_BUDGET: Final = Budget(inf, inf)
 
 
 def budget_from(now_s: float, budget_s: float | None, spent_s: float = 0.0) -> Budget:
     """Return the budget of a search that goes on at `now_s`, and has used `spent_s` before."""
     if budget_s is None:
-        return Budget(inf, inf)
+        return NO_BUDGET
     end_s = now_s + budget_s - spent_s
     return Budget(end_s, max(end_s, now_s + FIRST_RUN_S), slack_of(budget_s))
 

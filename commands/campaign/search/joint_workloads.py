@@ -4,16 +4,17 @@ The names of a client's methods do not tell: ``elements`` may list a table that 
 So all workloads first run together, briefly and without faults. Such a client then fails its
 checker at once. Its workload keeps seeds of its own, and so does one that fails for a real bug,
 which these seeds then report.
+
+A trial that did not pass is kept, because a bug may need the workloads together. What shared keys
+cannot excuse, such as a panic, is a finding of the search.
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from math import inf
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import Final
 
 import msgspec
@@ -21,22 +22,26 @@ import msgspec
 from cluster.systems.catalogue import SHIPPED
 from commands.campaign.run.jobs import run_seeds
 from commands.campaign.run.places import Say, ignore
-from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.search.many_seeds import SearchMode, SearchState
+from commands.campaign.search.run_brief import TRIAL, RunBrief
 from commands.campaign.systems.joint_scenarios import joint_of, with_workloads
 from commands.campaign.systems.kinds_of_run import as_trial
 from commands.campaign.systems.supported_workloads import Probe
+from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.run.joint import WORKLOAD
-from harness.errors import RunFailed
 from harness.history.joint import workload_of
 from harness.run_result import RunResult
 from harness.scenario import Scenario, workloads_in
-from harness.store import RunFolder, Store
+from harness.store import RunFolder
 
 _ANY_PROGRAM: Final = ("maelstrom",)
 """Shipped systems whose program is the user's. The clients of all others keep workloads apart."""
 
+_OF_THE_PROGRAM: Final = ("errors", "log", "assertions")
+"""The checkers whose findings do not depend on what clients take keys for."""
+
 Trial = Callable[[Scenario], RunResult | None]
-"""Runs a scenario; None if it did not come to a result."""
+"""Runs a scenario; None if it says nothing about which workloads collide."""
 
 
 def turns_of(scenarios: Sequence[Scenario], trial: Trial, say: Say) -> tuple[str, ...]:
@@ -79,32 +84,59 @@ def _failed(results: RunResult) -> set[str]:
     return named
 
 
-def run_trial(probe: Probe, scheduler: str, scenario: Scenario) -> RunResult | None:
-    """Run `scenario` where the seeds of the search will run, and keep nothing. See `Trial`.
+class Trials:
+    """Makes trials where the seeds of the search will run. `briefs` has all their runs."""
 
-    A start that fails is left to the first seed, which keeps its logs.
-    """
+    def __init__(self, probe: Probe, scheduler: str) -> None:
+        self._probe, self._scheduler = probe, scheduler
+        self.briefs: list[RunBrief] = []
 
-    def interrupt() -> None:
-        if time.time() > probe.until:
-            raise RunFailed("the time is up")
+    @property
+    def have_finding(self) -> bool:
+        """Whether a trial is invalid, and counts as a seed."""
+        return any(not brief.aside for brief in self.briefs)
 
-    with suppress(RunFailed), TemporaryDirectory(prefix="reprise-trial-") as folder:
-        if scenario.simulated and not scheduler:
-            searching = subject_of(scenario.system).searching
-            return searching.simulate(scenario, interrupt=interrupt).results
-        Path(folder).chmod(0o755)  # a program may run as another user
+    def run(self, scenario: Scenario) -> RunResult | None:
+        """See `Trial`. Raises what a search raises whose first seed does not start."""
+        probe, briefs = self._probe, list[RunBrief]()
         summary = run_seeds(
-            msgspec.structs.replace(scenario, keep_program=False),
-            Store(Path(folder)),
+            scenario,
+            probe.store,
             probe.start_time,
             seeds=1,
             jobs=1,
             progress=ignore,
             budget_s=None if probe.until == inf else max(0.1, probe.until - time.time()),
-            scheduler=scheduler,
+            mode=SearchMode(self_check=0.0),
+            memory=SearchState((), 0.0, lambda brief, _: briefs.append(brief)),
+            scheduler=self._scheduler,
         )
         if summary.interrupted:
             raise KeyboardInterrupt
-        return RunFolder(Path(summary.run)).read_results()
-    return None
+        folder = RunFolder(Path(summary.run))
+        results = folder.read_results()
+        if results.valid is True:
+            probe.store.remove(folder)
+        self.briefs += [one if one.aside else _as_trial(one, results) for one in briefs]
+        return None if self.have_finding else results
+
+
+def _as_trial(brief: RunBrief, results: RunResult) -> RunBrief:
+    """Return the brief of a trial with these `results` as its search remembers it."""
+    checkers = results.checkers
+    is_finding = any(checkers[name].valid is False for name in _OF_THE_PROGRAM if name in checkers)
+    what = f"{results.workload} without faults"
+    if results.valid is not True:
+        found = "".join(f": {summary_of(one)}" for one in results.evidence[:1])
+        what += (
+            f"{found}. Check whether these workloads share keys or a table; if they do not, the "
+            "system fails when they run together"
+        )
+    return msgspec.structs.replace(
+        brief,
+        fingerprint="",
+        run="" if results.valid is True else brief.run,
+        aside="" if is_finding else TRIAL,
+        what=what,
+        is_trial=True,
+    )

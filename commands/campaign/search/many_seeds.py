@@ -2,7 +2,9 @@
 a run is invalid.
 
 Run number n has the scenario's seed plus n. A run whose verdict is unknown proved nothing: it is
-counted, and the search goes on. A *wide* search also draws the settings that nobody chose
+counted, and the search goes on. `commands.campaign.search.accounts` has the runs beside the seeds.
+
+A *wide* search also draws the settings that nobody chose
 (`commands.campaign.search.swarm_config`); a *steered* one repeats and varies runs that reached rare
 situations (`commands.campaign.search.steering`), and its attempts depend on its first seed only.
 """
@@ -22,12 +24,17 @@ import msgspec
 from cluster.reference.old_fields import OldFields
 from cluster.worlds.tape import Tape
 from commands.campaign.run.places import ignore
+from commands.campaign.search.accounts import is_stuck, kind_of
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import budget_from
-from commands.campaign.search.parallel_runs import (
+from commands.campaign.search.parallel_runs import SeedRunner
+from commands.campaign.search.run_brief import (
+    CUT_OFF,
+    LATE,
+    NOT_STARTED,
+    UNCHECKED,
     AttemptResult,
     RunBrief,
-    SeedRunner,
 )
 from commands.campaign.search.simulated_runs import SimulatedRuns
 from commands.campaign.search.steering import Steering
@@ -95,13 +102,17 @@ NOTHING_YET = SearchState((), 0.0, ignore)
 class Search(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a search.
 
-    `valid` is explained in `verdict_of`; `facts` are summed over all runs. `first` is the first run
-    with that verdict, None for a valid search. `interrupted` says whether the user ended the
-    search.
+    `briefs` has a run for each seed, `aside` all others. `valid` is explained in `verdict_of`; but
+    a run that was stuck when it was cut off, or that did not start, lets no search pass. `facts`
+    are summed over the seeds. `first` is the first seed with the verdict of the search, if that is
+    not valid. `interrupted` says whether the user ended the search.
     """
 
     valid: Valid
     briefs: list[RunBrief]
+    aside: list[RunBrief] = []
+    lost: AttemptResult | None = None
+    """The run that did not start, and so ended the search."""
     facts: dict[str, Any]
     seeds_with: dict[str, int]
     """Fact -> number of runs in which it was above zero."""
@@ -123,16 +134,20 @@ class _Progress:
         self, scenario: Scenario, seeds: int | None, mode: SearchMode, memory: SearchState
     ) -> None:
         self._scenario, self._mode = scenario, mode
-        # Seeds that did not start have no brief.
-        done = max([len(memory.briefs), *(one.seed - scenario.seed + 1 for one in memory.briefs)])
-        self.briefs = list(memory.briefs)
+        self.briefs = [brief for brief in memory.briefs if not brief.aside]
+        self.aside = [brief for brief in memory.briefs if brief.aside]
+        drawn = [brief for brief in self.briefs if not brief.is_trial]
+        # Seeds that were cut off have no verdict.
+        done = max([len(drawn), *(one.seed - scenario.seed + 1 for one in drawn)])
         self.passed: dict[str, dict[str, Any]] = {}
         self.failed = sum(brief.valid is not True for brief in self.briefs)
         self.stops = any(brief.valid is False for brief in self.briefs)
+        self.lost: AttemptResult | None = None
         self._causes = {brief.cause for brief in self.briefs if brief.cause}
         self._kept = Counter(brief.valid for brief in self.briefs if brief.run)
+        self._examples = {kind_of(brief) for brief in self.aside if brief.run}
         self.steering = Steering(Tape(scenario.seed + done).stream("steering"))
-        for number, brief in enumerate(memory.briefs):
+        for number, brief in enumerate(drawn):
             self.steering.remember(number, brief.opened)
         self._numbers = count(done) if seeds is None else iter(range(done, seeds))
 
@@ -144,8 +159,53 @@ class _Progress:
         fresh = fresh_attempt(self._scenario, number, self._mode)
         return self.steering.attempt(fresh) if self._mode.steered else fresh
 
-    def record(self, reached: AttemptResult, keep: Callable[[Attempt], str]) -> RunBrief:
-        """Record the result of an attempt and return its brief. The first run of each cause is
+    def take(
+        self,
+        reached: AttemptResult,
+        runner: SeedRunner,
+        keep: Callable[[Attempt], str],
+        *,
+        is_early: bool,
+    ) -> RunBrief:
+        """Record any result and return its brief; `is_early` says that the search has stopped
+        before the end of its budget.
+        """
+        is_cut = reached.brief.aside in (CUT_OFF, UNCHECKED)
+        if is_cut and not is_early and self._must_count(reached):
+            reached = reached.with_brief(aside="", run=runner.keep_aside(reached))
+        # The seeds of a simulated search must not depend on how far its workers were ahead.
+        is_ahead = is_early and runner.is_exact and (self.stops or reached.brief.valid is not False)
+        if is_ahead and not reached.brief.aside:
+            reached = reached.with_brief(aside=LATE)
+        if not reached.brief.aside:
+            return self._record(reached, keep)
+        keeps = not is_early or (bool(self.briefs) and not runner.is_exact)
+        return self._set_aside(reached, runner, keeps=keeps)
+
+    def _must_count(self, cut: AttemptResult) -> bool:
+        """Return whether a run that the budget cut off counts as an unknown seed: it was stuck, or
+        it is the first and no other has a verdict.
+        """
+        is_only = not self.briefs and not cut.attempt.number
+        return is_only or is_stuck(cut.brief, [*self.briefs, *self.aside])
+
+    def _set_aside(self, reached: AttemptResult, runner: SeedRunner, *, keeps: bool) -> RunBrief:
+        """Record a run that gives its seed no verdict, and return its brief. If the search `keeps`
+        examples, the first of its kind is one.
+        """
+        kind, run = kind_of(reached.brief), ""
+        if keeps and kind not in self._examples and len(self._examples) < CAUSES_KEPT_MAX:
+            run = runner.keep_aside(reached)
+            self._examples.add(kind)
+        else:
+            runner.drop(reached)
+        if reached.brief.aside == NOT_STARTED:
+            self.lost = self.lost or reached
+        self.aside.append(msgspec.structs.replace(reached.brief, run=run, facts={}))
+        return self.aside[-1]
+
+    def _record(self, reached: AttemptResult, keep: Callable[[Attempt], str]) -> RunBrief:
+        """Record the verdict of a seed and return its brief. The first run of each cause is
         stored, unless it already is.
         """
         attempt, brief = reached.attempt, reached.brief
@@ -154,9 +214,7 @@ class _Progress:
         brief = msgspec.structs.replace(brief, opened=opened)
         if brief.cause:
             self.failed += 1
-            is_new = (
-                not brief.run and reached.unfinished is None and brief.cause not in self._causes
-            )
+            is_new = not brief.run and brief.cause not in self._causes
             if is_new and self._kept[brief.valid] < CAUSES_KEPT_MAX:
                 brief = msgspec.structs.replace(brief, run=keep(attempt))
                 self._kept[brief.valid] += 1
@@ -205,8 +263,7 @@ def search(
 ) -> Search:
     """Run until `seeds` runs are made, `budget_s` seconds have passed, or a run is invalid.
 
-    A run that is cut off when the time is up does not count; but the first has more time, and is
-    unknown then.
+    A run whose nodes do not start ends it too.
 
     `progress(done, not_valid)` is called after each run, `keep(attempt)` for the first run of each
     cause; it returns the run's folder. With a `memory` an earlier search continues. `workers`
@@ -220,25 +277,46 @@ def search(
     runner = runner or SimulatedRuns(
         self_check=mode.self_check, steered=mode.steered, stop_at_first=stop_at_first
     )
+
+    def take(reached: AttemptResult, *, is_early: bool) -> None:
+        brief = runs.take(reached, runner, keep, is_early=is_early)
+        memory.remember(brief, time.monotonic() - began_s)
+        if not brief.aside:
+            progress(len(runs.briefs), runs.failed)
+            runner.settle(runs.briefs)
+
+    def is_stopped() -> bool:
+        return interrupted or runs.lost is not None or (runs.stops and stop_at_first)
+
     interrupted = False
-    was_over = (runs.stops and stop_at_first) or (bool(runs.briefs) and time.time() >= budget.end_s)
+    was_over = is_stopped() or (bool(runs.briefs) and time.time() >= budget.end_s)
     results = runner.results(runs.decide, jobs, budget, workers)
     try:
         # Runs in real time need Python's own handler, which their event loops replace.
         with noted_interrupts(wanted=runner.is_exact) as noted, closing(results):
             for reached in () if was_over else results:
-                if not reached.failure:
-                    memory.remember(runs.record(reached, keep), time.monotonic() - began_s)
-                    progress(len(runs.briefs), runs.failed)
-                runner.settle(reached, runs.briefs)
+                take(reached, is_early=False)
                 interrupted = bool(noted)
-                if interrupted or (runs.stops and stop_at_first):
+                if is_stopped():
                     break
     except KeyboardInterrupt:
-        if not runs.briefs:
-            raise
         interrupted = True
+    except Exception:
+        _drop_those_aside(runner)
+        raise
+    is_early = is_stopped()
+    for reached in sorted(runner.late, key=lambda one: bool(one.brief.aside)):
+        take(reached, is_early=is_early)
+    if interrupted and not runs.briefs:
+        raise KeyboardInterrupt
     return _summed(runs, time.monotonic() - began_s, interrupted=interrupted)
+
+
+def _drop_those_aside(runner: SeedRunner) -> None:
+    """Remove the runs that an error of the search has cut off: no summary could name them."""
+    for reached in runner.late:
+        if reached.brief.aside:
+            runner.drop(reached)
 
 
 def verdict_of(verdicts: Sequence[Valid]) -> Valid:
@@ -254,6 +332,12 @@ def verdict_of(verdicts: Sequence[Valid]) -> Valid:
 def _summed(runs: _Progress, wall_s: float, *, interrupted: bool) -> Search:
     briefs = runs.briefs
     valid = verdict_of([brief.valid for brief in briefs])
+    stuck = [
+        one for one in briefs if one.valid == "unknown" and is_stuck(one, [*briefs, *runs.aside])
+    ]
+    if valid is True and (stuck or runs.lost or not briefs):
+        valid = "unknown"
+    alike = [brief for brief in [*stuck, *briefs] if valid is not True and brief.valid == valid]
     facts: dict[str, Any] = {}
     seeds_with: dict[str, int] = {}
     for brief in briefs:
@@ -263,9 +347,11 @@ def _summed(runs: _Progress, wall_s: float, *, interrupted: bool) -> Search:
     return Search(
         valid=valid,
         briefs=briefs,
+        aside=runs.aside,
+        lost=runs.lost,
         facts=facts,
         seeds_with=seeds_with,
-        first=next((brief for brief in briefs if valid is not True and brief.valid == valid), None),
+        first=next(iter(alike), None),
         causes=grouped(briefs),
         cells=runs.steering.runs_by_cell(),
         passed=runs.passed,

@@ -1,36 +1,37 @@
 """The seeds of a search whose runs take place in real time, and cannot be repeated exactly.
 
-Each run is stored while it runs. Those that did not pass stay, and so does the newest that passed
+Each run is stored while it runs. Seeds that did not pass stay, and so does the newest that passed
 of each workload. A seed that is unknown runs once more: a busy machine may have been the cause.
 Runs mostly wait, so several take place side by side (`commands.campaign.search.seed_hosts`).
 """
 
 from __future__ import annotations
 
-import shutil
 import time
+from collections import deque
 from collections.abc import Callable, Generator, Mapping, Sequence
-from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 
+from commands.campaign.run.cutting_off import cutting_off
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import Budget
-from commands.campaign.search.parallel_runs import (
+from commands.campaign.search.parallel_runs import stored_unfinished
+from commands.campaign.search.run_brief import (
+    UNCHECKED,
     AttemptResult,
     RunBrief,
-    stored_unfinished,
-    unfinished_result,
+    not_started,
+    result_of,
+    with_second_try,
 )
-from commands.campaign.search.seed_hosts import seed_hosts
+from commands.campaign.search.seed_hosts import SeedHosts, seed_hosts
 from commands.campaign.search.worker_process import Workers
-from commands.campaign.systems.repeats import LOST_MAX
 from harness.checkers.run.episode_facts import LAST_EPISODE
 from harness.errors import RunFailed
 from harness.generator import SECOND_NS
-from harness.records.cause_groups import cause_of
 from harness.run_result import Summary
 from harness.scenario import NO_NEMESIS, PROFILE, Scenario
 from harness.store import RunFolder, Store
@@ -40,11 +41,13 @@ BESIDES_LOAD_S: Final = 6.0
 """How much longer than its load a run takes, until that was measured."""
 WINDING_DOWN: Final = 2.0
 """A run with episodes gets so many times `besides_load_s` to end: the episode that is under way
-still undoes its faults, and a run that is cut off loses all that it has seen.
+still undoes its faults, and a run that is cut off cannot pass.
 """
 LOAD_MIN_S: Final = 2.0
 EPISODE_MAX_S: Final = 60.0
 """With more time than this after its load, the episodes of a run get no end."""
+STOP_S: Final = 8.0
+"""How long a search that stops at a failure or at Ctrl-C waits for the runs that it cuts off."""
 
 
 def fitted(scenario: Scenario, left_s: float, besides_s: float = 0.0) -> Scenario | None:
@@ -93,8 +96,11 @@ class RealTimeRuns:
     ) -> None:
         self._run = run
         self._store, self._start_time = store, start_time
-        self._lost = self.cut_off = 0
-        """How many runs did not start, and how many were not over when the budget was."""
+        self.late: list[AttemptResult] = []
+        self._began_s: dict[int, float] = {}
+        self._besides_s: list[float] = []
+        self._first_tries: dict[int, AttemptResult] = {}
+        """By the number of their attempt: unknown runs whose seed is running again."""
 
     def results(
         self,
@@ -109,51 +115,83 @@ class RealTimeRuns:
         An attempt begins only if the budget has time for it, and is cut off soon after its end. The
         first of a search always begins, and has until `Budget.first_end_s` unless another is over.
         """
-        end_s = budget.end_s
-        besides_s: list[float] = []
-        began: dict[int, float] = {}
-        attempt = decide()
-        first_run: Attempt | None = None
-        """The first attempt of the search while it runs, and no other has a result."""
-        with closing(seed_hosts(self._run, self._store, jobs, workers, budget)) as hosts:
+        hosts = seed_hosts(self._run, self._store, jobs, workers, budget)
+        attempt, ended = decide(), deque[AttemptResult]()
+        is_alone = attempt is not None and not attempt.number
+        """Whether the first attempt of the search runs, and no other has a verdict."""
+        wait_s = min(budget.cleanup_s, STOP_S)
+        try:
             while attempt is not None or hosts.running:
                 if attempt is not None and hosts.has_room():
-                    usual_s = _lower_quartile(besides_s)
-                    left_s = end_s - time.time() - usual_s
-                    if not attempt.number:
-                        left_s = max(left_s, LOAD_MIN_S)
-                    first = None if attempt.number else attempt.scenario
-                    if scenario := fitted(attempt.scenario, left_s, usual_s) or first:
-                        began[attempt.number] = time.time()
-                        timed = msgspec.structs.replace(attempt, scenario=scenario)
-                        first_run = first_run if attempt.number else timed
-                        hosts.start(carry_out, timed, end_s)
-                    attempt = None if scenario is None else decide()
+                    timed = self._fitted(attempt, budget.end_s)
+                    if timed is not None:
+                        self._start(hosts, timed, budget)
+                    attempt = decide() if timed else None
                 for result in hosts.ended():
-                    ran = result.attempt.scenario
-                    took_s = time.time() - began[result.attempt.number]
-                    if not result.failure and ran.nemesis != [NO_NEMESIS]:
-                        besides_s.append(besides_load_s(ran, result.brief.facts, took_s))
-                    first_run = first_run if result.failure and result.attempt.number else None
-                    yield result
-                if time.time() > max(budget.cut_s, budget.first_end_s if first_run else 0.0):
-                    self.cut_off = hosts.running - (first_run is not None)
-                    if first_run is not None:
-                        late = unfinished_result(first_run, *hosts.cut_off_first())
-                        yield stored_unfinished(late, self._store, self._start_time)
+                    is_alone = is_alone and bool(result.brief.aside and result.attempt.number)
+                    ended += self._after(result, hosts, budget)
+                while ended:
+                    yield ended.popleft()
+                if time.time() > max(budget.cut_s, budget.first_end_s if is_alone else 0.0):
+                    wait_s = budget.cleanup_s
                     return
+        finally:
+            self.late += ended
+            for result in hosts.close(wait_s):
+                self.late += self._with_first_try(result)
+            self.late += self._first_tries.values()
 
-    def settle(self, result: AttemptResult, recorded: Sequence[RunBrief]) -> None:
-        """See `SeedRunner`. Raises RunFailed if the first run did not start, or `LOST_MAX`
-        did not.
-        """
-        if result.failure:
-            self._lost += 1
-            if not result.attempt.number or self._lost >= max(LOST_MAX, len(recorded) // 10):
-                raise RunFailed(result.failure)
-        elif result.brief.valid is True:
-            for run in {*newest_passed(recorded[:-1])} - {*newest_passed(recorded)}:
-                self._store.remove(RunFolder(run))
+    def _fitted(self, attempt: Attempt, end_s: float) -> Attempt | None:
+        """Return `attempt` so that it should be over at `end_s`; None if it cannot be."""
+        usual_s = _lower_quartile(self._besides_s)
+        left_s = end_s - time.time() - usual_s
+        if attempt.number:
+            scenario = fitted(attempt.scenario, left_s, usual_s)
+        else:
+            scenario = (
+                fitted(attempt.scenario, max(left_s, LOAD_MIN_S), usual_s) or attempt.scenario
+            )
+        return msgspec.structs.replace(attempt, scenario=scenario) if scenario else None
+
+    def _start(self, hosts: SeedHosts, attempt: Attempt, budget: Budget) -> None:
+        self._began_s[attempt.number] = time.time()
+        cut_s = budget.cut_s if attempt.number else max(budget.cut_s, budget.first_end_s)
+        hosts.start(carry_out, attempt, cut_s)
+
+    def _after(
+        self, result: AttemptResult, hosts: SeedHosts, budget: Budget
+    ) -> list[AttemptResult]:
+        """Return the results to report now that `result` is there; none if its seed runs again."""
+        attempt, now_s = result.attempt, time.time()
+        took_s = now_s - self._began_s[attempt.number]
+        if not result.brief.aside and attempt.scenario.nemesis != [NO_NEMESIS]:
+            self._besides_s.append(besides_load_s(attempt.scenario, result.brief.facts, took_s))
+        is_first_try = attempt.number not in self._first_tries
+        if is_first_try and result.wants_second_try() and now_s + took_s <= budget.end_s:
+            self._first_tries[attempt.number] = result
+            self._start(hosts, attempt, budget)
+            return []
+        return self._with_first_try(result)
+
+    def _with_first_try(self, result: AttemptResult) -> list[AttemptResult]:
+        first = self._first_tries.pop(result.attempt.number, None)
+        return [result] if first is None else with_second_try(first, result)
+
+    def keep_aside(self, result: AttemptResult) -> str:
+        """See `SeedRunner`. The message of a run that did not start says where its logs are."""
+        if result.brief.aside == UNCHECKED:
+            return stored_unfinished(result, self._store, self._start_time)
+        return result.brief.run
+
+    def drop(self, result: AttemptResult) -> None:
+        """See `SeedRunner`."""
+        if result.brief.run:
+            self._store.remove(RunFolder(Path(result.brief.run)))
+
+    def settle(self, recorded: Sequence[RunBrief]) -> None:
+        """See `SeedRunner`."""
+        for run in {*newest_passed(recorded[:-1])} - {*newest_passed(recorded)}:
+            self._store.remove(RunFolder(run))
 
 
 def newest_passed(briefs: Sequence[RunBrief]) -> list[Path]:
@@ -163,21 +201,10 @@ def newest_passed(briefs: Sequence[RunBrief]) -> list[Path]:
 
 
 def carry_out(run: Callable[[Scenario], Summary], attempt: Attempt, until: float) -> AttemptResult:
-    """Run `attempt`. A second run, if there is time for it until `until`, replaces one that is
-    unknown.
-    """
-    scenario, began_s = attempt.scenario, time.time()
+    """Run `attempt`; it is cut off at `until`."""
     try:
-        found = run(scenario)
+        with cutting_off(until, is_first=not attempt.number):
+            found = run(attempt.scenario)
     except RunFailed as failure:
-        lost = RunBrief(scenario.seed, "unknown", "", {}, 0.0)
-        return AttemptResult(attempt, lost, [], {}, failure=str(failure))
-    now_s = time.time()
-    if found.valid == "unknown" and now_s + (now_s - began_s) <= until:
-        with suppress(RunFailed):
-            first, found = found, run(scenario)
-            shutil.rmtree(first.run, ignore_errors=True)
-    brief = RunBrief(
-        scenario.seed, found.valid, "", found.facts, 0.0, cause=cause_of(found), run=found.run
-    )
-    return AttemptResult(attempt, brief, [], {}, checkers=found.checkers)
+        return not_started(attempt, failure)
+    return result_of(attempt, found).with_brief(run=found.run)

@@ -25,15 +25,15 @@ from multiprocessing.process import BaseProcess
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
 
-import msgspec
-
 from cluster.worlds.host.archives import unpack
 from commands.campaign.extensions import registered_files, reload
+from commands.campaign.run.cutting_off import cut_now
 from commands.campaign.run.evidence import ERROR_FILE
 from commands.campaign.run.process_note import ProcessNote, writing_note
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import Budget
-from commands.campaign.search.parallel_runs import AttemptResult, WorkerDied
+from commands.campaign.search.parallel_runs import WorkerDied
+from commands.campaign.search.run_brief import AttemptResult, unchecked
 from commands.campaign.search.worker_process import Workers
 from commands.campaign.systems.catalogue import is_python_file
 from harness.run_result import Summary
@@ -51,9 +51,8 @@ END_S: Final = 20.0
 
 _PRELOADED: Final = ("commands.campaign.run.jobs", "harness.checkers.linearizable.compiled")
 """What every seed would import; the second module loads numpy."""
-_KEEP: Final = signal.SIGUSR1
-"""Cuts a run off like SIGTERM, but its folder stays."""
-_is_kept: list[bool] = []
+_CUT: Final = signal.SIGUSR1
+"""Cuts a run off, see `commands.campaign.run.cutting_off`."""
 
 Run = Callable[[Scenario, Store], Summary]
 Work = Callable[[Callable[[Scenario], Summary], Attempt, float], AttemptResult]
@@ -69,18 +68,15 @@ class SeedHosts(Protocol):
         """Return whether another attempt may begin."""
 
     def start(self, work: Work, attempt: Attempt, until: float) -> None:
-        """Begin `work` for `attempt`."""
+        """Begin `work` for `attempt`, which is cut off at `until`."""
 
     def ended(self) -> Iterator[AttemptResult]:
         """Wait a moment, and yield the results that are there. Raises what their work raised."""
 
-    def cut_off_first(self) -> tuple[str, str]:
-        """Like `close`, but keep what attempt 0 has stored. Return what it spent its time on and
-        its folder; ``""`` for what is not known.
+    def close(self, wait_s: float) -> list[AttemptResult]:
+        """Cut off all attempts, and return a result for each; those that have none after `wait_s`
+        are unchecked.
         """
-
-    def close(self) -> None:
-        """Cut off all attempts, and remove what they have stored."""
 
 
 def seed_hosts(
@@ -94,7 +90,7 @@ def seed_hosts(
     store = _StoreOfWholeRuns(store.root)
     if jobs == 1 and budget.end_s == inf:
         return _Here(run, store)
-    return _Processes(run, store, jobs, budget.cleanup_s)
+    return _Processes(run, store, jobs)
 
 
 def _run_into(run: Run, store: Store, scenario: Scenario) -> Summary:
@@ -102,7 +98,7 @@ def _run_into(run: Run, store: Store, scenario: Scenario) -> Summary:
 
 
 class _StoreOfWholeRuns(Store):
-    """Keeps no run that was cut off, unless by `_KEEP`."""
+    """Keeps no run that was interrupted before its verdict."""
 
     @contextmanager
     def new_run(
@@ -112,34 +108,34 @@ class _StoreOfWholeRuns(Store):
             try:
                 yield folder
             except KeyboardInterrupt:
-                folder.began, folder.is_evidence = False, bool(_is_kept)
+                folder.began = False
                 raise
 
 
 class _Here:
-    """One attempt after the other; none is cut off."""
-
-    running = 0
+    """One attempt after the other; only Ctrl-C ends one early."""
 
     def __init__(self, run: Run, store: Store) -> None:
         self._run = partial(_run_into, run, store)
         self._results: list[AttemptResult] = []
 
+    @property
+    def running(self) -> int:
+        return len(self._results)
+
     def has_room(self) -> bool:
-        return True
+        return not self._results
 
     def start(self, work: Work, attempt: Attempt, until: float) -> None:
-        self._results.append(work(self._run, attempt, until))
+        self._results = [unchecked(attempt)]  # if it is interrupted
+        self._results = [work(self._run, attempt, until)]
 
     def ended(self) -> Iterator[AttemptResult]:
-        while self._results:
+        if self._results:
             yield self._results.pop()
 
-    def cut_off_first(self) -> tuple[str, str]:
-        return "", ""
-
-    def close(self) -> None:
-        pass
+    def close(self, wait_s: float) -> list[AttemptResult]:
+        return self._results
 
 
 def idle_share(before: str, after: str) -> float:
@@ -159,8 +155,8 @@ class _Seed(NamedTuple):
 class _Processes:
     """A new process for each attempt, which Ctrl-C does not reach: this one ends it."""
 
-    def __init__(self, run: Run, store: Store, jobs: int, cleanup_s: float) -> None:
-        self._run, self._store, self._jobs, self._cleanup_s = run, store, jobs, cleanup_s
+    def __init__(self, run: Run, store: Store, jobs: int) -> None:
+        self._run, self._store, self._jobs = run, store, jobs
         self._context = multiprocessing.get_context("forkserver")
         self._context.set_forkserver_preload([*_PRELOADED])
         self._processes: dict[Any, _Seed] = {}
@@ -198,29 +194,21 @@ class _Processes:
                 raise outcome
             yield outcome
 
-    def cut_off_first(self) -> tuple[str, str]:
-        first = next(seed for seed in self._processes.values() if not seed.attempt.number)
-        times, folder = first.note.times(), first.note.folder()
-        self._end_all(kept=first)
-        return times, str(folder.path) if folder and folder.path.exists() else ""
-
-    def close(self) -> None:
-        self._end_all(kept=None)
-
-    def _end_all(self, kept: _Seed | None) -> None:
+    def close(self, wait_s: float) -> list[AttemptResult]:
         for seed in self._processes.values():
             if seed.process.pid and seed.process.is_alive():
                 with suppress(ProcessLookupError):
-                    os.kill(seed.process.pid, _KEEP if seed is kept else signal.SIGTERM)
-        end_s = time.monotonic() + self._cleanup_s
+                    os.kill(seed.process.pid, _CUT)
+        end_s, results = time.monotonic() + wait_s, []
         for reader, seed in [*self._processes.items()]:
             outcome = self._take(reader, end_s)
             with closing(seed.note):
-                left = seed.note.folder()  # by a process that had to be killed
-            if isinstance(outcome, AttemptResult) and outcome.brief.run:
-                left = RunFolder(Path(outcome.brief.run))
-            if left is not None and seed is not kept:
-                self._store.remove(left)
+                if not isinstance(outcome, AttemptResult):
+                    left = seed.note.folder()
+                    spent = str(outcome or "") or seed.note.times()
+                    outcome = unchecked(seed.attempt, spent, str(left.path) if left else "")
+            results.append(outcome)
+        return results
 
     def _take(self, reader: Any, end_s: float) -> AttemptResult | BaseException | None:
         """Return what a process has sent until `end_s`, None if nothing, and end it."""
@@ -258,7 +246,7 @@ def _in_process(
     os.environ.update(environment)
     signal.signal(signal.SIGINT, signal.default_int_handler)
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
-    signal.signal(_KEEP, _interrupt_and_keep)
+    signal.signal(_CUT, lambda *_: cut_now())
     threading.Thread(target=_end_with_parent, daemon=True).start()
     outcome: AttemptResult | BaseException
     try:
@@ -274,11 +262,6 @@ def _in_process(
         os._exit(0)
 
 
-def _interrupt_and_keep(_number: int, _frame: object) -> None:
-    _is_kept.append(True)
-    signal.raise_signal(signal.SIGINT)
-
-
 def _end_with_parent() -> None:
     if (parent := multiprocessing.parent_process()) is not None:
         parent.join()
@@ -292,7 +275,8 @@ class _OnWorkers:
 
     def __init__(self, run: Run, store: Store, workers: Workers) -> None:
         self._run, self._store, self._workers = run, store, workers
-        self._futures: set[Future[tuple[AttemptResult, bytes]]] = set()
+        self._futures: dict[Future[tuple[AttemptResult, bytes]], tuple[Attempt, float]] = {}
+        """With the attempt of each, and when it is cut off."""
 
     @property
     def running(self) -> int:
@@ -302,20 +286,29 @@ class _OnWorkers:
         return self.running < max(1, self._workers.jobs)
 
     def start(self, work: Work, attempt: Attempt, until: float) -> None:
-        self._futures.add(self._workers.submit(_on_worker, work, self._run, attempt, until))
+        future = self._workers.submit(_on_worker, work, self._run, attempt, until)
+        self._futures[future] = attempt, until
 
     def ended(self) -> Iterator[AttemptResult]:
-        done, self._futures = wait(self._futures, LOOK_S, FIRST_COMPLETED)
-        for result, archive in map(Future.result, done):
-            yield self._stored(result, archive) if archive else result
+        for future in wait(self._futures, LOOK_S, FIRST_COMPLETED).done:
+            del self._futures[future]
+            yield self._stored(*future.result())
 
-    def cut_off_first(self) -> tuple[str, str]:
-        return "", ""
-
-    def close(self) -> None:
+    def close(self, wait_s: float) -> list[AttemptResult]:
+        """No signal reaches a worker, so only a run whose own time is up gets a verdict."""
+        now_s = time.time()
+        wait([one for one, (_, until) in self._futures.items() if until < now_s + wait_s], wait_s)
         self._workers.shutdown(wait=False, cancel_futures=True)
+        return [
+            self._stored(*future.result())
+            if future.done() and not future.exception()
+            else unchecked(attempt)
+            for future, (attempt, _) in self._futures.items()
+        ]
 
     def _stored(self, result: AttemptResult, archive: bytes) -> AttemptResult:
+        if not archive:
+            return result
         there = Path(result.brief.run)
         folder = self._store.create(there.parent.name, there.name)
         with tarfile.open(fileobj=io.BytesIO(archive)) as files:
@@ -323,8 +316,7 @@ class _OnWorkers:
         results = folder.read_results()
         command = results.command.replace(str(there), str(folder.path))
         folder.write_results(results.replace(command=command))
-        brief = msgspec.structs.replace(result.brief, run=str(folder.path))
-        return msgspec.structs.replace(result, brief=brief)
+        return result.with_brief(run=str(folder.path))
 
 
 def _on_worker(work: Work, run: Run, attempt: Attempt, until: float) -> tuple[AttemptResult, bytes]:

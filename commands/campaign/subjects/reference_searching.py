@@ -2,23 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from collections.abc import Set as AbstractSet
 from typing import Final
 
 from cluster.worlds.tape import Tape
 from commands.campaign.run.guarantees import needed_replays
+from commands.campaign.run.plan import EXACT
+from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.simulation import simulate
+from commands.campaign.run.world_abilities import named_nemeses
 from commands.campaign.search.profiles import draw_profile
 from commands.campaign.search.swarm_config import draw_configuration
 from commands.campaign.subjects.searching import Searching
-from harness.scenario import Scenario
+from harness.scenario import PROFILE, Scenario
 from workloads.catalogue import WORKLOADS
 
 MANY_SEEDS: Final = 20
 """From this number of seeds on, a search must have seen the facts that its workload needs
 (`WorkloadEntry.over_many`).
 """
+OF_PROFILES: Final = ("clock", "disk")
+"""The kinds of fault that the profiles of any workload add to its own."""
 
 
 class ReferenceSearching(Searching):
@@ -28,6 +33,13 @@ class ReferenceSearching(Searching):
 
     def can_search(self, world: str) -> bool:
         return world == "sim"
+
+    def kinds_of_fault(self, scenario: Scenario, *, profiles: bool) -> Collection[str]:
+        if scenario.faults or {EXACT, PROFILE} & scenario.options.keys():
+            return ()
+        if scenario.nemesis:
+            return named_nemeses(scenario, {"nodes": node_names(scenario.nodes)})
+        return (*WORKLOADS[scenario.workload].nemeses, *(OF_PROFILES if profiles else ()))
 
     def draw_settings(
         self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool

@@ -25,13 +25,23 @@ class Searching(Protocol):
         """Return the workloads of a search that names none."""
         raise UserMistake("no workload: name one, or give --scenario")
 
-    def went_through(
-        self, scenario: Scenario, facts: Mapping[str, Any], workloads: Collection[str]
-    ) -> tuple[dict[str, int], list[str]]:
-        """Return what a search went through that has passed `workloads` with these summed facts,
-        and what never happened in it.
+    def kinds_of_fault(self, scenario: Scenario, *, profiles: bool) -> Collection[str]:
+        """Return the nemeses whose kinds of fault the seeds of a search draw; with `profiles` they
+        draw their kind of run too.
         """
-        return {}, []
+
+    def went_through(
+        self,
+        scenario: Scenario,
+        facts: Mapping[str, Any],
+        workloads: Collection[str],
+        *,
+        profiles: bool,
+    ) -> dict[str, Any]:
+        """Return the fields `happened`, `never` and `never_yet` of the summary of a search that has
+        passed `workloads` with these summed facts; none if they are not known.
+        """
+        return {}
 
     def draw_settings(
         self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool

@@ -7,15 +7,16 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import Any
 
+from cluster.systems.system import System
 from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished
 from commands.campaign.subjects.searching import Searching
 from commands.campaign.systems.catalogue import load_system, with_options
-from commands.campaign.systems.faults import in_turn
+from commands.campaign.systems.faults import faults_left_out, in_turn
 from commands.campaign.systems.kinds_of_run import draw_kind, first_look
 from commands.campaign.systems.supported_workloads import Probe, supported_workloads
 from commands.campaign.systems.versions import set_versions
-from commands.campaign.systems.went_through import left_out, went_through
+from commands.campaign.systems.went_through import draws_episodes, left_out, went_through
 from harness.scenario import Scenario
 from harness.store import RunFolder
 
@@ -29,15 +30,34 @@ class SystemSearching(Searching):
     def workloads(self, scenario: Scenario, probe: Probe) -> list[str]:
         return supported_workloads(scenario, probe)
 
+    def kinds_of_fault(self, scenario: Scenario, *, profiles: bool) -> Collection[str]:
+        if scenario.faults:
+            return ()
+        return faults_left_out(scenario, self._system(scenario), profiles=profiles)[0]
+
     def went_through(
-        self, scenario: Scenario, facts: Mapping[str, Any], workloads: Collection[str]
-    ) -> tuple[dict[str, int], list[str]]:
+        self,
+        scenario: Scenario,
+        facts: Mapping[str, Any],
+        workloads: Collection[str],
+        *,
+        profiles: bool,
+    ) -> dict[str, Any]:
+        system = self._system(scenario)
+        happened, never = went_through(facts, type(system), scenario.nodes)
+        never += left_out(scenario, system, facts, workloads, profiles=profiles)
+        drawn = self.kinds_of_fault(scenario, profiles=profiles)
+        has_episodes = draws_episodes(scenario, profiles=profiles)
+        soon = [one.words for one in never if one.comes_with_time(drawn, episodes=has_episodes)]
+        others = [one.words for one in never if one.words not in soon]
+        return {"happened": happened, "never": [*soon, *others], "never_yet": soon}
+
+    def _system(self, scenario: Scenario) -> System:
         kind = load_system(self._name)
-        happened, never = went_through(facts, kind, scenario.nodes)
         own = {name: value for name, value in scenario.options.items() if name in kind.options}
         system = with_options(kind, own)
         set_versions(system, scenario)
-        return happened, [*never, *left_out(scenario, system, facts, workloads)]
+        return system
 
     def draw_settings(
         self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool

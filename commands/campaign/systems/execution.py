@@ -23,6 +23,7 @@ from cluster.worlds.tape import Tape
 from commands.campaign.extensions import keep_files
 from commands.campaign.project.copies import name_of_copy
 from commands.campaign.project.keeping import Used
+from commands.campaign.run.cutting_off import for_safety
 from commands.campaign.run.outcome import Finished, judge_run
 from commands.campaign.run.places import make_hosts
 from commands.campaign.run.world_errors import world_errors
@@ -39,6 +40,7 @@ from commands.campaign.systems.plan import (
 )
 from commands.campaign.systems.services import check_services
 from commands.campaign.systems.versions import first_versions, running_versions
+from harness.checkers.run.cut_off import longest_wait
 from harness.errors import UserMistake
 from harness.runner.test import triggers_of
 from harness.scenario import Scenario, dump_scenario, workloads_in
@@ -154,6 +156,7 @@ def execute_system(
     with LogWatch(folder.path, all_nodes(system, scenario.nodes)) as logs:
         observed = observe(scenario, world, folder, tape, planned=plans.append, beside=beside)
     logs.store(observed.began_ns)
+    plans = plans or [plan_system(scenario, tape, system, all_methods(scenario.workload))]
     finished = judge_system(plans[0], system, observed)
     return msgspec.structs.replace(finished, replayable=finished.results.valid is False)
 
@@ -162,6 +165,9 @@ def judge_system(
     plan: SystemPlan, system: System, observed: Observed, fingerprint: str = ""
 ) -> Finished:
     """Judge a run of `system`; a simulated one has a `fingerprint`."""
+    if observed.is_cut_off:
+        history = observed.journal.operations
+        plan = for_safety(plan, longest_wait(history, observed.duration_ns, observed.wait))
     # A search draws these too, and they may be why a run fails.
     load = {name: value for name in ("value_bytes", "slow") if (value := getattr(system, name))}
     services: dict[str, Any] = (
@@ -184,6 +190,7 @@ def judge_system(
         promise_source=system.source,
         disk_rule=name_rule(plan.scenario),
         stepped_aside=list(plan.aside),
+        first_start_ns=observed.first_start_ns,
         **services,
     )
     checkers = finished.results["checkers"]

@@ -127,9 +127,11 @@ def _of_episodes(scenario: Scenario, system: System) -> tuple[str, ...]:
     return (*system.faults,)
 
 
-def faults_left_out(scenario: Scenario, system: System) -> tuple[list[str], list[str]]:
+def faults_left_out(
+    scenario: Scenario, system: System, *, profiles: bool = True
+) -> tuple[list[str], list[str]]:
     """Return the kinds of fault that a search of `scenario` draws, and those that it does not
-    although the world could make them.
+    although the world could make them. Without `profiles` its seeds draw no kind of run.
     """
     further = further_nodes(system)
 
@@ -137,7 +139,7 @@ def faults_left_out(scenario: Scenario, system: System) -> tuple[list[str], list
         asked = msgspec.structs.replace(scenario, nemesis=nemesis, faults=[])
         return check_faults(asked, system.versions, usual, further=further)
 
-    searched = msgspec.structs.replace(scenario, options={PROFILE: EPISODES})
+    searched = msgspec.structs.replace(scenario, options={PROFILE: EPISODES} if profiles else {})
     named = [name for name in scenario.nemesis if name != EPISODES]
     drawn = faults_with(named, _of_episodes(searched, system))
     kinds = [name for name in faults_with([ALL_NEMESES]) if name in (*_VERBS, "clients")]

@@ -15,8 +15,10 @@ from cluster.worlds.errors import SystemMistake
 from cluster.worlds.system.programs import noted_commands
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
+from commands.campaign.run.cutting_off import LOOK_S, CutOff, is_cut, may_be_cut
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.plan import SystemPlan, plan_system
+from harness.checkers.run.cut_off import Wait
 from harness.checkers.run.unused_disks import FILES
 from harness.errors import SystemFailed
 from harness.history.journal import Journal
@@ -43,6 +45,9 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     service_programs: dict[str, str] = {}
     commands: list[tuple[str, ...]] = []
     """See `noted_commands`."""
+    is_cut_off: bool = False
+    wait: Wait | None = None
+    """If it was cut off: the nodes that the world was waiting for."""
 
 
 def observe(
@@ -57,11 +62,16 @@ def observe(
     """Start the nodes, plan the run and carry it out. Raises RunFailed and UserMistake.
 
     `planned` gets the plan before the load begins. `beside` begins with the load, and the nodes run
-    until it has ended.
+    until it has ended. A run that is cut off returns what it has seen; without `methods` if its
+    nodes had not started.
     """
     methods: set[str] = set()
+    is_cut_off, wait = False, None
 
     async def main() -> None:
+        nonlocal wait
+        if may_be_cut():
+            world.spawn(_watch_the_time(world))
         try:
             await world.up()
             methods.update(await world.client_methods())
@@ -76,6 +86,7 @@ def observe(
             if watching is not None:
                 await watching
         finally:
+            wait = _wait_of(world) if methods else Wait("the first start", world.now_ns())
             await world.down()
 
     with folder.open_history() as file, world_errors(f"{scenario.system} cannot run here: "):
@@ -83,6 +94,8 @@ def observe(
         try:
             world = make_world()
             world.run(main())
+        except CutOff:
+            is_cut_off = True
         except SystemMistake as mistake:
             folder.began = False  # a system that is refused has no run
             raise SystemFailed(f"{scenario.system}: {mistake}") from None
@@ -91,7 +104,7 @@ def observe(
     kept.facts, kept.first_error = journal.facts, journal.first_error
     return Observed(
         methods=frozenset(methods),
-        first_start_ns=world.first_start_ns,
+        first_start_ns=world.first_start_ns if methods else 0,
         journal=kept,
         trace=[*world.trace()],
         state={
@@ -104,7 +117,22 @@ def observe(
         program=world.program,
         service_programs=world.service_programs,
         commands=noted_commands(world.system),
+        is_cut_off=is_cut_off,
+        wait=wait,
     )
+
+
+async def _watch_the_time(world: SystemWorld) -> None:
+    while not is_cut():  # noqa: ASYNC110 - a signal handler or another thread may ask for the cut
+        await asyncio.sleep(LOOK_S)
+    world.end_early(CutOff())
+
+
+def _wait_of(world: SystemWorld) -> Wait | None:
+    if not world.awaited:
+        return None
+    nodes = ", ".join(f"{node} ({reason})" for node, reason in world.awaited.items())
+    return Wait(nodes, world.now_ns() - world.awaited_since_ns)
 
 
 def _has_files(disk: Path) -> bool:

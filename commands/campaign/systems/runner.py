@@ -7,13 +7,16 @@ loaded once for all runs.
 
 from __future__ import annotations
 
+import asyncio
 import faulthandler
 import os
 import pickle
 import random
+import signal
 import sys
 import traceback
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
 
@@ -22,10 +25,12 @@ import msgspec
 from cluster.systems.services import all_nodes
 from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.hosts import SUPERVISOR, SimulatedHosts
+from cluster.worlds.lockstep.linux import CUT_SIGNAL
 from cluster.worlds.lockstep.server import serve
 from cluster.worlds.lockstep.world import SimulatedWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.extensions import add_project, reload
+from commands.campaign.run.cutting_off import CutOff
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.catalogue import load_system
 from commands.campaign.systems.observation import Observed, observe
@@ -101,6 +106,11 @@ def _observe(task: Task) -> Observed:
     def planned(plan: SystemPlan) -> None:
         world.expect_end(plan.test.time_limit_ns + plan.test.overtime_ns)
 
+    def cut_off(*_: object) -> None:
+        with suppress(RuntimeError):  # the run has not begun, or is over
+            asyncio.get_running_loop().call_soon_threadsafe(world.end_early, CutOff())
+
+    signal.signal(CUT_SIGNAL, cut_off)
     tape = Tape(scenario.seed, task.recorded)
     return observe(scenario, lambda: world, RunFolder(Path(RUN)), tape, planned=planned)
 

@@ -30,6 +30,7 @@ from cluster.worlds.tape import Tape
 from commands.campaign.extensions import project_folders, registered_files
 from commands.campaign.project.files import hash_of
 from commands.campaign.project.libraries import SYSTEM_FILE, library_hashes, program_hashes
+from commands.campaign.run.cutting_off import cut_time_s
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.process_note import client_crash
 from commands.campaign.run.stages import START, report_simulated, report_stage
@@ -42,7 +43,9 @@ from commands.campaign.systems.plan import all_methods, plan_system, system_with
 from commands.campaign.systems.preparation import preparation_of
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
+from harness.checkers.run.cut_off import Wait
 from harness.errors import UserMistake
+from harness.generator import SECOND_NS
 from harness.history.journal import Journal
 from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
@@ -161,20 +164,17 @@ def simulate_system(
     if folder is not None:
         scenario = store_scenario(scenario, folder)
     path = str(folder.path) if folder else ""
-    ending = run_simulator(scenario, recorded, interrupt, folder=path, loses_only=loses_only)
-    if ending.result is None:
-        methods = all_methods(scenario.workload)
-        observed = Observed(methods=methods, journal=Journal(), duration_ns=ending.load_ns)
-        if folder is not None and folder.history.exists():
-            observed.journal.operations = folder.read_history().operations
-    else:
-        observed = _observed(ending.result)
+    ending = run_simulator(
+        scenario, recorded, interrupt, folder=path, loses_only=loses_only, cut_s=cut_time_s()
+    )
+    observed = _left_by(ending, folder) if ending.result is None else _observed(ending.result)
     if folder is not None:
         folder.begin()
     system = system_with_options(load_system(scenario.system), scenario)
     tape = Tape(scenario.seed, recorded)
-    plan = plan_system(scenario, tape, system, observed.methods, observed.first_start_ns)
-    if ending.result is None:
+    methods = observed.methods or all_methods(scenario.workload)
+    plan = plan_system(scenario, tape, system, methods, observed.first_start_ns)
+    if ending.obstacle:
         test = msgspec.structs.replace(plan.test, checkers=(_Obstacle(ending),), stimuli={})
         plan = msgspec.structs.replace(plan, test=test)
     digest = blake2b(ending.fingerprint.encode(), digest_size=16)
@@ -195,6 +195,23 @@ def simulate_system(
     opened = [path for path in (*ending.executed, *ending.opened) if path.startswith("/")]
     used = msgspec.structs.replace(finished.used, opened=opened)
     return msgspec.structs.replace(finished, results=results, cpu_parts=ending.cpu_parts, used=used)
+
+
+def _left_by(ending: Ending, folder: RunFolder | None) -> Observed:
+    """Return what is known of a run whose runner has returned nothing: its history so far."""
+    journal, wait = Journal(), None
+    if folder is not None and folder.history.exists():
+        journal.operations = folder.read_history().operations
+    if ending.spinning is not None:
+        node, spun_s = ending.spinning
+        wait = Wait(f"{node} (a thread spins)", round(spun_s * SECOND_NS))
+    return Observed(
+        methods=frozenset(),
+        journal=journal,
+        duration_ns=ending.load_ns,
+        is_cut_off=not ending.obstacle,
+        wait=wait,
+    )
 
 
 def client_methods(

@@ -3,41 +3,76 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any
+from typing import Any, Final, NamedTuple
 
 from cluster.systems.system import System, changes_members
 from commands.campaign.systems.faults import faults_left_out
 from harness.checkers.run.assertions import never_met
+from harness.checkers.run.crash_facts import struck_kinds
 from harness.scenario import ALL_NEMESES, SURVIVABLE, Scenario
 from nemesis.episodes.schedule import EPISODES
 from workloads.on_systems import ON_SYSTEMS
 
+_CRASHES: Final = ("kill", "power")
+_ANY_FAULT: Final = (*_CRASHES, "pause", "partition")
+
+
+class Never(NamedTuple):
+    """Something that never happened in a search. More time would bring it about if it `may_come`,
+    and the search draws one of `faults` and has `episodes`, as far as it needs these.
+    """
+
+    words: str
+    may_come: bool = False
+    faults: tuple[str, ...] = ()
+    episodes: bool = False
+
+    def comes_with_time(self, drawn: Collection[str], *, episodes: bool) -> bool:
+        """Return whether a search that draws these faults only has to go on."""
+        has_fault = not self.faults or any(name in drawn for name in self.faults)
+        return self.may_come and has_fault and (episodes or not self.episodes)
+
+
+def _not_yet(words: str, *faults: str, episodes: bool = False) -> Never:
+    return Never(words, may_come=True, faults=faults, episodes=episodes)
+
+
+def draws_episodes(scenario: Scenario, *, profiles: bool = True) -> bool:
+    """Return whether seeds of a search of `scenario` have episodes."""
+    as_named = bool({*scenario.nemesis} - {ALL_NEMESES, SURVIVABLE})
+    return EPISODES in scenario.nemesis or (profiles and not as_named and not scenario.faults)
+
 
 def left_out(
-    scenario: Scenario, system: System, facts: Mapping[str, Any], workloads: Collection[str]
-) -> list[str]:
-    """Return sentences about the kinds of fault that a search of `scenario` with these summed
-    `facts` never made, and the workloads beside `workloads`. Each says how to get them.
+    scenario: Scenario,
+    system: System,
+    facts: Mapping[str, Any],
+    workloads: Collection[str],
+    *,
+    profiles: bool = True,
+) -> list[Never]:
+    """Return the kinds of fault that a search of `scenario` with these summed `facts` never made,
+    and the workloads beside `workloads`. Each says how to get them.
     """
     if scenario.faults:
         return []
-    drawn, not_drawn = faults_left_out(scenario, system)
+    drawn, not_drawn = faults_left_out(scenario, system, profiles=profiles)
     faults, episodes = facts.get("faults", {}), facts.get("episodes", {})
-    as_named = bool({*scenario.nemesis} - {ALL_NEMESES, SURVIVABLE, EPISODES})
     counts = {
         "a kill": ("kill", facts.get("kills")),
         "a pause": ("pause", faults.get("pause")),
         "a partition": ("partition", faults.get("cut")),
         "a wrong wall clock": ("realtime", faults.get("clock-set")),
     }
-    if not as_named or EPISODES in scenario.nemesis:
+    if draws_episodes(scenario, profiles=profiles):
         counts["a clean stop"] = ("kill", faults.get("clean-stop"))
         counts["a crash in a recovery"] = ("kill", episodes.get("crashes in recovery"))
         counts["an error of its disk"] = ("disk", episodes.get("disk errors"))
-    never = []
+    soon, never = [], []
     if missed := [what for what, (name, count) in counts.items() if name in drawn and not count]:
-        never.append(f"no node had {_listed(missed)}: search longer")
-    if not_drawn:
+        soon.append(_not_yet(f"no node had {_listed(missed)}: search longer"))
+    # A nemesis such as ``timed`` makes the kinds of fault of others.
+    if not_drawn := [name for name in not_drawn if name not in struck_kinds(facts)]:
         where = "--nemesis" if scenario.nemesis else "the attribute faults"
         never.append(
             f"faults not drawn: {', '.join(not_drawn)} (add them to {where}, or give --nemesis all)"
@@ -51,7 +86,7 @@ def left_out(
         never.append(
             f"workloads not run: {needs}; name one, if the client has the methods in brackets"
         )
-    return never
+    return [*soon, *map(Never, never)]
 
 
 def _listed(words: Sequence[str]) -> str:
@@ -62,42 +97,42 @@ def _fewest_methods(workload: str) -> tuple[str, ...]:
     return min((variant.methods for variant in ON_SYSTEMS[workload]), key=len)
 
 
-def _no_call(name: str, episodes: Mapping[str, int]) -> str:
+def _no_call(name: str, episodes: Mapping[str, int]) -> Never:
     """Return why no call of the maintenance operation `name` has succeeded."""
     failed = episodes.get(f"failed maintenance {name}", 0)
     if failed > 1:
-        return f"{name} was called {failed:,} times and failed each time"
-    return f"{name} was called once and failed" if failed else f"{name} was not called"
+        return Never(f"{name} was called {failed:,} times and failed each time")
+    words = f"{name} was called once and failed" if failed else f"{name} was not called"
+    return _not_yet(words, *_CRASHES, episodes=True)
 
 
 def went_through(
     facts: Mapping[str, Any], system: type[System], nodes: int
-) -> tuple[dict[str, int], list[str]]:
-    """Return how often each thing happened according to the summed `facts`, and a sentence for each
-    that never did.
+) -> tuple[dict[str, int], list[Never]]:
+    """Return how often each thing happened according to the summed `facts`, and those that never
+    did.
     """
     episodes = facts.get("episodes", {})
-    told = system.leader is not System.leader
+    succeeded = sum(one.get("ok", 0) for one in facts.get("operations", {}).values())
+    no_step = "no node crashed at a chosen write, sync, rename or log line"
+    no_file = (
+        "no file was made, renamed or deleted under load: "
+        "perhaps no snapshot was taken (attribute draws)"
+    )
     rows = [
-        (
-            "successful operations",
-            sum(one.get("ok", 0) for one in facts.get("operations", {}).values()),
-            "no operation succeeded",
-        ),
-        ("restarts", facts.get("restarts", 0), "no node was restarted"),
-        ("power losses", facts.get("power_losses", 0), "no node lost its power"),
+        ("successful operations", succeeded, Never("no operation succeeded")),
+        *(_of_a_cluster(facts, system) if nodes > 1 else ()),
+        ("restarts", facts.get("restarts", 0), _not_yet("no node was restarted", *_CRASHES)),
+        ("power losses", facts.get("power_losses", 0), _not_yet("no node lost its power", "power")),
         (
             "crashes at learned steps",
             episodes.get("crash points", 0),
-            "no node crashed at a chosen write, sync, rename or log line",
+            _not_yet(no_step, *_CRASHES, episodes=True),
         ),
         (
             "files made, renamed or deleted under load",
             episodes.get("files replaced", 0),
-            (
-                "no file was made, renamed or deleted under load: "
-                "perhaps no snapshot was taken (attribute draws)"
-            ),
+            Never(no_file),
         ),
         *[
             (f"calls of {name}", episodes.get(f"maintenance {name}", 0), _no_call(name, episodes))
@@ -105,30 +140,36 @@ def went_through(
         ],
     ]
     rows += [
-        (what, episodes[fact], "")
+        (what, episodes[fact], Never(""))
         for what, fact in (("crashes in recovery",) * 2, ("disk errors met", "disk errors"))
         if episodes.get(fact)
     ]
     if not system.maintenance:
-        rows.append(("", 0, "no maintenance ran: the system names none (attribute maintenance)"))
-    if nodes > 1:
-        untold = "no fault aimed at the leader: the system does not tell it (method leader)"
-        rows[1:1] = [
-            (
-                "leader changes",
-                facts.get("leader_changes", 0),
-                "the leader never changed" if told else untold,
-            ),
-            (
-                "stretches of writes that a node missed",
-                episodes.get("writes without a node", 0),
-                "no node was left behind while the others took writes",
-            ),
-        ]
+        no_names = "no maintenance ran: the system names none (attribute maintenance)"
+        rows.append(("", 0, Never(no_names)))
     if changes_members(system) and nodes > 2:
         removed = episodes.get("members removed", 0)
-        rows.append(("members removed and added again", removed, "no member was removed"))
-    rows += [("", 0, never) for never in never_met(facts)]
+        stayed = _not_yet("no member was removed", "kill", episodes=True)
+        rows.append(("members removed and added again", removed, stayed))
+    rows += [("", 0, _not_yet(never)) for never in never_met(facts)]
     return {what: count for what, count, _ in rows if count}, [
         never for _, count, never in rows if not count
+    ]
+
+
+def _of_a_cluster(facts: Mapping[str, Any], system: type[System]) -> list[tuple[str, int, Never]]:
+    """Return the rows of `went_through` that need several nodes."""
+    same_leader = _not_yet("the leader never changed", *_ANY_FAULT)
+    if system.leader is System.leader:
+        same_leader = Never(
+            "no fault aimed at the leader: the system does not tell it (method leader)"
+        )
+    none_behind = "no node was left behind while the others took writes"
+    return [
+        ("leader changes", facts.get("leader_changes", 0), same_leader),
+        (
+            "stretches of writes that a node missed",
+            facts.get("episodes", {}).get("writes without a node", 0),
+            _not_yet(none_behind, *_ANY_FAULT, episodes=True),
+        ),
     ]

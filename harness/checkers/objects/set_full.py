@@ -156,6 +156,8 @@ class SetFull:
         stable = [element for element in elements if element.stable]
         stale = [element for element in stable if element.missed]
         lost = [element for element in elements if element.missed and not element.stable]
+        if run.is_cut_off and not self._linearizable:  # its last read may only be stale
+            lost = []
         facts = {
             "elements_attempted": len(elements),
             "elements_acknowledged": states.acknowledged,

@@ -88,7 +88,8 @@ class TotalQueue:
         ``_duplicated``, ``_recovered``, ``dequeues_crashed``.
         """
         counts = _Counts(paired(run.history))
-        lost = counts.acknowledged - counts.delivered
+        # The queue of a run that was cut off is not drained.
+        lost = Counter() if run.is_cut_off else counts.acknowledged - counts.delivered
         unexpected = counts.unexpected()
         duplicated = {
             key: extra

@@ -5,7 +5,7 @@ happened.
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from cluster.node_names import service_of
@@ -32,6 +32,30 @@ _EXIT_FACTS = {
     "halt": "halted_exits",
     "error": "error_exits",
 }
+
+
+KINDS_OF_FAULT = {
+    "kill": ("kills",),
+    "power": ("power_losses",),
+    "pause": ("pause",),
+    "partition": ("cut",),
+    "packet": ("degrade",),
+    "clients": ("cut-clients",),
+    "clock": ("clock-rate",),
+    "realtime": ("clock-set",),
+    "disk": ("disk-eio", "disk-full", "disk-short", "disk-small"),
+    "damage": ("disk-flip",),
+}
+"""Nemesis -> the facts, or entries of the fact ``faults``, that count its kind of fault."""
+
+
+def struck_kinds(facts: Mapping[str, Any]) -> set[str]:
+    """Return the nemeses whose kind of fault a run or a search with these `facts` has had,
+    whichever nemesis made it.
+    """
+    counts = {**facts, **facts.get("faults", {})}
+    seen = {name for name, own in KINDS_OF_FAULT.items() if any(map(counts.get, own))}
+    return seen | {name for name, count in facts.get("named_faults", {}).items() if count}
 
 
 def failed_stops(trace: Iterable[Event]) -> Iterator[Fault]:

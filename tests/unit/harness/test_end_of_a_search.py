@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from concurrent.futures import Future
 from itertools import count
+from types import SimpleNamespace
 
 import pytest
 
 from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.parallel_runs import AttemptResult, OutOfTime, RunBrief, run_attempts
+from commands.campaign.search.budget import Budget
+from commands.campaign.search.parallel_runs import OutOfTime, run_attempts
+from commands.campaign.search.run_brief import AttemptResult, RunBrief
 from harness.scenario import Scenario
 
 SHORT = Scenario(workload="register", time_limit_s=0.2)
@@ -35,14 +38,25 @@ class Scripted:
         pass
 
 
-def test_a_failure_behind_a_seed_that_ran_out_of_time_is_reported() -> None:
-    """Results come in order, so the slow seed would otherwise hide it."""
+def test_a_failure_behind_a_seed_that_ran_out_of_time_is_reported(monkeypatch) -> None:
+    """Results come in order, so the slow seed would otherwise hide it. It is counted too."""
     workers = Scripted(True, OutOfTime(), None, OutOfTime(), True, False, False)
-    results = run_attempts(lambda: Attempt(0, SHORT), 2, lambda _: False, workers=workers)
+    attempts = iter([Attempt(number, SHORT) for number in range(7)])
+    over, late = Budget(end_s=1.0, first_end_s=1.0, slack_s=0.0), []
+    clock = SimpleNamespace(time=lambda: 0.999)
+    monkeypatch.setattr("commands.campaign.search.parallel_runs.time", clock)
 
-    assert [next(results).brief.seed for _ in range(2)] == [0, 5]
-    with pytest.raises(OutOfTime):
-        next(results)
+    results = run_attempts(
+        lambda: next(attempts, None), 2, lambda _: False, workers=workers, budget=over, late=late
+    )
+
+    assert [one.brief.seed for one in results] == [0]
+    assert [(one.attempt.number, one.brief.valid, one.brief.aside) for one in late] == [
+        (4, True, ""),
+        (5, False, ""),
+        (6, False, ""),
+        (2, "unknown", "unchecked"),
+    ]
 
 
 @pytest.mark.slow

@@ -182,8 +182,10 @@ def test_a_search_says_how_to_get_the_faults_and_workloads_that_it_lacked() -> N
     scenario = Scenario(workload="set", system="tarantool", world="local", nodes=1)
     facts = {"kills": 1, "faults": {"pause": 1}}
 
-    missed, not_drawn, _, workloads = left_out(scenario, Tarantool(), facts, {"set"})
+    never = left_out(scenario, Tarantool(), facts, {"set"})
 
+    missed, not_drawn, _, workloads = (one.words for one in never)
+    assert [one.may_come for one in never] == [True, False, False, False]
     assert missed == "no node had a clean stop or a crash in a recovery: search longer"
     assert not_drawn == (
         "faults not drawn: clients, disk, realtime (add them to the attribute faults, or give "
@@ -221,3 +223,11 @@ def test_a_sync_that_fails_once_leaves_its_files_without_space() -> None:
     with pytest.raises(OSError, match="no space"):
         device.accepted("log/2.wal", 1)
     assert device.errors == 2
+
+
+def test_a_fault_that_struck_is_not_listed_as_not_drawn() -> None:
+    """The nemesis ``timed`` makes partitions too."""
+    never = left_out(etcd(nemesis=["timed"]), Etcd(), {"faults": {"cut": 78}}, {"set"})
+
+    [not_drawn] = [one.words for one in never if one.words.startswith("faults not drawn")]
+    assert ("partition" in not_drawn, "pause" in not_drawn) == (False, True)

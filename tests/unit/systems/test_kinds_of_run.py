@@ -130,7 +130,7 @@ def test_a_search_names_what_never_happened() -> None:
     happened, never = went_through(facts, Etcd, 3)
 
     assert happened == {"successful operations": 5, "restarts": 2, "calls of compact": 1}
-    assert {"the leader never changed", "defragment was not called"} <= {*never}
+    assert {"the leader never changed", "defragment was not called"} <= {one.words for one in never}
 
 
 def test_a_search_says_that_maintenance_was_called_and_failed() -> None:
@@ -139,8 +139,9 @@ def test_a_search_says_that_maintenance_was_called_and_failed() -> None:
 
     _, never = went_through({"episodes": episodes}, Etcd, 3)
 
-    assert "compact was called 3 times and failed each time" in never
-    assert "defragment was called once and failed" in never
+    may_come = {one.words: one.may_come for one in never}
+    assert may_come["compact was called 3 times and failed each time"] is False
+    assert may_come["defragment was called once and failed"] is True
 
 
 def test_most_simulated_seeds_are_brief_and_some_of_each_kind_are_not() -> None:

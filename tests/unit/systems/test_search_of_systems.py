@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -15,8 +16,8 @@ from commands.campaign.search import real_time_runs
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import budget_from
 from commands.campaign.search.many_seeds import SearchState
-from commands.campaign.search.parallel_runs import AttemptResult, RunBrief
-from commands.campaign.search.real_time_runs import besides_load_s, carry_out, fitted
+from commands.campaign.search.real_time_runs import besides_load_s, fitted
+from commands.campaign.search.run_brief import AttemptResult, RunBrief, unchecked
 from commands.campaign.search.seed_hosts import idle_share
 from commands.cli import main
 from commands.cli.output import cause_lines, print_summary
@@ -28,12 +29,20 @@ from harness.scenario import Scenario
 from harness.store import Store
 
 SCENARIO = Scenario(workload="set", system="redis", world="local", seed=5)
+ALL_FAULTS = {"kills": 1, "power_losses": 1, "faults": {"pause": 1, "cut": 1}}
+CALM = {"valid": True, "facts": {"faults": {"heal": 1}}}
+
+
+def cut_off(valid: Any = "unknown", waited_s: float = 0.0, **more: Any) -> dict[str, Any]:
+    """The results of a run that was cut off."""
+    checkers = {"budget": {"valid": "unknown"}, "set": {"valid": valid}}
+    return {"valid": valid, "checkers": checkers, "facts": {"waited_s": waited_s}, **more}
 
 
 @pytest.fixture
 def found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     """A function that searches a system whose runs end with these verdicts; None: it did
-    not start.
+    not start. A dict has the fields of its results.
     """
 
     def searched(*verdicts: Any, **options: Any) -> tuple[dict[str, Any], list[int]]:
@@ -47,9 +56,12 @@ def found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
             folder = store.create("set", start_time)
             folder.write_scenario("")
             (folder.path / "seed").write_text(str(scenario.seed))
-            evidence = [{"checker": "set", "what": "no read"}] if valid == "unknown" else []
-            verdict = {"valid": valid, "evidence": evidence}
+            fields = valid if isinstance(valid, dict) else {"valid": valid}
+            is_unknown = fields["valid"] == "unknown"
+            evidence = [{"checker": "set", "what": "no read"}] if is_unknown else []
+            verdict = {"valid": fields["valid"], "evidence": evidence}
             results = {**verdict, "checkers": {"set": verdict}, "seed": scenario.seed}
+            results |= {"facts": ALL_FAULTS, "first_start_ns": 10**9 // 2, **fields}
             folder.write_results(results)
             return Summary.of({**results, "run": str(folder.path)})
 
@@ -76,7 +88,7 @@ def test_a_search_ends_with_the_first_failure(found: Any) -> None:
 
     assert (summary["valid"], summary["seed"], summary["seeds"]) == (False, 8, 4)
     assert (summary["seeds_not_valid"], summary["seeds_unknown"]) == ([6, 8], 1)
-    assert kept == [6, 7, 8]
+    assert kept == [6, 6, 7, 8]
 
 
 def test_a_search_can_go_on(found: Any) -> None:
@@ -94,24 +106,96 @@ def test_an_interrupted_search_continues_with_the_next_seed(found: Any) -> None:
     memory = SearchState(seeds, 3.0, lambda brief, _: seeds.append(brief))
     how = {"stop_at_first": False, "memory": memory, "seeds": None}
     summary, kept = found("unknown", "unknown", True, "Ctrl-C", **how)
-    assert (summary["interrupted"], summary["seeds"], kept) == (True, 2, [5, 6])
+    assert (summary["interrupted"], summary["seeds"], kept) == (True, 2, [5, 5, 6])
 
     summary, kept = found(True, False, "Ctrl-C", **how)
     assert (summary["seed"], summary["seeds"], summary["seeds_not_valid"]) == (8, 4, [5, 8])
-    assert (summary["wall_s"] >= 3.0, kept) == (True, [5, 7, 8])
+    assert (summary["wall_s"] >= 3.0, kept) == (True, [5, 5, 7, 8])
 
     for over in ({"stop_at_first": True}, {"budget_s": 3.0}):
         summary, _ = found(**{**how, **over})
         assert (summary["interrupted"], summary["seeds"]) == (False, 4)
 
 
-def test_a_system_that_does_not_start_once_is_started_again(found: Any) -> None:
-    """It may happen on a busy machine; but if the first run does not start, the user must know."""
-    summary, _ = found(True, None, True)
+@pytest.mark.parametrize("verdicts", [(None, True), (True, None, True), ("unknown", None)])
+def test_any_run_that_does_not_start_ends_the_search(found: Any, verdicts: tuple) -> None:
+    """A later seed may have drawn a setting with which the program cannot start."""
+    with pytest.raises(jobs.DidNotStart, match=r"it did not start\n.* 1 not started") as raised:
+        found(*verdicts)
 
-    assert (summary["valid"], summary["seeds"]) == (True, 2)
-    with pytest.raises(RunFailed):
-        found(None, True)
+    summary = raised.value.summary
+    assert (summary.valid, summary.runs["begun"]) == ("unknown", verdicts.index(None) + 1)
+
+
+def test_a_failure_is_not_hidden_by_a_later_run_that_does_not_start(found: Any) -> None:
+    """Both are counted."""
+    summary, _ = found(False, None, True, stop_at_first=False)
+
+    assert (summary.valid, summary.runs["invalid"], summary.runs["not_started"]) == (False, 1, 1)
+
+
+def test_the_runs_of_a_search_add_up(found: Any, capsys) -> None:
+    """Of those that are set aside, the first of each kind is kept and named."""
+    summary, kept = found("unknown", True, "unknown", True, cut_off(), cut_off(), seeds=4)
+
+    print_summary(summary)
+
+    counts = {"begun": 6, "valid": 2, "invalid": 0, "unknown": 2, "not_started": 0, "cut_off": 2}
+    assert (summary.valid, summary.seeds, summary.runs, kept) == (True, 2, counts, [5, 6, 7])
+    printed = capsys.readouterr().out
+    assert "6 runs begun: 2 valid, 2 unknown, 2 cut off" in printed
+    assert [printed.count(f"kept: {one['run']}\n") for one in summary.set_aside] == [1, 1]
+
+
+@pytest.mark.parametrize(
+    ("last", "valid"),
+    [
+        (cut_off(waited_s=9.9), True),
+        (cut_off(waited_s=10.0), "unknown"),
+        (cut_off(waited_s=19.0, first_start_ns=2 * 10**9), True),
+        (cut_off(waited_s=10.0, first_start_ns=0), "unknown"),
+        (cut_off(valid=False), False),
+    ],
+)
+def test_a_run_that_is_cut_off_is_harmless_unless_it_was_stuck_or_wrong(found, last, valid) -> None:
+    """One is enough among two hundred valid seeds."""
+    earlier = [RunBrief(5 + number, True, "", {}, 0.0, run="gone") for number in range(200)]
+    memory = SearchState(earlier, 0.0, lambda *_: None)
+
+    summary, _ = found(True, last, seeds=202, memory=memory)
+
+    assert (summary.valid, summary.cut_off) == (valid, int(valid is True))
+
+
+def test_a_search_is_unknown_if_no_run_with_faults_has_ended(found: Any) -> None:
+    """The healing with which every run ends is no fault."""
+    summary, _ = found(CALM, cut_off(), CALM)
+
+    assert summary.valid == "unknown"
+    assert "no run with faults has ended" in summary.evidence[0]["what"]
+
+
+def test_a_search_that_lacks_a_kind_of_fault_is_thin(found: Any, capsys) -> None:
+    """It passes, and what more time would mend stands first."""
+    summary, _ = found({"valid": True, "facts": {"kills": 1, "faults": {"cut": 1}}})
+
+    print_summary(summary)
+
+    headline = capsys.readouterr().out.splitlines()[0]
+    assert re.search(r"^VALID.*; thin: no power, pause yet \(--budget \d+m should do\)", headline)
+    assert summary.never[: len(summary.never_yet)] == summary.never_yet
+    assert "no node lost its power" in summary.never_yet
+    assert not any("upgraded" in words for words in summary.never_yet)
+    assert found(True)[0].thin == {}
+
+
+def test_a_second_try_does_not_hide_an_error_of_the_client(found: Any) -> None:
+    """A busy machine does not explain it."""
+    error = {"valid": "unknown", "checkers": {"harness": {"valid": "unknown"}}}
+
+    summary, _ = found(error, True, seeds=1)
+
+    assert (summary.valid, summary.runs["begun"]) == ("unknown", 1)
 
 
 def test_what_needs_the_simulation_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
@@ -121,28 +205,18 @@ def test_what_needs_the_simulation_is_refused(capsys: pytest.CaptureFixture[str]
 
 
 def test_a_seed_that_is_unknown_runs_once_more(found: Any) -> None:
-    """The second verdict counts, and only the second run of a seed is kept."""
+    """The second verdict counts, and the first run that was replaced is kept too."""
     summary, kept = found("unknown", True, "unknown", False, seeds=2)
 
     assert (summary["valid"], summary["seeds"], summary["seeds_unknown"]) == (False, 2, 0)
-    assert (summary["seed"], kept) == (6, [5, 6])
+    assert (summary["seed"], kept) == (6, [5, 5, 6])
 
 
-def test_a_seed_stays_unknown_if_its_second_run_does_not_start(found: Any) -> None:
-    """The first run is kept."""
-    summary, kept = found("unknown", None, seeds=1)
+def test_a_seed_stays_unknown_if_its_second_run_is_cut_off(found: Any) -> None:
+    """Both runs are kept."""
+    summary, kept = found(True, "unknown", cut_off(), seeds=2)
 
-    assert (summary["valid"], kept) == ("unknown", [5])
-
-
-def test_no_seed_runs_again_after_the_budget() -> None:
-    """A night would otherwise have to end the search by force."""
-    verdicts: list[Any] = [True, "unknown"]
-
-    def run(_: Scenario) -> Summary:
-        return Summary.of({"valid": verdicts.pop(), "checkers": {}})
-
-    assert carry_out(run, Attempt(1, SCENARIO), 0.0).brief.valid == "unknown"
+    assert (summary["valid"], summary["cut_off"], kept) == ("unknown", 1, [5, 6, 6])
 
 
 def test_only_a_drawn_kind_of_run_is_shortened_to_fit_the_budget() -> None:
@@ -237,15 +311,15 @@ def test_many_failures_do_not_hide_the_causes_of_unknown_seeds() -> None:
     assert lines[-1].strip() == "and 2 more causes"
 
 
-def test_seeds_that_did_not_start_are_not_run_after_an_interruption(found: Any) -> None:
+def test_seeds_that_were_cut_off_are_not_run_after_an_interruption(found: Any) -> None:
     """The search continues behind the last seed that has a verdict."""
     seeds: list[RunBrief] = []
     memory = SearchState(seeds, 0.0, lambda brief, _: seeds.append(brief))
 
-    found(True, None, True, "Ctrl-C", memory=memory, seeds=None)
+    found(True, cut_off(), True, "Ctrl-C", memory=memory, seeds=None)
     found(True, "Ctrl-C", memory=memory, seeds=None)
 
-    assert [brief.seed for brief in seeds] == [5, 7, 8]
+    assert [brief.seed for brief in seeds if not brief.aside] == [5, 7, 8]
 
 
 def test_a_search_that_is_interrupted_while_it_deletes_a_run_shows_the_next(
@@ -267,48 +341,56 @@ def test_a_search_that_is_interrupted_while_it_deletes_a_run_shows_the_next(
     assert (summary["interrupted"], summary["seed"], seeds[-1].run) == (True, 6, summary["run"])
 
 
-def test_runs_that_outlast_the_budget_are_cut_off_and_counted(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """A run that hangs must not pass in silence. The first run of the search has ended before."""
-    closed: list[bool] = []
-    clock = itertools.count(100.0)
-    hosts = SimpleNamespace(running=0, ended=list, close=lambda: closed.append(True))
-    hosts.has_room = lambda: not hosts.running
-    hosts.start = lambda *_: setattr(hosts, "running", 1)
-    monkeypatch.setattr(real_time_runs, "seed_hosts", lambda *_: hosts)
-    monkeypatch.setattr(real_time_runs, "time", SimpleNamespace(time=lambda: next(clock)))
-    runner = real_time_runs.RealTimeRuns(jobs.run_seed, Store(tmp_path))
-
-    results = [*runner.results(lambda: Attempt(1, SCENARIO), 0, budget_from(100.0, 100.0), None)]
-
-    assert (results, runner.cut_off, closed) == ([], 1, [True])
-    assert 200 < next(clock) < 210
-
-
-@pytest.mark.parametrize(
-    ("failure", "unfinished", "cut_off"), [("", [], 1), ("it did not start", [0], 0)]
-)
-def test_a_long_first_seed_is_cut_off_like_any_other_once_another_is_over(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, failure: str, unfinished: list, cut_off: int
-) -> None:
-    """It does not make the search unknown then. A seed that did not start is not over."""
-    attempts = [Attempt(0, SCENARIO), Attempt(1, SCENARIO)]
-    second = AttemptResult(attempts[1], RunBrief(6, True, "", {}, 0.0), [], {}, failure=failure)
-    clock, endings = itertools.count(100.0), iter([[], [second]])
+def timed_results(monkeypatch, tmp_path, attempts, endings, budget_s):
+    """Return what a runner yields and what comes late, and when it has ended. Its hosts have these
+    `endings`, one at each look, and a run that never ends; each look at the clock takes a second.
+    """
+    clock, endings, started = itertools.count(100.0), iter(endings), []
     hosts = SimpleNamespace(running=1, has_room=lambda: True, ended=lambda: next(endings, []))
-    hosts.start = hosts.close = lambda *_: None
-    hosts.cut_off_first = lambda: ("", "")
+    hosts.start = lambda _work, attempt, _until: started.append(attempt.number)
+    hosts.close = lambda _: [unchecked(attempts[0])]
     monkeypatch.setattr(real_time_runs, "seed_hosts", lambda *_: hosts)
     monkeypatch.setattr(real_time_runs, "time", SimpleNamespace(time=lambda: next(clock)))
-    monkeypatch.setattr(real_time_runs, "stored_unfinished", lambda result, *_: result)
     runner = real_time_runs.RealTimeRuns(jobs.run_seed, Store(tmp_path))
     decide = iter([*attempts, None]).__next__
 
-    over, *late = runner.results(decide, 0, budget_from(100.0, 100.0), None)
+    results = [*runner.results(decide, 0, budget_from(100.0, budget_s), None)]
+    return SimpleNamespace(results=results, late=runner.late, end_s=next(clock), started=started)
 
-    assert over is second
-    assert ([one.attempt.number for one in late], runner.cut_off) == (unfinished, cut_off)
+
+def test_runs_that_outlast_the_budget_are_cut_off_and_counted(tmp_path, monkeypatch) -> None:
+    """A run that hangs must not pass in silence. The first run of the search has ended before."""
+    ran = timed_results(monkeypatch, tmp_path, [Attempt(1, SCENARIO)], [], 100.0)
+
+    assert (ran.results, [one.brief.aside for one in ran.late]) == ([], ["unchecked"])
+    assert 200 < ran.end_s < 210
+
+
+@pytest.mark.parametrize(("aside", "end_s"), [("", 120), ("cut off", 130)])
+def test_a_long_first_seed_is_cut_off_like_any_other_once_another_is_over(
+    tmp_path, monkeypatch, aside, end_s
+) -> None:
+    """Until then it has more time. A seed that was cut off is not over."""
+    short = msgspec.structs.replace(SCENARIO, time_limit_s=1.0)
+    attempts = [Attempt(0, short), Attempt(1, short)]
+    second = AttemptResult(attempts[1], RunBrief(6, True, "", {}, 0.0, aside=aside), [], {})
+
+    ran = timed_results(monkeypatch, tmp_path, attempts, [[], [second]], 20.0)
+
+    assert (ran.results, [one.attempt.number for one in ran.late]) == ([second], [0])
+    assert end_s < ran.end_s < end_s + 5
+
+
+@pytest.mark.parametrize(("looks", "started"), [(0, [1, 1]), (60, [1])])
+def test_no_seed_runs_again_after_the_budget(tmp_path, monkeypatch, looks, started) -> None:
+    """A night would otherwise have to end the search by force."""
+    attempt = Attempt(1, SCENARIO)
+    unknown = AttemptResult(attempt, RunBrief(6, "unknown", "", {}, 0.0), [], {})
+
+    ran = timed_results(monkeypatch, tmp_path, [attempt], [*[[]] * looks, [unknown]], 100.0)
+
+    assert ran.started == started
+    assert unknown in [*ran.results, *ran.late]
 
 
 def test_an_unknown_search_says_what_its_other_seeds_showed(found: Any, capsys) -> None:

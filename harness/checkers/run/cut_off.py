@@ -1,0 +1,146 @@
+"""What can be said about a run that a search cut off before its end.
+
+It never passes. But a violation of safety in its history is one, whatever would have followed; and
+a run that had long waited for a node or a key is no healthy one that merely lacked time.
+"""
+
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.evidence import untested
+from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.run.recovery import AWAIT_SERVICE
+from harness.history.operation import COMPARE, NEMESIS, WRITE_AGAIN, Operation
+
+BUDGET: Final = "budget"
+"""The checker that the results of such a run name."""
+WAITED: Final = "waited_s"
+"""Its fact: for how long the run had been waiting, without a fault, when it was cut off."""
+
+SAFETY: Final = frozenset(
+    {
+        "answers",
+        "assertions",
+        "bank",
+        "counter",
+        "crashes",
+        "episodes",
+        "errors",
+        "fenced-lock",
+        "isolation",
+        "keys",
+        "linearizable",
+        "log",
+        "long-fork",
+        "monotonic",
+        "registers",
+        "rejoin",
+        "revisions",
+        "set",
+        "stats",
+        "total-queue",
+        "watch",
+    }
+)
+"""The checkers that can judge the beginning of a run. Those that also conclude from its last reads
+look at `Run.is_cut_off`.
+"""
+
+STUCK_MIN_S: Final = 10.0
+STUCK_STARTS: Final = 10
+"""A wait of so many first starts, and at least `STUCK_MIN_S`, is no ordinary recovery."""
+
+_SECOND_NS: Final = 1_000_000_000
+_AWAITED: Final = {
+    AWAIT_SERVICE: "a first answer",
+    CATCH_UP: "a node",
+    COMPARE: "a node that differs from the others",
+    WRITE_AGAIN: "a key that takes no write",
+}
+"""The operations that do nothing but wait, with what they wait for."""
+
+
+class Wait(NamedTuple):
+    """What a run waits for while no fault is in force, and for how long it has done so."""
+
+    what: str
+    duration_ns: int
+
+
+def is_stuck(waited_s: float, first_start_s: float) -> bool:
+    """Return whether a wait is too long for a system whose first start took `first_start_s`."""
+    return waited_s >= max(STUCK_MIN_S, STUCK_STARTS * first_start_s)
+
+
+def longest_wait(history: Sequence[Operation], now_ns: int, known: Wait | None) -> Wait | None:
+    """Return the longest wait that goes on at `now_ns`. The world has `known` about one, and says
+    better than the history which node that is.
+    """
+    waits = [*_waiting_operations(history, now_ns), *_failing_last_reads(history, now_ns)]
+    longest = max(waits, key=lambda wait: wait.duration_ns, default=None)
+    if known and (longest is None or longest.duration_ns < known.duration_ns + _SECOND_NS):
+        return known
+    return longest
+
+
+def pending_operations(history: Sequence[Operation]) -> list[Operation]:
+    """Return the invocations that have no completion, the oldest first."""
+    pending: dict[int, Operation] = {}
+    for one in history:
+        # The nemesis has the same type for the beginning and the end of a fault.
+        if pending.pop(one.process, None) is None:
+            pending[one.process] = one
+    return [*pending.values()]
+
+
+def _waiting_operations(history: Sequence[Operation], now_ns: int) -> Iterator[Wait]:
+    for one in pending_operations(history):
+        if one.f in _AWAITED:
+            yield Wait(_AWAITED[one.f], now_ns - one.time_ns)
+
+
+def _failing_last_reads(history: Sequence[Operation], now_ns: int) -> Iterator[Wait]:
+    """Yield a wait for each client that, after the last fault, still tries in vain what once
+    succeeded at its node.
+    """
+    healed = max((at for at, one in enumerate(history) if one.f == CATCH_UP), default=len(history))
+    served = {(one.node, one.f) for one in history[:healed] if one.type == "ok"}
+    since_ns: dict[int, int] = {}
+    failed: dict[int, Operation] = {}
+    newest: dict[int, Operation] = {}
+    for one in history[healed:]:
+        newest[one.process] = one
+        if one.type == "invoke":
+            since_ns.setdefault(one.process, one.time_ns)
+        elif one.type == "ok":
+            since_ns.pop(one.process, None)
+            failed.pop(one.process, None)
+        elif one.process != NEMESIS:
+            failed[one.process] = one
+    for process, one in failed.items():
+        goes_on = newest[process].type == "invoke" or now_ns - one.time_ns < _SECOND_NS
+        if goes_on and (one.node, one.f) in served:
+            yield Wait(
+                f"{one.f} to succeed at {one.node} ({one.error})", now_ns - since_ns[process]
+            )
+
+
+class Unfinished:
+    """Returns unknown, with `words` about the cut and with the `wait` that it found."""
+
+    name = BUDGET
+
+    def __init__(self, words: str, wait: Wait | None = None) -> None:
+        self._words, self._wait = words, wait
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`; fact `WAITED`."""
+        waited_s = round(self._wait.duration_ns / _SECOND_NS, 1) if self._wait else 0.0
+        what = self._words
+        if self._wait and waited_s >= STUCK_MIN_S:
+            what = (
+                f"without any fault, the run had waited {waited_s:.0f} s for {self._wait.what}, "
+                f"and then {what}"
+            )
+        return untested(self.name, {WAITED: waited_s}, what)

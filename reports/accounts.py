@@ -1,0 +1,42 @@
+"""Words for how a search accounts for its runs (`commands.campaign.search.accounts`), and for one
+that is thin.
+"""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from harness.checkers.invariant_names import named_cause
+from reports.wording import counted
+
+_WHY: Final = {
+    "trial": "{outcome} in a trial of {what}",
+    "replaced": "unknown ({cause}), and tried again",
+    "late": "{outcome}, but ahead of the seed at which the search stopped",
+    "not started": "not started: {what}",
+    "cut off": "cut off, with no violation until then",
+    "unchecked": "cut off, with no time to check the history",
+}
+
+
+def runs_phrase(runs: Mapping[str, int]) -> str:
+    """Return ``7 runs begun: 5 valid, 2 cut off``."""
+    outcomes = [
+        f"{count:,} {outcome.replace('_', ' ')}"
+        for outcome, count in runs.items()
+        if count and outcome != "begun"
+    ]
+    return f"{counted(runs['begun'], 'run')} begun: {', '.join(outcomes)}"
+
+
+def aside_phrase(group: Mapping[str, Any]) -> str:
+    """Say what became of a group of runs that were set aside."""
+    cause = named_cause(group["cause"]).removesuffix(": unknown")
+    what = group["what"].partition("\n")[0]
+    return _WHY[group["why"]].format(outcome=group["outcome"], cause=cause, what=what)
+
+
+def thin_phrase(thin: Mapping[str, Any]) -> str:
+    """Return what a thin search lacks, and the budget that would do; ``""`` for any other."""
+    if not thin:
+        return ""
+    return f"thin: no {', '.join(thin['missing'])} yet (--budget {thin['budget']} should do)"
