@@ -121,12 +121,11 @@ def command(
     """
     from commands.campaign.run.jobs import run_seeds
     from commands.campaign.run.places import ignore
-    from commands.campaign.search.budget import budget_from
     from commands.campaign.search.joint_workloads import Trials
     from commands.campaign.search.many_seeds import SearchState
-    from commands.campaign.systems.supported_workloads import Probe, ProbeTooSlow
+    from commands.campaign.systems.supported_workloads import ProbeTooSlow
 
-    began_s, start_time = time.monotonic(), start_time_now()
+    began_s = time.monotonic()
     request = request_from({"worlds": (values["world"],) if values["world"] else (), **values})
     varied = steered or wide or mixed
     if like is not None:
@@ -134,9 +133,7 @@ def command(
         return _search_like(like, request, seeds=seeds, budget_s=budget_s, altered=altered)
     if varied and not request.subject.quick_seeds:
         raise UserMistake("--wide and --mixed work in simulation, and not with --system")
-    store, until = Store(request.store), budget_from(time.time(), budget_s).first_end_s
-    prepare = partial(prepare_first_start, scheduler)
-    probe = Probe(prepare=prepare, store=store, start_time=start_time, until=until)
+    probe = _probe(request, budget_s, scheduler)
     trials = Trials(probe, scheduler)
     try:
         with _accounting_for_a_failed_start(request):
@@ -157,8 +154,8 @@ def command(
     ):
         summary = run_seeds(
             scenario,
-            store,
-            start_time,
+            probe.store,
+            probe.start_time,
             seeds=seeds,
             budget_s=budget_s,
             jobs=jobs if _is_given("jobs") else 0,
@@ -170,6 +167,18 @@ def command(
             say=bar.say,
         )
     return _conclude(summary, request)
+
+
+def _probe(request: Request, budget_s: float | None, scheduler: str) -> Probe:
+    from commands.campaign.search.budget import budget_from
+    from commands.campaign.systems.supported_workloads import Probe
+
+    return Probe(
+        prepare=partial(prepare_first_start, scheduler),
+        store=Store(request.store),
+        start_time=start_time_now(),
+        until=budget_from(time.time(), budget_s).first_end_s,
+    )
 
 
 def _is_given(option: str) -> bool:

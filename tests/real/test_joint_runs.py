@@ -5,6 +5,7 @@ such a run.
 from __future__ import annotations
 
 import json
+import re
 from collections import Counter
 from pathlib import Path
 from typing import Any
@@ -77,12 +78,18 @@ def test_a_failure_is_shown_checked_and_replayed() -> None:
     ("flaw", "turns"), [("none", ALL), ("one-table", "append+counter+queue+register, set")]
 )
 def test_a_search_keeps_apart_what_collides(flaw: str, turns: str, capsys) -> None:
-    """A client whose `elements` also lists what `write` has stored gets no false alarm."""
+    """A client whose `elements` also lists what `write` has stored gets no false alarm. The trial
+    that failed is kept.
+    """
     words = f"search --world sim --seeds 1 --seed 0 --jobs 1 --time-limit 0.5 -o flaw={flaw}"
 
     code = main([*words.split(), "--system", flawed_memory.__file__])
 
-    assert (code, f"searching {turns} on" in capsys.readouterr().err) == (0, True)
+    printed = capsys.readouterr()
+    assert (code, f"searching {turns} on" in printed.err) == (0, True)
+    kept = re.findall(r"kept: (\S+)", printed.out)
+    verdicts = [json.loads(Path(run, "results.json").read_text())["valid"] for run in kept]
+    assert verdicts == ([] if flaw == "none" else [False])
 
 
 @pytest.mark.parametrize(

@@ -24,6 +24,10 @@ class Budget(NamedTuple):
     """The end for the first run."""
     slack_s: float = inf
 
+    def end_of(self, number: int) -> float:
+        """Return the end for the run with this number."""
+        return self.end_s if number else self.first_end_s
+
     @property
     def cut_s(self) -> float:
         """When runs in real time are cut off."""

@@ -238,19 +238,13 @@ def run_attempts(
     pool = workers or own
     started: deque[_Started] = deque()
     oldest_s, is_over = time.time(), False
-
-    def until(attempt: Attempt) -> float:
-        return budget.end_s if attempt.number else budget.first_end_s
+    worker = partial(
+        _Worker, grace_s=budget.cleanup_s - _LATE_S, holding=holding, confirms=confirms
+    )
 
     def call(attempt: Attempt) -> Callable[[], AttemptResult]:
-        worker = _Worker(
-            until=until(attempt),
-            grace_s=budget.cleanup_s - _LATE_S,
-            checked=is_checked(attempt.number),
-            holding=holding,
-            confirms=confirms,
-        )
-        return partial(worker.simulate, attempt)
+        until, checked = budget.end_of(attempt.number), is_checked(attempt.number)
+        return partial(worker(until=until, checked=checked).simulate, attempt)
 
     try:
         while True:
@@ -262,13 +256,12 @@ def run_attempts(
                     started.append((attempt, pool.submit(call(attempt)) if pool else None))
             if not started:
                 return
-            oldest = started[0]
-            later = None if steered else _overtaking(started, oldest_s, until(oldest[0]))
+            oldest, until = started[0], budget.end_of(started[0][0].number)
+            later = None if steered else _overtaking(started, oldest_s, until)
             attempt, future = later or oldest
             reached = None
             with suppress(OutOfTime):
-                last_s = until(attempt) + budget.cleanup_s
-                if future and not wait([future], _seconds_until(last_s)).done:
+                if future and not wait([future], _seconds_until(until + budget.cleanup_s)).done:
                     return  # its worker is in a step that does not watch the time
                 if future is None:  # a future that never ends counts it if it is interrupted
                     started[0] = oldest = attempt, Future()

@@ -155,7 +155,7 @@ class RealTimeRuns:
 
     def _start(self, hosts: SeedHosts, attempt: Attempt, budget: Budget) -> None:
         self._began_s[attempt.number] = time.time()
-        cut_s = budget.cut_s if attempt.number else max(budget.cut_s, budget.first_end_s)
+        cut_s = max(budget.cut_s, budget.end_of(attempt.number))
         hosts.start(carry_out, attempt, cut_s)
 
     def _after(

@@ -10,6 +10,8 @@ from typing import Any
 import msgspec
 import pytest
 
+from commands.campaign.run import simulation
+from commands.campaign.run.cutting_off import cutting_off
 from commands.campaign.run.jobs import run_seeds
 from commands.campaign.run.replay import replay
 from commands.campaign.run.simulation import simulate
@@ -26,8 +28,10 @@ from commands.campaign.search.many_seeds import (
 )
 from commands.cli.options import known
 from harness.records.coverage_files import read_coverage
+from harness.run_result import RunResult
 from harness.scenario import Scenario
 from harness.store import Store, open_run
+from workloads.catalogue import ON_REFERENCE
 
 SHORT = Scenario(workload="set", nodes=3, time_limit_s=0.6, seed=40)
 STEERED = SearchMode(steered=True, wide=True, chosen=frozenset({"nodes"}), self_check=0.0)
@@ -207,3 +211,30 @@ def test_an_interrupt_that_python_drops_still_ends_the_search():
         signal.signal(signal.SIGINT, before)
 
     assert (found.interrupted, len(found.briefs)) == (True, 1)
+
+
+def cut_off_after(looks: int, scenario: Scenario, monkeypatch) -> RunResult:
+    """Simulate `scenario`, whose time is up when it has looked at the clock so often."""
+    answers = iter([False] * looks)
+    monkeypatch.setattr(simulation, "is_cut", lambda: next(answers, True))
+    with cutting_off(0.0, is_first=False):
+        return simulate(scenario).results
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("workload", ON_REFERENCE)
+def test_a_correct_cluster_that_is_cut_off_has_no_violation(workload: str, monkeypatch) -> None:
+    """Its last reads are missing, and operations are under way."""
+    scenario = Scenario(workload=workload, time_limit_s=600.0, seed=3)
+
+    results = cut_off_after(1, scenario, monkeypatch)
+
+    assert (results.valid, results.is_cut_off) == ("unknown", True)
+
+
+@pytest.mark.slow
+def test_a_violation_before_the_cut_is_found(monkeypatch) -> None:
+    """The run would have gone on for ten minutes."""
+    results = cut_off_after(1, msgspec.structs.replace(BROKEN, time_limit_s=600.0), monkeypatch)
+
+    assert (results.valid, results.is_cut_off) == (False, True)
