@@ -328,4 +328,4 @@ def _headline(summary: Summary) -> str:
     interrupted = "; interrupted" if summary.interrupted else ""
     amount = f"{counted(seeds, 'seed')} in {summary.wall_s:.1f} s"
     thin = f"; {thin_phrase(summary.thin)}" if summary.thin else ""
-    return f"{verdict}  {where}: {amount}, {result}{interrupted}{thin}"
+    return f"{verdict}  {where}: {amount}, {result}{thin}{interrupted}"
