@@ -68,7 +68,8 @@ def test_a_member_that_joins_without_data_is_found(given):
     result = reprise.run(scenario=scenario, options={"mistake": "no copy"}, rate=2.0, **given)
 
     assert result.valid is False
-    assert "lost" in result.data["evidence"][0]["what"]
+    assert result.data["evidence"][0]["checker"] == "set"
+    assert result.data["facts"]["elements_lost"] > 0
 
 
 def test_a_stop_that_a_node_ignores_counts_as_a_kill(given):

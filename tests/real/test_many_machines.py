@@ -118,6 +118,7 @@ def without_times(found: dict[str, Any]) -> dict[str, Any]:
     """The JSON of a search without times and paths."""
     for cause in found["causes"]:
         del cause["run"]
+    found["thin"].pop("budget", None)  # estimated from the time that the seeds took
     other = ("wall_s", "cpu_s", "command", "run", "report", "coverage")
     return {name: value for name, value in found.items() if name not in other}
 

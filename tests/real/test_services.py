@@ -163,7 +163,8 @@ def test_a_system_in_toml_has_a_service_without_clients(files):
     result = reprise.run(scenario=scenario("power-loss", ["all", "store"], "local"), **given)
 
     assert result.valid is False
-    assert "lost" in result.data["evidence"][0]["what"]
+    assert result.data["evidence"][0]["checker"] == "set"
+    assert result.data["facts"]["elements_lost"] > 0
     assert asked(result) == {"n1", "n2"}
     assert hit(result, "power-loss") == ["n1", "n2", "store-1"]
 
