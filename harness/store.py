@@ -36,6 +36,8 @@ SAME_START_MAX = 1_000
 _NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._+-]*\Z")
 _LATEST = "latest"
 _NAME_MAX = 100
+_GIVEN_NAME_MAX = 226
+"""The temporary link to a run has this name and the start time in one file name of 255 bytes."""
 _DISKS = ("data", "disk", "kept")
 """In a node's folder: its disk, the files behind a mounted disk, and copies that faults made."""
 
@@ -270,13 +272,8 @@ class Store:
 
     def new_folder(self, test_name: str, start_time: str) -> Path:
         """Like `create`, for what is no run and never becomes ``latest``."""
-        for what, name in (("test name", test_name), ("start time", start_time)):
-            if not _NAME.match(name) or name == _LATEST:
-                raise UserMistake(
-                    f"the {what} {name!r} cannot name a folder of the store; allowed are letters, "
-                    "digits "
-                    f"and . _ + - (not as the first character), but not {_LATEST!r}"
-                )
+        check_folder_name("test name", test_name)
+        check_folder_name("start time", start_time)
         try:
             return self._fresh_folder(self.root / test_name, start_time)
         except OSError as error:
@@ -302,6 +299,16 @@ class Store:
             temporary.replace(self.root / _LATEST)
         except OSError as error:
             raise UserMistake(f"cannot store a run in {self.root}: {error}") from None
+
+
+def check_folder_name(what: str, name: str) -> None:
+    """Raise UserMistake if `name`, which is a `what`, cannot name a folder of a store."""
+    if not _NAME.match(name) or name == _LATEST or len(name) > _GIVEN_NAME_MAX:
+        raise UserMistake(
+            f"the {what} {name!r} cannot name a folder of the store; allowed are up to "
+            f"{_GIVEN_NAME_MAX} letters, digits and . _ + - (not as the first character), "
+            f"but not {_LATEST!r}"
+        )
 
 
 def folder_name(text: str) -> str:

@@ -26,7 +26,7 @@ from commands.campaign.systems.images import image_source
 from commands.campaign.systems.plan import system_with_options
 from harness.errors import UserMistake
 from harness.scenario import Scenario
-from harness.store import RunFolder, folder_name
+from harness.store import RunFolder, check_folder_name, folder_name
 from workloads.on_systems import ON_SYSTEMS
 
 RATE_HZ: Final = 200.0
@@ -75,6 +75,7 @@ class SystemUnderTest(Subject):
         return dict(absolute_paths(options, folder))
 
     def check(self, scenario: Scenario) -> None:
+        check_folder_name("scenario's name", self.run_name(scenario))
         check_system(scenario)
 
     def needs_namespaces(self, world: str) -> bool:

@@ -88,6 +88,12 @@ def test_an_entry_gets_new_seeds_unless_one_is_named(keys: str, in_file: str, fr
         (entry('search = "set"\nscenario = { rat = 3 }'), "did you mean 'rate'?"),
         (entry('search = "set"\nscenario = { rate = "fast" }'), "scenario: rate: Expected float"),
         (entry('search = "set"\nscenario = { options = { keyz = 3 } }'), "no option 'keyz'"),
+        (entry('run = "set"\nscenario = { name = "bank transfers" }'), "cannot name a folder"),
+        (entry(f'run = "set"\nscenario.name = "{"long" * 60}"'), "cannot name a folder"),
+        (
+            entry('search = "set"\nscenario = { system = "redis", name = "latest" }'),
+            "entries[0] 'one': the scenario's name 'latest' cannot name a folder",
+        ),
         (entry('run = "set"\nworlds = ["mars"]'), "world: 'mars' is unknown"),
         (
             entry('run = "set"\nworlds = ["local"]\nscenario = { nemesis = ["disk"] }'),
