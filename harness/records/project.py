@@ -29,6 +29,8 @@ class Project(msgspec.Struct, frozen=True, kw_only=True):
     """The file by which another copy is recognised: that of the system, if it has one."""
     files: dict[str, str]
     """File -> its hash."""
+    executable: list[str] | None = None
+    """The files that could be executed; None if a release stored the run that did not say."""
     extensions: dict[str, str] = {}
     """The name of a workload or nemesis in the scenario -> its file."""
     python_path: list[str] = []
@@ -46,7 +48,8 @@ def read_project(run: Path) -> Project | None:
         return None
     except (OSError, msgspec.MsgspecError) as error:
         raise NotARunFolder(f"{file} cannot be read: {error}") from None
-    for name in (project.main, *project.files, *project.extensions.values(), *project.python_path):
+    files = (project.main, *project.files, *(project.executable or ()))
+    for name in (*files, *project.extensions.values(), *project.python_path):
         if name.startswith("/") or ".." in PurePosixPath(name).parts:
             raise NotARunFolder(f"{file} is damaged: {name} is outside the project")
     return project

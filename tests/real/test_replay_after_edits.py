@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -113,6 +114,28 @@ def test_the_kept_copy_replays_and_shrinks_where_the_original_is_gone(reprise, p
     assert ast.parse(test).body
     assert str(project.parents[1]) not in test
     assert reprise("run", "--scenario", run / "shrunk/scenario.toml")[0] == 1
+
+
+@pytest.mark.parametrize("has_record", [True, False])
+def test_a_run_replays_from_a_zip_that_has_lost_the_modes(reprise, project, has_record) -> None:
+    """Earlier releases did not record which files are programs."""
+    server, system = project / "src/server.py", project / "chaos/lossy.py"
+    server.write_text(f"#!{sys.executable} -S{server.read_text()}")
+    server.chmod(0o755)
+    system.write_text(system.read_text().replace('sys.executable, "-S", ', ""))
+    run = failed_run(reprise, project)
+    if not has_record:
+        record = json.loads((run / "project.json").read_text())
+        assert record.pop("executable") == ["src/server.py"]
+        (run / "project.json").write_text(json.dumps(record))
+    shutil.unpack_archive(shutil.make_archive("artifact", "zip", run), "unpacked")
+    shutil.rmtree(project)
+    assert not os.access("unpacked/project/src/server.py", os.X_OK)
+
+    code, text, again = reprise("replay", "unpacked")
+
+    assert (code, again.get("identical")) == (0, True), text
+    assert not os.access("unpacked/project/src/storage/log.py", os.X_OK)
 
 
 def test_a_flag_keeps_only_hashes(reprise, project) -> None:

@@ -18,6 +18,7 @@ import msgspec
 from cluster.systems.option_paths import without_folder
 from commands.campaign.extensions import add_project, project_folders, register_stored
 from commands.campaign.project.files import hash_of, is_readable
+from commands.campaign.project.modes import restore_modes
 from commands.campaign.systems.catalogue import absolute_paths, is_file, load_system
 from harness.errors import UserMistake
 from harness.records.project import COPIES, Project, has_project, read_project
@@ -130,6 +131,15 @@ def choose_copy(run: RunFolder, given: str | None = None) -> ProgramCopy:
 
     Raises UserMistake if there is none.
     """
+    copy = _chosen(run, given)
+    if copy.project is not None and copy.root is not None:
+        kept = kept_copy(run.path, copy.project)
+        if copy.root.resolve() == kept.resolve():
+            restore_modes(copy.project, kept)
+    return copy
+
+
+def _chosen(run: RunFolder, given: str | None) -> ProgramCopy:
     system, project = _system_of(run), read_project(run.path)
     if given is not None:
         for name in (system, given):

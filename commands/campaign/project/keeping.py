@@ -15,6 +15,7 @@ import msgspec
 
 from commands.campaign.extensions import extension_files
 from commands.campaign.project.files import hash_of, is_readable
+from commands.campaign.project.modes import restore_modes
 from commands.campaign.project.references import References
 from commands.campaign.systems.catalogue import is_file
 from harness.records.project import COPIES, Project, has_project, read_project, write_project
@@ -61,8 +62,7 @@ def keep_project(scenario: Scenario, used: Used, run: RunFolder, *, copies: bool
             shutil.copyfile(root / name, copy)
             # Whoever can read the run can replay it, and its owner can edit the copy.
             shutil.copymode(run.scenario, copy)
-            if os.access(root / name, os.X_OK):
-                copy.chmod(copy.stat().st_mode | 0o111)
+        restore_modes(project, run.path / COPIES)
 
 
 def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
@@ -93,6 +93,7 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
         place=_place(root),
         main=relative(main),
         files={relative(file): hash_of(file) for file in sorted({main, *files})},
+        executable=[relative(file) for file in sorted({main, *files}) if os.access(file, os.X_OK)],
         extensions={name: relative(file) for name, file in extensions.items() if file in files},
         python_path=[relative(one) for one in found.python_path_used if one.is_relative_to(root)],
     )
