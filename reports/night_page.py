@@ -39,7 +39,7 @@ from reports.night_summary import (
     verdict_of,
 )
 from reports.page import render_template
-from reports.verdicts import portable_command, shrink_command
+from reports.verdicts import badge_of, portable_command, shrink_command
 from reports.wording import start_phrase
 
 __all__ = [
@@ -158,7 +158,8 @@ def render_summary(view: NightView, index: Path) -> str:
         words = "".join([first.removesuffix(" Its log ends:"), *logs])
         for run in _unexpected(row):
             words = words.removesuffix(f"; {run.words}")
-        marks = ("  [new]" if row.new else "") + ("  [planted bug]" if row.planted else "")
+        marks = "  [new]" if row.new else ""
+        marks += f"  [{badge_of(row.planted)}]" if row.planted else ""
         lines.append(
             f"  {row.grade.upper() if row.grade != 'passed' else 'passed':<10}  "
             f"{name:<{width}}  {_time(row.wall_s):>8}  {words}{marks}"

@@ -37,7 +37,14 @@ from reports.replica_lanes import lanes
 from reports.sequence_diagram import DIAGRAMS_MAX, Diagram, diagram
 from reports.services import services_phrase
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
-from reports.verdicts import headline, planted_bug, reproduce_command, shrink_command, stimuli
+from reports.verdicts import (
+    badge_of,
+    headline,
+    planted_bug,
+    reproduce_command,
+    shrink_command,
+    stimuli,
+)
 from reports.wording import (
     counted,
     options_phrase,
@@ -154,7 +161,7 @@ def environment() -> Environment:
         lstrip_blocks=True,
         keep_trailing_newline=True,
     )
-    for words in (counted, named_cause, options_phrase, verdict_word, version_phrase):
+    for words in (badge_of, counted, named_cause, options_phrase, verdict_word, version_phrase):
         templates.filters[words.__name__] = words
     return templates
 

@@ -58,12 +58,20 @@ def headline(
 
 
 def planted_bug(bug: str, compat: str) -> str:
-    """Return what was planted in the nodes, such as ``B-S1 (an equal epoch halts)``; empty if
-    nothing.
+    """Return how the nodes differ from the correct ones, such as ``B-S1 (an equal epoch halts)``;
+    empty if they do not. `badge_of` says whether that is a bug of ours.
     """
     if bug:
         return f"{bug} ({CATALOGUE[bug].title})" if bug in CATALOGUE else bug
-    return f"--compat {compat} (the rules of the public system)" if compat == "original" else ""
+    if compat == "original":
+        return "--compat original (our implementation of the rules of bootjp/elastickv)"
+    return ""
+
+
+def badge_of(planted: str) -> str:
+    """Return the badge for one or more texts of `planted_bug`, which nights store as they are."""
+    only_rules = all(one.startswith("--compat") for one in planted.split(", "))
+    return "rules of elastickv" if only_rules else "planted bug"
 
 
 def portable_command(command: str) -> str:

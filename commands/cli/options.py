@@ -351,7 +351,7 @@ _SCENARIO_OPTIONS: Final = (
     click.option(
         "--compat",
         type=click.Choice(COMPATS),
-        help="Give the reference cluster the rules of the public system, with its known bug.",
+        help="Give the reference cluster the rules of bootjp/elastickv, under which it fails.",
     ),
     click.option(
         "--scenario",

@@ -83,7 +83,7 @@ class LastEntryTwice(_ReplaysKnown):
 
 class AppliedNotSeeded(_ReplaysKnown):
     """P43: a restart without a restore replays everything after the snapshot, applied or not (fixed
-    twice in the public system modelled here).
+    twice in elastickv).
     """
 
     def replay_volatile(self, data: bytes) -> None:
@@ -123,8 +123,8 @@ class LeaderAwareReplica(Replica):
 
 
 class IndexFallsBack(StateMachine):
-    """P42: a snapshot that ends late sets the durable applied index back to its own (fixed in the
-    public system modelled here).
+    """P42: a snapshot that ends late sets the durable applied index back to its own (fixed in
+    elastickv).
     """
 
     def set_durable_applied_index(self, index: int) -> None:
@@ -134,7 +134,7 @@ class IndexFallsBack(StateMachine):
 
 class BatchNotSynced(StateMachine):
     """P53: batches are not synced, but a snapshot and its index claim that they are (design round
-    of the public system modelled here).
+    of elastickv).
     """
 
     def commit_run(self, index: int) -> None:

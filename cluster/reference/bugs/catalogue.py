@@ -56,7 +56,7 @@ def get(bug_id: str) -> Bug:
 
 def node_parts(bug_id: str, compat: str) -> Components:
     """Return the parts of a node with data keys: with the bug `bug_id`, if any, and with the rules
-    of the public system if `compat` is ``original``. Raises UnknownBug.
+    of elastickv if `compat` is ``original``. Raises UnknownBug.
     """
     parts = key_bugs.original_parts() if compat == "original" else Components()
     return get(bug_id).planted_in(parts) if bug_id else parts

@@ -1,6 +1,6 @@
 """Hazards of the public design of data keys, each as one small override of the repaired rules.
 
-Each class behaves as the public system does at one place (docs/data-keys.md). `original_parts` has
+Each class behaves as elastickv does at one place (docs/data-keys.md). `original_parts` has
 all of them together, which is what ``--compat original`` means for nodes with data keys.
 """
 
@@ -323,22 +323,22 @@ class _Original(
     SidecarBeforeRow,
     OwnRowRequired,
 ):
-    """The applier of the public system."""
+    """The applier of elastickv."""
 
     def halts_at(self, entry: Bootstrap | Rotation) -> bool:
         return True
 
 
 class _OriginalKeys(KeysNotInSnapshots, GuessedEpochIgnored):
-    """The data keys of a node of the public system."""
+    """The data keys of a node of elastickv."""
 
 
 class _OriginalReplica(CutoverNotAwaited, ProposesTooEarly):
-    """The leader of the public system."""
+    """The leader of elastickv."""
 
 
 def original_parts() -> Components:
-    """Return the parts of a node that follows the rules of the public system."""
+    """Return the parts of a node that follows the rules of elastickv."""
     return Components(keys=_OriginalKeys, key_applier=_Original, replica=_OriginalReplica)
 
 

@@ -67,7 +67,7 @@ class SnapshotWithoutTerm(Raft):
 
 class PurgesTooMuch(SnapshotFiles):
     """P50: older snapshots are purged when a newer one is complete, before the log names the newer
-    one (retention races of the public system modelled here).
+    one (retention races of elastickv).
     """
 
     def save_record(self, token: bytes, meta: bytes) -> None:

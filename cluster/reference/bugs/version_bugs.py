@@ -1,6 +1,6 @@
 """Seeded bugs of versions and their clock: commit timestamps, reads at a timestamp, compaction.
 
-Most are hazards or old mistakes of the public system whose rules
+Most are hazards or old mistakes of elastickv, whose rules
 `cluster.reference.machine.versioned_rows` and `cluster.reference.node.commit_stamps` repair.
 """
 

@@ -1,6 +1,6 @@
 """Data keys and the writer registry of the reference cluster (docs/data-keys.md).
 
-They follow a public design. Its known hazards are seeded bugs, which ``reprise bugs list``
+They follow elastickv's design. Its known hazards are seeded bugs, which ``reprise bugs list``
 describes. This is how each is repaired here:
 
 * HZ-1: a row remembers the entry that changed it, so an older entry is a replay.

@@ -20,6 +20,7 @@ from harness.records.night_progress import Done, Ended, Outcome, RunLine
 from harness.store import Store
 from reports.index_page import index_rows
 from reports.night_page import write_pages
+from reports.verdicts import badge_of, planted_bug
 
 
 def step(name: str) -> Step:
@@ -185,8 +186,8 @@ def test_a_failure_with_another_cause_is_new(tmp_path: Path, cause: str, new: bo
 def test_a_failure_is_told_from_the_entry_that_caused_it_to_the_command(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Its writer has one name, its bug is marked as planted, and its command prints the finding
-    again.
+    """Its writer has one name, no page calls the rules of elastickv a planted bug, and its command
+    prints the finding again.
     """
     plan = tmp_path / "plan.toml"
     entry = (
@@ -204,6 +205,9 @@ def test_a_failure_is_told_from_the_entry_that_caused_it_to_the_command(
     assert not re.search(r"n498|[0-9a-f]{16}", failure)
     assert "synced writes survived" in passed
     assert [bool(row.planted) for row in index_rows(Store(tmp_path))].count(True) == 2
+    pages = "".join(page.read_text() for page in tmp_path.rglob("*.html"))
+    assert set(re.findall(r'class="mark planted"[^>]*>([^<]*)', pages)) == {"rules of elastickv"}
+    assert badge_of(planted_bug("B-S1", "original")) == "planted bug"
     capsys.readouterr()
     assert main([*re.findall(r"<code>./reprise (.*?)</code>", failure)[0].split(), *store]) == 0
     assert "  ! registry: n4 halted at entry" in capsys.readouterr().out
