@@ -1,6 +1,6 @@
 """What programs import keeps working: from its old place, with its arguments.
 
-That is every public name of commit 543339b, and of 0c2c3e5 and 620d250 the API and what their docs
+That is every public name of commit 543339b, and of the later releases the API and what their docs
 and examples import.
 """
 
@@ -22,7 +22,7 @@ from cluster.moved_names import ARGUMENTS, NAMES
 
 ROOT = Path(__file__).parents[2]
 RECORDED = [
-    Path(__file__).with_name(f"public_names_{one}.txt") for one in ("1", "0c2c3e5", "620d250")
+    Path(__file__).with_name(f"public_names_{one}.txt") for one in ("1", "0c2c3e5", "620d250", "c943928d")
 ]
 PLAIN = re.compile(r"\w+=?$")
 

@@ -27,9 +27,6 @@ pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::DeprecationW
 
 HERE = Path(__file__).parent
 OFFERED = (HERE / "offered_620d250.txt").read_text().splitlines()
-FIELDS = dict(
-    line.split(": ") for line in (HERE / "json_fields_620d250.txt").read_text().splitlines()
-)
 SHORT = ["--time-limit", "1", "--rate", "20", "--nemesis", "none", "--quiet"]
 
 
@@ -46,13 +43,15 @@ def only(folder):
     return found
 
 
-def missing_fields(commands, capsys):
-    """Run each command; return the old fields that its JSON lacks, by its name in `FIELDS`."""
+def missing_fields(commands, capsys, release="620d250"):
+    """Run each command; return the fields of `release` that its JSON lacks, by its name."""
+    lines = (HERE / f"json_fields_{release}.txt").read_text().splitlines()
+    recorded = dict(line.split(": ") for line in lines)
     missing = {}
     for name, words in commands.items():
         run_command([*map(str, words), "--json"])
         printed = json.loads(capsys.readouterr().out.splitlines()[-1])
-        missing[name] = set(FIELDS[name].split()) - set(printed)
+        missing[name] = set(recorded[name].split()) - set(printed)
     return {name: fields for name, fields in missing.items() if fields}
 
 
