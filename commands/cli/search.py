@@ -235,7 +235,6 @@ def _prepared(
     """Return the scenario to search, whose world is ready, and the workloads at which its seeds
     take turns if the request names none.
     """
-    from commands.campaign.run.places import ignore
     from commands.campaign.search.joint_workloads import turns_of
 
     if scheduler in ("", "local"):  # other workers have worlds of their own
@@ -244,7 +243,12 @@ def _prepared(
         return scenarios[0], ()
     if request.concurrency is not None:  # a joint run has so many clients for each workload
         return scenarios[0], tuple(scenario.workload for scenario in scenarios)
-    return scenarios[0], turns_of(scenarios, trials.run, ignore if request.quiet else print_notice)
+
+    def say(line: str) -> None:
+        if not request.quiet and not trials.have_finding:  # shared keys would not explain that
+            print_notice(line)
+
+    return scenarios[0], turns_of(scenarios, trials.run, say)
 
 
 def _scenarios(request: Request, probe: Probe, *, wide: bool, mixed: bool) -> list[Scenario]:

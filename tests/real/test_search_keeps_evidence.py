@@ -1,0 +1,68 @@
+"""A search accounts for every run that it began, seen only through its command line.
+
+Programs that must be waited for are in benchmarks/proofs/test_stuck_programs.py.
+"""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+ELUSIVE = Path(__file__).parents[1] / "support/elusive"
+SHORT = "--time-limit 1 --rate 50"
+
+
+def search(store: Path, words: str, system: str = "system.py") -> tuple[int, dict, str]:
+    """Return the exit code, the JSON and the text of a search, whose runs must add up."""
+    command = [sys.executable, "-P", "-m", "commands.cli", "search", "--seed", "0", *words.split()]
+    command += ["--system", ELUSIVE / system, "--store", store, "--json"]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.stdout, done.stderr
+    text, _, data = done.stdout.rstrip().rpartition("\n")
+    found = json.loads(data)
+    outcomes = ("valid", "invalid", "unknown", "not_started", "cut_off")
+    begun = found["runs"]["begun"]
+    assert begun == sum(found["runs"][outcome] for outcome in outcomes)
+    assert begun == found["seeds"] + sum(group["runs"] for group in found["set_aside"])
+    return done.returncode, found, text + done.stderr
+
+
+@pytest.mark.parametrize("world", ["local", "sim"])
+def test_a_panic_in_the_trial_of_joint_workloads_is_a_finding(tmp_path, world):
+    """Shared keys cannot excuse it, and the output does not say that they might."""
+    code, found, text = search(tmp_path, f"-o bug=panics-on-mix --seeds 2 --world {world} {SHORT}")
+
+    assert (code, found["workload"]) == (1, "register+set")
+    assert "panic: keys and a set in one process" in text
+    assert "share keys" not in text
+
+
+def test_workloads_that_fail_only_together_pass_and_their_trial_is_kept(tmp_path):
+    """The result names it, also where nothing else is printed."""
+    words = f"-o bug=loses-on-mix --seeds 2 --world sim --nemesis none --quiet {SHORT}"
+
+    code, found, _ = search(tmp_path, words)
+
+    [trial] = [group for group in found["set_aside"] if group["outcome"] == "invalid"]
+    assert code == 0
+    assert "Check whether these workloads share keys" in trial["what"]
+    assert json.loads(Path(trial["run"], "results.json").read_text())["valid"] is False
+
+
+@pytest.mark.parametrize("where", ["--world local", "--world sim", "--scheduler local"])
+def test_a_later_seed_that_does_not_start_ends_the_search(tmp_path, where):
+    """The first seed starts, and is counted too."""
+    words = f"register --seeds 4 --jobs 1 --nemesis none {where} {SHORT}"
+
+    code, found, text = search(tmp_path, words, "drawn.toml")
+
+    assert (code, found["valid"]) == (255, "unknown")
+    assert found["runs"]["not_started"] >= 1
+    assert found["runs"]["valid"] >= 1
+    assert "panic: index out of range" in text
