@@ -36,7 +36,7 @@ class Store:
     def answer(self, command, *arguments):
         is_mixed = self.values and self.members
         if is_mixed and self.bug == "panics-on-mix":
-            print("panic: keys and a set in one process", flush=True)
+            os.write(2, b"panic: keys and a set in one process\n")
             os._exit(2)
         if command == "SET" and arguments[0] in self.locked:
             return "-ERR locked"
@@ -57,6 +57,8 @@ def text(value):
 
 
 class Connection(socketserver.StreamRequestHandler):
+    """Answers the commands of one client; all clients take turns."""
+
     turn = threading.Lock()
 
     def handle(self):
@@ -70,6 +72,8 @@ class Connection(socketserver.StreamRequestHandler):
 
 
 class Server(socketserver.ThreadingTCPServer):
+    """Has the `Store` as its attribute ``store``."""
+
     allow_reuse_address, request_queue_size = True, 100
 
     def handle_error(self, *_):

@@ -8,6 +8,8 @@ from reprise import RedisClient, System
 
 
 class Client:
+    """Serves the workloads ``register`` and ``set``."""
+
     def __init__(self, connection):
         self._connection = connection
 
@@ -31,6 +33,8 @@ class Client:
 
 
 class Elusive(System):
+    """One node."""
+
     port = 6379
     options = {"bug": "none"}  # noqa: RUF012 - a plain table, as users write it
 
