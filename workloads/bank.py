@@ -16,7 +16,7 @@ import msgspec
 
 from cluster.worlds.tape import Stream
 from harness.checkers.objects.bank import Bank
-from harness.generator import RandomSource, each_thread
+from harness.generator import Generator, RandomSource, each_thread
 from harness.history.operation import Operation
 from harness.runner.test import Workload
 from harness.scenario import Percent
@@ -96,11 +96,17 @@ def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def workload(options: Mapping[str, Any]) -> Workload:
-    """Return the workload. Options: `accounts` (how many), `read_percent`, `insists`; the other
-    operations are transfers.
+def _accounts(options: Mapping[str, Any]) -> list[str]:
+    return [f"a{number}" for number in range(options["accounts"])]
+
+
+def load(options: Mapping[str, Any], *, first_only_pays: bool = False) -> Generator:
+    """Return reads and transfers.
+
+    If the `first_only_pays`, its balance only falls. Otherwise all stay near their start, where a
+    few transfers of unknown outcome explain even the loss of everything.
     """
-    accounts = [f"a{number}" for number in range(options["accounts"])]
+    accounts = _accounts(options)
     unknown = dict.fromkeys(accounts)
 
     def make(random: RandomSource, _: int) -> NextOperation:
@@ -108,15 +114,26 @@ def workload(options: Mapping[str, Any]) -> Workload:
             return NextOperation("read", unknown)
         source = random.below(len(accounts))
         target = (source + 1 + random.below(len(accounts) - 1)) % len(accounts)
+        if first_only_pays and target == 0:
+            source, target = target, source
         amount = 1 + random.below(AMOUNT_MAX)
         return NextOperation(
             "transfer", {"from": accounts[source], "to": accounts[target], "amount": amount}
         )
 
+    return Mix(make, NumbersUsed())
+
+
+def workload(options: Mapping[str, Any]) -> Workload:
+    """Return the workload. Options: `accounts` (how many), `read_percent`, `insists`; the other
+    operations are transfers.
+    """
+    accounts = _accounts(options)
+    unknown = dict.fromkeys(accounts)
     return Workload(
         name="bank",
         client=BankClient(insists=options["insists"]),
-        generator=Mix(make, NumbersUsed()),
+        generator=load(options),
         final_generator=each_thread([{"f": "read", "value": unknown}] * 2),
         checkers=(Bank(OPENING * len(accounts), accounts), *shared_checkers(_logged)),
         stimuli={"acked_sync_writes": 1, "bank_reads": 1},

@@ -39,6 +39,7 @@ FIRST_LIST, FIRST_ELEMENT = 100_000, 1_000_000
 number in the name of a register.
 """
 _OF_THE_RUN: Final = (
+    "answers",
     "crashes",
     "errors",
     "log",

@@ -25,6 +25,7 @@ from harness.runner.test import Workload
 from harness.scenario import Percent
 from workloads.kv_checkers import logged_transaction, shared_checkers
 from workloads.kv_client import KeyValueClient, KeyValueConnection
+from workloads.old_tokens import WithOldTokens
 
 HOLDER, FENCE, RESOURCE = "lock", "fence", "resource"
 
@@ -127,6 +128,11 @@ class _Load(msgspec.Struct, frozen=True):
         held = [self._token(other) for other in range(max(thread + 1, len(self.held)))]
         held[thread] = token
         return msgspec.structs.replace(self, held=tuple(held))
+
+
+def load_with_old_tokens(options: Mapping[str, Any]) -> Generator:
+    """Return the load for a system whose lock nobody can break; see `workloads.old_tokens`."""
+    return WithOldTokens(_Load(options["break_percent"]))
 
 
 def load_without_writes(options: Mapping[str, Any]) -> Generator:

@@ -14,14 +14,11 @@ from typing import Any
 import msgspec
 
 from cluster.systems.system import System
-from harness.check.durable_registers import DurableRegisters
-from harness.check.run_checker import Linearizability
 from harness.checkers.checker import Checker
-from harness.checkers.objects.bank import Bank, balances_of
-from harness.checkers.objects.counter_sums import CounterSums
+from harness.checkers.objects.bank import balances_of
 from harness.checkers.objects.fenced_lock import FencedLock
 from harness.checkers.objects.revisions import Revisions
-from harness.checkers.objects.set_full import SetFull
+from harness.checkers.objects.seen_appends import SeenAppends
 from harness.checkers.objects.watch import Watch
 from harness.checkers.raft.unexpected_exits import UnexpectedExits
 from harness.checkers.run.assertions import Assertions
@@ -33,7 +30,8 @@ from harness.checkers.run.recovery import Recovery
 from harness.checkers.run.rejoin import Rejoin
 from harness.checkers.run.stats import Stats
 from harness.checkers.run.stuck_keys import StuckKeys
-from harness.errors import UserMistake, allowed_names
+from harness.checkers.run.wrong_answers import WrongAnswers
+from harness.errors import UserMistake
 from harness.generator import (
     SECOND_NS,
     Generatorish,
@@ -53,11 +51,13 @@ from harness.history.operation import (
     SPARE_WRITE,
     Operation,
 )
+from harness.runner.client import WrongAnswer
 from harness.runner.test import Workload
 from harness.runner.timeouts import ClientTimeouts, RecoveryLimits, recovery_limits
-from workloads import watch
-from workloads.drain import DrainedQueue, drain
-from workloads.lock import load_without_writes
+from workloads import bank, watch
+from workloads.drain import drain
+from workloads.lock import load_with_old_tokens, load_without_writes
+from workloads.old_tokens import KEEP, LastOldToken
 from workloads.operation_mix import NumbersUsed
 from workloads.stuck_keys import KeyWrites
 from workloads.system_client import Carry, Clients, NodeCaller, SystemClient, Unsuccessful
@@ -68,6 +68,7 @@ from workloads.system_loads import (
     set_load,
     with_spares,
 )
+from workloads.system_promises import CONSTANT_TOTAL, PROMISES, isolation, one_of
 
 __all__ = [
     "ANY_METHODS",
@@ -132,7 +133,15 @@ async def _set_of_keys(caller: NodeCaller, operation: Operation) -> Any:
         return element
     asked = [*caller.tried.sent, *caller.tried.refused]
     seen = await caller.read_all([f"e{element}" for element in asked])
-    return [element for element, value in zip(asked, seen, strict=True) if value is not None]
+    found = {one: value for one, value in zip(asked, seen, strict=True) if value is not None}
+    for element, value in found.items():
+        # Here a client may also return the text in which it has stored the number.
+        is_text = not isinstance(value, int) and str(element) in str(value)
+        if not is_text and _as_written(value, "read") != element:
+            raise WrongAnswer(
+                f"{caller.node} returned {value} for the key e{element}, where nobody wrote that"
+            )
+    return [*found]
 
 
 async def _append(caller: NodeCaller, operation: Operation) -> Any:
@@ -178,7 +187,7 @@ async def _lock(caller: NodeCaller, operation: Operation) -> Any:
         raise Unsuccessful("fail", "the lock is held")
     if type(token) is not int:
         raise TypeError(f"the client's method acquire returned {token!r}, not a token, an int")
-    if caller.is_final:  # the clients of the other nodes wait for it
+    if caller.is_final and operation.value != KEEP:  # the clients of the other nodes wait for it
         with suppress(Unsuccessful):
             await caller.ask("release", token)
     return token
@@ -203,46 +212,6 @@ async def _or_hook(carry: Carry, caller: NodeCaller, operation: Operation) -> An
     return await carry(caller, operation)
 
 
-def _isolation(promise: str) -> Checker:
-    from harness.checkers.transactions.judge import Isolation  # noqa: PLC0415 - loads numpy
-
-    return Isolation((promise,))
-
-
-def _registers(promise: str) -> Checker:
-    _check_promise(promise, ("linearizable", "durable"))
-    return Linearizability("register") if promise == "linearizable" else DurableRegisters()
-
-
-def _only(promise: str, checker: Checker) -> dict[str, Any]:
-    """Return the fields of an `OnSystem` that has one promise."""
-
-    def checker_of(given: str) -> Checker:
-        _check_promise(given, (promise,))
-        return checker
-
-    return {"promise": promise, "checker": checker_of}
-
-
-def _elements(promise: str) -> Checker:
-    _check_promise(promise, ("linearizable", "durable"))
-    return SetFull(linearizable=promise == "linearizable")
-
-
-def _deliveries(promise: str) -> Checker:
-    from harness.check.run_checker import LinearizableObject  # noqa: PLC0415 - loads numpy
-
-    _check_promise(promise, ("linearizable", "at-least-once"))
-    return (
-        LinearizableObject("queue") if promise == "linearizable" else DrainedQueue(redelivers=True)
-    )
-
-
-def _check_promise(promise: str, allowed: tuple[str, ...]) -> None:
-    if promise not in allowed:
-        raise UserMistake(f"the promise {promise!r} is unknown; {allowed_names(promise, allowed)}")
-
-
 class OnSystem(msgspec.Struct, frozen=True, kw_only=True):
     """How a workload runs on systems whose client has certain methods.
 
@@ -252,7 +221,9 @@ class OnSystem(msgspec.Struct, frozen=True, kw_only=True):
     own). `fixed` are options that take the place of drawn ones, `least` the smallest values to
     draw. `final` returns final operations that end within a time, in place of the workload's;
     otherwise those only read. `load` takes the place of the workload's load. With
-    `writes_keys` the run ends with `workloads.stuck_keys`.
+    `writes_keys` the run ends with `workloads.stuck_keys`. One thread runs the `epilogue` after
+    the final operations. `first_rules` are the fields that differ under `FIRST_RULES` of
+    `harness.scenario`.
     """
 
     methods: tuple[str, ...]
@@ -267,6 +238,8 @@ class OnSystem(msgspec.Struct, frozen=True, kw_only=True):
     final: Callable[[int], Generatorish] | None = None
     load: Callable[[Mapping[str, Any]], Generatorish] | None = None
     writes_keys: bool = False
+    epilogue: Generatorish = None
+    first_rules: Mapping[str, Any] = {}
 
 
 ANY_METHODS = OnSystem(methods=(), carry=_any)
@@ -275,8 +248,7 @@ ANY_METHODS = OnSystem(methods=(), carry=_any)
 _REGISTER = OnSystem(
     methods=("read", "write", "cas"),
     carry=_register,
-    promise="linearizable",
-    checker=_registers,
+    **one_of(PROMISES["register"]),
     stimuli={"operations_judged": 1},
     may_fail=("cas",),
     least={"cas_percent": 10},
@@ -286,27 +258,35 @@ _REGISTER = OnSystem(
 _SET = OnSystem(
     methods=("add", "elements"),
     carry=_set,
-    promise="linearizable",
-    checker=_elements,
+    **one_of(PROMISES["set"]),
     stimuli={"elements_stable": 1},
     load=set_load,
 )
 
+_ONLY_TOKENS = {**one_of({"fencing-tokens": FencedLock}), "epilogue": None}
+
 _LOCK = OnSystem(
     methods=("acquire", "release", "fenced_write"),
     carry=_lock,
-    **_only("fencing-tokens", FencedLock()),
+    **one_of(PROMISES["lock"]),
     without=("linearizable",),
     stimuli={"lock_grants": 2},
     fixed={"break_percent": 0},
     may_fail=("write", "release"),
     final=lambda _: each_thread({"f": "acquire"}),
+    load=load_with_old_tokens,
+    epilogue=LastOldToken(),
+    first_rules={**_ONLY_TOKENS, "load": None},
 )
 
 _WATCH = OnSystem(
     methods=("write", "delete", "watch", "compact"),
     carry=watch.carry,
-    **_only("every-event", Watch()),
+    **one_of(PROMISES["watch"]),
+    first_rules={
+        **one_of({"every-event": partial(Watch, by_key=False)}),
+        "carry": watch.carry_by_first_rules,
+    },
     may_fail=("compact",),
 )
 
@@ -316,7 +296,8 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
             methods=("txn",),
             carry=_append,
             promise="strict-serializable",
-            checker=_isolation,
+            checker=lambda promise: SeenAppends(isolation(promise)),
+            first_rules={"checker": isolation},
             stimuli={"isolation_transactions_judged": 1},
             writes_keys=True,
         ),
@@ -325,7 +306,7 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
         OnSystem(
             methods=("increment", "count"),
             carry=_counter,
-            **_only("linearizable", CounterSums()),
+            **one_of(PROMISES["counter"]),
             without=("linearizable",),
             stimuli={"counter_reads": 1},
             load=counter_load,
@@ -335,8 +316,7 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
         OnSystem(
             methods=("enqueue", "dequeue"),
             carry=_queue,
-            promise="linearizable",
-            checker=_deliveries,
+            **one_of(PROMISES["queue"]),
             without=("linearizable", "total-queue"),
             stimuli={"queue_delivered": 1},
             final=drain,
@@ -358,13 +338,21 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
         OnSystem(
             methods=("transfer", "balances"),
             carry=_bank,
-            **_only("constant-total", Bank(0, negative_balances=True)),
+            **one_of(PROMISES["bank"]),
+            load=partial(bank.load, first_only_pays=True),
+            first_rules={**one_of(CONSTANT_TOTAL), "load": None},
             stimuli={"bank_reads": 1, "bank_transfers": 1},
         ),
     ),
     "lock": (
         _LOCK,
-        msgspec.structs.replace(_LOCK, methods=("acquire", "release"), load=load_without_writes),
+        msgspec.structs.replace(
+            _LOCK,
+            methods=("acquire", "release"),
+            load=load_without_writes,
+            first_rules={},
+            **_ONLY_TOKENS,
+        ),
     ),
     "watch": (
         _WATCH,
@@ -464,6 +452,7 @@ def on_system(
         "log": WithCircumstances(LoggedErrors()),
         "assertions": Assertions(),
     }
+    kept.setdefault("answers", WrongAnswers())
     kept["availability"] = Recovery(limits.serve_ns)
     kept["rejoin"] = WithCircumstances(Rejoin(limits.rejoin_ns))
     if may_exit:
@@ -511,7 +500,7 @@ def _with_hooks(
     clients = msgspec.structs.replace(clients, readers=0 if reads is None else nodes)
     threads = range(clients.first, clients.first + clients.threads)
     beside = on_threads(range(threads.stop, threads.stop + nodes), readers(reads, clients.slower))
-    epilogue = [workload.epilogue, *([{"f": COMPARE}] if compares else [])]
+    epilogue = [variant.epilogue or workload.epilogue, *([{"f": COMPARE}] if compares else [])]
     return msgspec.structs.replace(
         workload,
         client=SystemClient(partial(_or_hook, variant.carry), timeouts, clients=clients),

@@ -32,7 +32,7 @@ _POLL_NS = SECOND_NS // 20
 async def carry(caller: NodeCaller, operation: Operation) -> Any:
     """Carry out an operation with the client's method of the same name."""
     if operation.f == "compact":
-        await caller.ask("compact", reads=True)  # no checker asks whether it took effect
+        await caller.ask("compact")
         return None
     acknowledged = caller.tried.revisions
     if operation.f != "watch":
@@ -54,6 +54,17 @@ async def carry(caller: NodeCaller, operation: Operation) -> Any:
     if "compacted" in got:
         return got | await _next_events(caller, caller.watched)
     return got
+
+
+async def carry_by_first_rules(caller: NodeCaller, operation: Operation) -> Any:
+    """Like `carry`, for runs in which no checker asks about compactions."""
+    if operation.f == "compact":
+        await caller.ask("compact", reads=True)
+        return None
+    value = await carry(caller, operation)
+    if operation.f == "watch" and caller.is_final:
+        value.pop("compacted", None)
+    return value
 
 
 async def _next_events(caller: NodeCaller, after: int) -> dict[str, Any]:
@@ -84,13 +95,16 @@ async def _all_events(caller: NodeCaller, newest: int) -> dict[str, Any]:
     """Watch until revision `newest`; a watcher that is there already begins at the beginning."""
     after = caller.watched = caller.watched if caller.watched < newest else 0
     events: list[Any] = []
+    told: dict[str, int] = {}
     waited_ns = 0
     while caller.watched < newest and waited_ns <= caller.patience_ns:
         before, began_ns = caller.watched, caller.world.now_ns()
         got = await _next_events(caller, before)
-        if "compacted" in got and events:
-            return {"after": after, "events": events}
-        after = got["after"] if "compacted" in got else after
+        if "compacted" in got:
+            told = {"compacted": max(got["compacted"], told.get("compacted", 0))}
+            if events:
+                return {"after": after, "events": events, **told}
+            after = got["after"]
         events += got["events"]
         if caller.watched > before:
             waited_ns = 0
@@ -98,7 +112,7 @@ async def _all_events(caller: NodeCaller, newest: int) -> dict[str, Any]:
             caller.require_healthy_node()
             await caller.world.sleep(_POLL_NS)
             waited_ns += caller.world.now_ns() - began_ns
-    return {"after": after, "events": events, "until": newest}
+    return {"after": after, "events": events, "until": newest, **told}
 
 
 OPTIONS: dict[str, Any] = {

@@ -19,12 +19,17 @@ Overlapping holders are counted (``lock_overlaps``) and are no violation; the mo
 locks that must have one holder at most.
 """
 
+from bisect import bisect_left
 from collections.abc import Iterator
+from itertools import accumulate
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding
+from harness.checkers.evidence import concluded, finding, untested
 from harness.history.paired import Paired, paired, shown
+
+_NOT_SENT = "no client"
+"""How the error of an operation begins for which no client of the system could be made."""
 
 
 class FencedLock:
@@ -116,6 +121,33 @@ class FencedLock:
                 continue
             what = f"a write was accepted with token {token}, which had not been granted"
             yield finding(self.name, "unknown-token", what, token=token, **shown(write))
+
+
+class FencedWrites(FencedLock):
+    """Like `FencedLock`, but a pass needs an accepted write, and after it a refused one with an
+    older token.
+    """
+
+    def check(self, run: Run) -> Verdict:
+        """See `FencedLock`; the fact ``lock_writes_refused`` counts those with such a token."""
+        verdict = super().check(run)
+        writes = [call for call in paired(run.history) if call.f == "write"]
+        accepted = sorted((call.returned, call.argument[0]) for call in writes if call.ok)
+        newest = [*accumulate((token for _, token in accepted), max)]
+        refused = 0
+        for call in writes:
+            if call.type == "fail" and not run.history[call.returned].error.startswith(_NOT_SENT):
+                before = bisect_left(accepted, (call.called, 0))
+                refused += before > 0 and call.argument[0] < newest[before - 1]
+        facts = {**verdict.facts, "lock_writes_refused": refused}
+        if refused or not verdict:
+            return Verdict(valid=verdict.valid, facts=facts, evidence=verdict.evidence)
+        what = "no write was accepted, not even that of the lock's holder"
+        if accepted:
+            what = "no write with an old token was refused; for that, fenced_write must raise Fail"
+        errors = [one.error for one in run.history if one.f == "write" and one.error]
+        what += f"; the last error: {errors[-1]}" if errors else ""
+        return untested(self.name, facts, what)
 
 
 def _overlaps(operations: list[Paired]) -> int:

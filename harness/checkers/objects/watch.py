@@ -2,8 +2,10 @@
 invented (the guarantees of etcd's watches).
 
 Operations: ``write`` [key, value] and ``delete`` [key, None], each completed with its revision as a
-third item (None: the delete found nothing). Every value is written once, and a revision has one
-change. ``watch`` is completed with {"after": revision, "events": [[revision, key, value], ...]},
+third item (None: the delete found nothing). Every value is written once. The revisions of a key
+rise; different keys may share one, as in a transaction.
+
+``watch`` is completed with {"after": revision, "events": [[revision, key, value], ...]},
 where the value of a delete is None. With "until" it must have all changes up to that revision;
 "compacted" says that it was told to go on there.
 
@@ -13,12 +15,14 @@ judged like any other. A change is known if it was acknowledged or if any watche
 
 from bisect import bisect_right
 from collections.abc import Iterator
-from typing import Any
+from operator import attrgetter
+from typing import Any, Literal
 
 import msgspec
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import concluded, finding
+from harness.checkers.objects.compactions import acknowledged_changes, false_compactions
 from harness.history.paired import Paired, paired, shown
 
 
@@ -35,6 +39,8 @@ class _Change(msgspec.Struct, frozen=True):
         return f"{what} at {self.key} (revision {self.revision})"
 
 
+_REVISION = attrgetter("revision")
+
 _Problem = tuple[str, str, list[Paired]]
 """An invariant, words, and the other operations that show it."""
 
@@ -44,43 +50,65 @@ class Watch:
 
     name = "watch"
 
+    def __init__(
+        self, *, compactions: Literal["asked", "any"] | None = None, by_key: bool = True
+    ) -> None:
+        """`compactions` are those that the system may make; None believes all that it reports.
+        Without `by_key` a revision stands for the first change that has it, and others are ignored.
+        """
+        self._compactions, self._by_key = compactions, by_key
+
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``watch_events``, ``watches_wrong``."""
         operations = paired(run.history)
         watches = [one for one in operations if one.f == "watch" and one.ok]
-        changes = _Changes([one for one in operations if one.f in ("write", "delete")])
+        changes = _Changes(operations, by_key=self._by_key)
         # All events are learned first: a later watch may show what an earlier one lacks.
         false = [[*changes.learn(watch)] for watch in watches]
-        revisions = sorted(changes.known)
+        known = sorted(changes.known.values(), key=_REVISION)
         evidence = []
         for watch, problems in zip(watches, false, strict=True):
-            found = [*_disorder(watch), *problems, *_missing(watch, revisions, changes.known)]
+            found = [*_disorder(watch, changes), *problems, *_missing(watch, known, changes)]
             for invariant, what, others in found[:1]:
                 evidence.append(finding(self.name, invariant, what, **shown(*others, watch)))
+        if self._compactions:
+            by_itself = self._compactions == "any"
+            for what, named in false_compactions(run.history, operations, by_itself=by_itself):
+                evidence.append(finding(self.name, "compaction-invented", what, **shown(*named)))
         events = sum(len(watch.result["events"]) for watch in watches)
         facts = {"watch_events": events, "watches_wrong": len(evidence)}
+        if self._by_key:  # these come first, because they explain what the watches got
+            evidence[:0] = [
+                finding(self.name, invariant, what, **shown(*named))
+                for invariant, what, named in _not_rising(acknowledged_changes(operations))
+            ]
         return concluded(self.name, facts, evidence, idle="" if events else "no watch got an event")
 
 
 class _Changes:
-    """What clients tried to change, and the changes that are `known`, by revision."""
+    """What clients tried to change, and the changes that are `known`, by their `place`."""
 
-    def __init__(self, operations: list[Paired]) -> None:
-        self.known: dict[int, _Change] = {}
+    def __init__(self, operations: list[Paired], *, by_key: bool) -> None:
+        self._by_key = by_key
+        self.known: dict[tuple[int, Any], _Change] = {}
         self._writes = {tuple(one.argument[:2]): one for one in operations if one.f == "write"}
         self._placed: dict[Any, _Change] = {}
         self._open_deletes: dict[Any, list[Paired]] = {}
         """Key -> deletes of unknown outcome that explain no event yet, the earliest first."""
+        for one in acknowledged_changes(operations):
+            self._add(_change_of(one))
         for one in operations:
-            if one.ok and one.result[2] is not None:
-                self._add(_Change(one.result[2], one.result[0], one.result[1], one))
-            elif one.type == "info" and one.f == "delete":
+            if one.type == "info" and one.f == "delete":
                 self._open_deletes.setdefault(one.argument[0], []).append(one)
+
+    def place(self, revision: int, key: Any) -> tuple[int, Any]:
+        """Return what no two changes have in common."""
+        return revision, key if self._by_key else None
 
     def learn(self, watch: Paired) -> Iterator[_Problem]:
         """Add the events of `watch`, and yield those that no client made."""
         for revision, key, value in watch.result["events"]:
-            known = self.known.get(revision)
+            known = self.known.get(self.place(revision, key))
             if known is not None and (known.key, known.value) == (key, value):
                 continue
             event = _Change(revision, key, value, watch)
@@ -107,38 +135,62 @@ class _Changes:
         return write is not None and write.possible and write.called < event.witness.returned
 
     def _add(self, change: _Change) -> None:
-        self.known.setdefault(change.revision, change)
+        self.known.setdefault(self.place(change.revision, change.key), change)
         if change.value is not None:
             self._placed[change.key, change.value] = change
 
 
-def _disorder(watch: Paired) -> Iterator[_Problem]:
-    """Yield the first event whose revision does not rise."""
+def _change_of(acknowledged: Paired) -> _Change:
+    key, value, revision = acknowledged.result
+    return _Change(revision, key, value, acknowledged)
+
+
+def _not_rising(acknowledged: list[Paired]) -> Iterator[_Problem]:
+    """Yield changes of one key that have one revision, or revisions against the order of time."""
+    previous: dict[Any, _Change] = {}
+    begun_last: dict[Any, _Change] = {}
+    for change in sorted(map(_change_of, acknowledged), key=_REVISION):
+        before, latest = previous.get(change.key), begun_last.setdefault(change.key, change)
+        if before and before.revision == change.revision:
+            what = f"one key has a revision twice: {before} and {change}"
+            yield "revisions-rise", what, [before.witness, change.witness]
+        elif change.witness.returned < latest.witness.called:
+            what = f"the revision went back: {latest} came after {change}"
+            yield "revisions-rise", what, [change.witness, latest.witness]
+        previous[change.key] = change
+        begun_last[change.key] = max(latest, change, key=attrgetter("witness.called"))
+
+
+def _disorder(watch: Paired, changes: _Changes) -> Iterator[_Problem]:
+    """Yield the first event that comes again, or whose revision falls."""
     after = last = watch.result["after"]
     seen = set()
-    for revision, _, _ in watch.result["events"]:
+    for revision, key, _ in watch.result["events"]:
         if revision <= after:
             yield "event-repeated", f"a watch after revision {after} got revision {revision}", []
-        elif revision in seen:
+        elif changes.place(revision, key) in seen:
             yield "event-repeated", f"a watch got revision {revision} twice", []
         elif revision < last:
             yield "events-in-order", f"a watch got revision {revision} after revision {last}", []
         else:
-            seen.add(last := revision)
+            seen.add(changes.place(revision, key))
+            last = revision
             continue
         return
 
 
-def _missing(watch: Paired, revisions: list[int], known: dict[int, _Change]) -> Iterator[_Problem]:
-    """Yield the first known change that `watch` has passed without an event."""
+def _missing(watch: Paired, known: list[_Change], changes: _Changes) -> Iterator[_Problem]:
+    """Yield the first change that `watch` has passed without an event; `known` is in order."""
     after, got = watch.result["after"], {event[0] for event in watch.result["events"]}
     end = max([watch.result.get("until", after), *got])
-    due = revisions[bisect_right(revisions, after) : bisect_right(revisions, end)]
-    if lacking := [revision for revision in due if revision not in got]:
-        first = known[lacking[0]]
-        since = "a compaction up to revision" if "compacted" in watch.result else "revision"
+    due = known[bisect_right(known, after, key=_REVISION) : bisect_right(known, end, key=_REVISION)]
+    places = {changes.place(revision, key) for revision, key, _ in watch.result["events"]}
+    if lacking := [one for one in due if changes.place(one.revision, one.key) not in places]:
+        first = lacking[0]
+        is_compacted = watch.result.get("compacted") == after
+        since = "a compaction up to revision" if is_compacted else "revision"
         what = f"a watch after {since} {after} missed {first}"
         what += f" and {len(lacking) - 1:,} more" if len(lacking) > 1 else ""
-        later = min((revision for revision in got if revision > first.revision), default=0)
+        later = min((revision for revision in got if revision >= first.revision), default=0)
         what += f", and got revision {later}" if later else ", also long after the last fault"
         yield "event-missing", what, [first.witness]

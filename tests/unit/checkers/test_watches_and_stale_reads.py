@@ -17,8 +17,8 @@ Call = tuple[str, str, Any, Any]
 def invariants(checker: Checker, *calls: Call) -> list[str]:
     """Return what the calls violate one after the other; ``stimulus``: too little happened."""
     ends = [
-        {"process": NEMESIS, "type": "info", "f": f}
-        if f == CATCH_UP
+        {"process": NEMESIS, "type": "info", "f": f, "value": value}
+        if f in (CATCH_UP, "episode")
         else {"process": process, "type": kind, "f": f, "value": value, "node": "n1"}
         for process, (f, outcome, argument, result) in enumerate(calls)
         for kind, value in (("invoke", argument), (outcome, result))
@@ -74,6 +74,46 @@ def test_a_watch_has_each_change_once_and_in_order(case) -> None:
     watches, violated = WATCHES[case]
 
     assert invariants(Watch(), *CHANGES, *watches) == violated
+
+
+def wrote(key: str, value: int, revision: int) -> Call:
+    return ("write", "ok", [key, value], [key, value, revision])
+
+
+def compact(outcome: str) -> Call:
+    return ("compact", outcome, None, None)
+
+
+def episode(step: str) -> Call:
+    return ("episode", "info", {"steps": [step]}, None)
+
+
+GONE_UP_TO_3, INVENTED = watch(3, compacted=3), ["compaction-invented"]
+AFTER_A_CHANGE = {
+    "two keys in a revision": (
+        [wrote("k", 2, 3), wrote("j", 3, 3), watch(2, [3, "j", 3], [3, "k", 2])],
+        [],
+    ),
+    "half a revision": ([wrote("j", 2, 2)], ["event-missing"]),
+    "a revision twice": ([wrote("k", 2, 2)], ["revisions-rise"]),
+    "a revision goes back": ([wrote("k", 2, 0)], ["revisions-rise"]),
+    "compacted": ([wrote("k", 2, 3), compact("ok"), GONE_UP_TO_3], []),
+    "perhaps compacted": ([compact("info"), wrote("k", 2, 3), GONE_UP_TO_3], []),
+    "maintained": ([episode("maintain all snapshot"), wrote("k", 2, 3), GONE_UP_TO_3], []),
+    "only killed": ([episode("kill all"), GONE_UP_TO_3], INVENTED),
+    "refused to compact": ([compact("fail"), GONE_UP_TO_3], INVENTED),
+    "compacted later": ([GONE_UP_TO_3, compact("ok")], INVENTED),
+    "beyond the compaction": ([compact("ok"), wrote("k", 2, 3), GONE_UP_TO_3], INVENTED),
+    "into the future": ([compact("info"), GONE_UP_TO_3, wrote("k", 2, 3)], INVENTED),
+}
+
+
+@pytest.mark.parametrize("case", AFTER_A_CHANGE)
+def test_no_change_hides_behind_a_revision_or_a_compaction(case) -> None:
+    """Different keys may share a revision, and somebody must have asked for a compaction."""
+    calls, violated = AFTER_A_CHANGE[case]
+
+    assert invariants(Watch(compactions="asked"), wrote("k", 1, 2), watch(0, A), *calls) == violated
 
 
 def read(value: int | None) -> Call:

@@ -1,0 +1,107 @@
+"""Checks that a bank keeps its transfers: a total alone is also kept by one that forgets them all.
+
+Accounts begin at 0 and may go below it. Each node's last read after the faults must show the
+acknowledged transfers, each once, and any of those with an unknown outcome (*wrong-balances*).
+Earlier reads may be stale; `harness.checkers.objects.bank` has their rules.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+from functools import cache
+from typing import Any
+
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.evidence import concluded, finding
+from harness.checkers.objects.bank import Bank, balances_of
+from harness.checkers.objects.transfer_subsets import Transfer, has_subset, impossible_accounts
+from harness.checkers.run.availability import CATCH_UP
+from harness.history.paired import Paired, paired, shown
+
+
+class LastBalances(Bank):
+    """Checks the total of every read, and then the last balances."""
+
+    def __init__(self) -> None:
+        super().__init__(0, negative_balances=True)
+
+    def check(self, run: Run) -> Verdict:
+        """See `Bank`; the fact ``bank_transfers_kept`` counts acknowledged ones, for a pass."""
+        verdict = super().check(run)
+        if not verdict or run.is_cut_off:
+            return verdict
+        operations = paired(run.history)
+        transfers = [one for one in operations if one.f == "transfer" and one.possible]
+        ends = [one.returned if one.ok else one.called for one in transfers]
+        ends += [at for at, one in enumerate(run.history) if one.f == CATCH_UP]
+        quiet = max(ends, default=-1)
+        last = {
+            run.history[one.returned].node: one
+            for one in operations
+            if one.f == "read" and one.ok and one.called > quiet
+        }
+        ledger = _Ledger(transfers)
+        explained = {node: ledger.explains(read) for node, read in last.items()}
+        right = [node for node in last if explained[node]]
+        evidence = [
+            self._finding(ledger, node, read, right)
+            for node, read in last.items()
+            if explained[node] is False
+        ]
+        idle = "" if last else "the balances were not read after the last fault"
+        if None in explained.values():
+            idle = (
+                f"{len(ledger.unknown):,} transfers of unknown outcome allow too many combinations "
+                "to check the last balances; run with fewer accounts"
+            )
+        kept = 0 if evidence or idle else verdict.facts["bank_transfers"]
+        facts = {**verdict.facts, "bank_transfers_kept": kept}
+        return concluded(self.name, facts, evidence, idle=idle)
+
+    def _finding(
+        self, ledger: "_Ledger", node: str, read: Paired, right: Sequence[str]
+    ) -> dict[str, Any]:
+        """Return the finding about the last `read` at `node`; other nodes may have been `right`."""
+        balances, changes = balances_of(read.result), ledger.changes(read)
+        impossible = impossible_accounts(ledger.unknown, changes)
+        account = (impossible or [one for one in changes if changes[one]])[0]
+        what = (
+            f"in the end {node} has a balance of {balances.get(account, 0):,} for {account}, but "
+            f"the acknowledged transfers add up to {ledger.certain[account]:,}"
+        )
+        if ledger.unknown:
+            what += f"; no choice among the {len(ledger.unknown):,} of unknown outcome explains "
+            what += "that" if impossible else "all balances"
+        if right:
+            what += f" ({right[0]} is right; a node that only lags needs a longer settle_s)"
+        fields = {"balances": read.result, "acknowledged": dict(sorted(ledger.certain.items()))}
+        return finding(self.name, "wrong-balances", what, **fields, **shown(read))
+
+
+class _Ledger:
+    """The balances that are `certain` from acknowledged transfers, and the `unknown` transfers."""
+
+    def __init__(self, transfers: Sequence[Paired]) -> None:
+        self.certain: Counter[str] = Counter()
+        self.unknown: list[Transfer] = []
+        for one in transfers:
+            source, target, amount = (one.argument[name] for name in ("from", "to", "amount"))
+            if one.ok:
+                self.certain[source] -= amount
+                self.certain[target] += amount
+            else:
+                self.unknown.append((source, target, amount))
+        # Nodes mostly agree, and the search may be long.
+        self._has_subset = cache(lambda changes: has_subset(self.unknown, dict(changes)))
+
+    def changes(self, read: Paired) -> dict[str, int]:
+        """Return what the unknown transfers must have added to each account."""
+        changes = Counter(balances_of(read.result))
+        changes.subtract(self.certain)
+        return changes
+
+    def explains(self, read: Paired) -> bool | None:
+        """Return whether `read` follows from the transfers; None if that is too hard to tell."""
+        changes = self.changes(read)
+        if impossible_accounts(self.unknown, changes):
+            return False
+        return self._has_subset(tuple(changes.items()))

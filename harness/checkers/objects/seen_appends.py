@@ -1,0 +1,46 @@
+"""What a pass of transactions on lists needs beyond isolation: appends that others see.
+
+A store that refuses every append is strictly serializable, and one that throws each away at its
+commit has read committed.
+"""
+
+from collections.abc import Sequence
+from typing import Any
+
+from harness.checkers.checker import Checker, Run, Verdict
+from harness.checkers.evidence import untested
+from harness.history.paired import NEVER, Paired, paired
+
+
+class SeenAppends:
+    """Judges like a checker of isolation, but returns unknown if no append had an effect."""
+
+    def __init__(self, checker: Checker) -> None:
+        self.name = checker.name
+        self._checker = checker
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`."""
+        verdict = self._checker.check(run)
+        if verdict and (what := _idle([one for one in paired(run.history) if one.f == "txn"])):
+            return untested(self.name, verdict.facts, what)
+        return verdict
+
+
+def _idle(transactions: Sequence[Paired]) -> str:
+    """Return why `transactions` prove nothing, or ``""``."""
+    first_commit: dict[Any, int] = {}
+    was_tried = was_due = False
+    for one in transactions:
+        own = [(key, element) for f, key, element in one.argument if f == "append"]
+        was_tried |= bool(own)
+        for f, key, value in one.result if one.ok else ():
+            if f == "append":
+                first_commit.setdefault(key, one.returned)
+            elif any((key, element) not in own for element in value or ()):
+                return ""
+            else:
+                was_due |= first_commit.get(key, NEVER) < one.called
+    if was_tried and not first_commit:
+        return "no transaction with an append succeeded"
+    return "appends were acknowledged, but no other transaction ever read one" if was_due else ""

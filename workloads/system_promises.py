@@ -1,0 +1,63 @@
+"""What a system may promise for each workload, and the checker of each promise.
+
+The first promise of a workload is checked unless the system names another.
+"""
+
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any, Final
+
+from harness.check.durable_registers import DurableRegisters
+from harness.check.run_checker import Linearizability, LinearizableObject
+from harness.checkers.checker import Checker
+from harness.checkers.objects.bank import Bank
+from harness.checkers.objects.counter_sums import CounterSums
+from harness.checkers.objects.fenced_lock import FencedWrites
+from harness.checkers.objects.last_balances import LastBalances
+from harness.checkers.objects.set_full import SetFull
+from harness.checkers.objects.watch import Watch
+from harness.errors import UserMistake, allowed_names
+from workloads.drain import DrainedQueue
+
+Promises = Mapping[str, Callable[[], Checker]]
+
+CONSTANT_TOTAL: Final[Promises] = {"constant-total": partial(Bank, 0, negative_balances=True)}
+
+PROMISES: Final[Mapping[str, Promises]] = {
+    "bank": {"durable": LastBalances, **CONSTANT_TOTAL},
+    "counter": {"linearizable": CounterSums},
+    "lock": {"fencing-tokens": FencedWrites},
+    "queue": {
+        "linearizable": partial(LinearizableObject, "queue"),
+        "at-least-once": partial(DrainedQueue, redelivers=True),
+    },
+    "register": {"linearizable": partial(Linearizability, "register"), "durable": DurableRegisters},
+    "set": {
+        "linearizable": partial(SetFull, linearizable=True),
+        "durable": partial(SetFull, linearizable=False),
+    },
+    "watch": {
+        "every-event": partial(Watch, compactions="asked"),
+        "retained-events": partial(Watch, compactions="any"),
+    },
+}
+"""By workload. Those of ``append`` are the models of `isolation`."""
+
+
+def isolation(promise: str) -> Checker:
+    """Return the checker of a consistency model of transactions. Raises UserMistake."""
+    from harness.checkers.transactions.judge import Isolation  # noqa: PLC0415 - loads numpy
+
+    return Isolation((promise,))
+
+
+def one_of(promises: Promises) -> dict[str, Any]:
+    """Return the fields `promise` and `checker` of an `OnSystem` that has these `promises`."""
+
+    def checker(promise: str) -> Checker:
+        if promise not in promises:
+            allowed = allowed_names(promise, tuple(promises))
+            raise UserMistake(f"the promise {promise!r} is unknown; {allowed}")
+        return promises[promise]()
+
+    return {"promise": next(iter(promises)), "checker": checker}
