@@ -103,6 +103,8 @@ class RunResult(_Judged):
     services: dict[str, str] = {}
     """Each further service, with what its program says about its version."""
     versions: dict[str, list[list[Any]]] = {}
+    workload_rules: int = 0
+    """See `harness.scenario.WORKLOAD_RULES`; 0 if a release stored the run that did not say."""
     promise: str = ""
     promise_source: str = ""
     disk_rule: str = ""

@@ -47,6 +47,12 @@ NO_NEMESIS = "none"
 PROFILE = "profile"
 """The option that names the mix of faults which a search drew; they need not all strike."""
 
+WORKLOAD_RULES = "workload_rules"
+FIRST_RULES, NEWEST_RULES = 1, 2
+"""The option for which loads and checkers the workloads of a system have, and its values. A stored
+run is repeated with those that it had.
+"""
+
 ALL_NEMESES = "all"
 SURVIVABLE = "survivable"
 """The nemeses that stand for all that the world supports, and for those of them that the cluster

@@ -22,8 +22,8 @@ from commands.campaign.project.modes import restore_modes
 from commands.campaign.systems.catalogue import absolute_paths, is_file, load_system
 from harness.errors import UserMistake
 from harness.records.project import COPIES, Project, has_project, read_project
-from harness.scenario import Scenario
-from harness.store import RunFolder
+from harness.scenario import FIRST_RULES, WORKLOAD_RULES, Scenario
+from harness.store import NotARunFolder, RunFolder
 
 _FILES_OF_A_RUN: Final = ("scenario.toml", "results.json", "nodes", "hosts", "project.json", COPIES)
 _NAMES_SHOWN: Final = 5
@@ -81,9 +81,13 @@ class ProgramCopy(msgspec.Struct, frozen=True, kw_only=True):
             os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [*folders, *given]))
 
     def in_place(self, scenario: Scenario, run: RunFolder) -> Scenario:
-        """Return `scenario`, which is that of `run`, with the paths of this copy."""
+        """Return `scenario`, which is that of `run`, with the paths of this copy and the rules
+        that its workloads had.
+        """
         recorded = read_project(run.path)
         options = scenario.options
+        if _predates_workload_rules(run):
+            options = {WORKLOAD_RULES: FIRST_RULES, **options}
         if recorded is not None and self.root is not None and self.root != Path(recorded.root):
             options = absolute_paths(relative_paths(options, recorded.root), self.root)
         return msgspec.structs.replace(
@@ -205,6 +209,15 @@ def relative_paths(options: Any, root: str) -> Any:
     if not isinstance(options, str):
         return options
     return without_folder(options, root)
+
+
+def _predates_workload_rules(run: RunFolder) -> bool:
+    """Return whether `run` checked the promise of a system without saying by which rules."""
+    try:
+        results = run.read_results()
+    except NotARunFolder:
+        return False  # its scenario can still run
+    return bool(results.promise) and not results.workload_rules
 
 
 def _system_of(run: RunFolder) -> str:

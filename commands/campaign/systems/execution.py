@@ -43,7 +43,7 @@ from commands.campaign.systems.versions import first_versions, running_versions
 from harness.checkers.run.cut_off import longest_wait
 from harness.errors import UserMistake
 from harness.runner.test import triggers_of
-from harness.scenario import Scenario, dump_scenario, workloads_in
+from harness.scenario import NEWEST_RULES, WORKLOAD_RULES, Scenario, dump_scenario, workloads_in
 from harness.store import RunFolder
 from harness.triggers import chain_of
 from harness.user_files import missing_file
@@ -186,6 +186,7 @@ def judge_system(
         system_options=changed_options(type(system), plan.scenario.options) | load,
         program=observed.program,
         versions=running_versions(observed.trace),
+        workload_rules=plan.scenario.options.get(WORKLOAD_RULES, NEWEST_RULES),
         promise=plan.promise,
         promise_source=system.source,
         disk_rule=name_rule(plan.scenario),

@@ -34,7 +34,16 @@ from harness.runner.timeouts import (
     final_timeout_ns,
     recovery_limits,
 )
-from harness.scenario import CONCURRENCY_MAX, PROFILE, SECONDS_MAX, Scenario, workloads_in
+from harness.scenario import (
+    CONCURRENCY_MAX,
+    FIRST_RULES,
+    NEWEST_RULES,
+    PROFILE,
+    SECONDS_MAX,
+    WORKLOAD_RULES,
+    Scenario,
+    workloads_in,
+)
 from nemesis.episodes.schedule import END, TURN, WRITES_MAX
 from nemesis.ready import ReadyNemesis
 from workloads.catalogue import WORKLOADS
@@ -125,6 +134,7 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
         **TIMES,
         VERSIONS: Any,
         FIRST_VERSIONS: Any,
+        WORKLOAD_RULES: Annotated[int, msgspec.Meta(ge=FIRST_RULES, le=NEWEST_RULES)],
         **dict.fromkeys(kind.options, Any),
     }
     shared = {name: CLUSTER_OPTIONS[name] for name in OPTIONS}
@@ -215,6 +225,8 @@ def _load(
 ) -> _Load:
     """Return the load of a scenario with one workload. Raises UserMistake."""
     variant = variant_for(scenario.workload, clients.methods)
+    if scenario.options.get(WORKLOAD_RULES) == FIRST_RULES:
+        variant = msgspec.structs.replace(variant, **variant.first_rules)
     options = _options(scenario, tape, variant, system)
     promise = options.pop(PROMISE, system.promises.get(scenario.workload, variant.promise))
     asked = len(client_nodes(system, scenario.nodes))
@@ -314,6 +326,7 @@ def _options(scenario: Scenario, tape: Tape, variant: OnSystem, system: System) 
         EXACT,
         VERSIONS,
         FIRST_VERSIONS,
+        WORKLOAD_RULES,
         *IMAGE_OPTIONS,
         *TIMES,
     }
