@@ -27,7 +27,9 @@ _ROWS: Final = (
     ("total-queue", "acknowledged messages arrived", "{queue_acknowledged:message}, none lost"),
     ("counter", "reads of the counter matched its additions", "{counter_reads:read}"),
     ("bank", "the total of all accounts stayed the same", "{bank_reads:read}"),
+    ("bank", "the last balances followed from the transfers", "{bank_transfers_kept:transfer}"),
     ("fenced-lock", "fencing tokens only grew", "{lock_grants:grant}"),
+    ("fenced-lock", "writes with old tokens were refused", "{lock_writes_refused:write}"),
     ("watch", "watchers got every change once and in order", "{watch_events:event}"),
     ("registers", "no write was lost; reads may be stale", "{registers_read_in_the_end:key}"),
     ("long-fork", "readers agreed on the order of writes", "{fork_reads:read}"),
@@ -44,6 +46,9 @@ _ROWS: Final = (
 """Checker, its guarantee, and the evidence: ``{fact}`` is a number, ``{fact:noun}`` one with its
 noun. If the first fact is zero, the guarantee was not exercised.
 """
+
+_OF_SOME_RUNS: Final = ("bank_transfers_kept", "lock_writes_refused")
+"""Facts of guarantees that not every run with their checker promises."""
 
 _ABOUT_CRASHES: Final = ("durability", "set", "total-queue")
 """The first of these that a run has names the crashes."""
@@ -95,6 +100,8 @@ def guarantees(results: Iterable[Mapping[str, Any]]) -> list[Guarantee]:
         checkers.pop("assertions", None)
     found = []
     for name, words, evidence in _ROWS:
+        if any(fact in evidence and fact not in totals for fact in _OF_SOME_RUNS):
+            continue
         if name in checkers and not checkers[name].user_defined:
             models = " and ".join(checkers[name].facts.get("isolation_models", ["isolated"]))
             shown = evidence.format_map(amounts)
