@@ -118,8 +118,10 @@ async def _set(caller: NodeCaller, operation: Operation) -> Any:
     return [_as_written(element, "elements") for element in found]
 
 
-async def _set_of_keys(caller: NodeCaller, operation: Operation) -> Any:
-    """Carry out an operation on a set whose elements are keys."""
+async def _set_of_keys(caller: NodeCaller, operation: Operation, *, any_value: bool = False) -> Any:
+    """Carry out an operation on a set whose elements are keys. Each key must hold its element,
+    unless `any_value` will do.
+    """
     element = operation.value
     if operation.f == "add":
         caller.tried.sent[element] = None
@@ -137,7 +139,7 @@ async def _set_of_keys(caller: NodeCaller, operation: Operation) -> Any:
     for element, value in found.items():
         # Here a client may also return the text in which it has stored the number.
         is_text = not isinstance(value, int) and str(element) in str(value)
-        if not is_text and _as_written(value, "read") != element:
+        if not (any_value or is_text) and _as_written(value, "read") != element:
             raise WrongAnswer(
                 f"{caller.node} returned {value} for the key e{element}, where nobody wrote that"
             )
@@ -331,7 +333,11 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
     "set": (
         _SET,
         msgspec.structs.replace(
-            _SET, methods=("read", "write"), carry=_set_of_keys, fixed={"read_percent": 0}
+            _SET,
+            methods=("read", "write"),
+            carry=_set_of_keys,
+            fixed={"read_percent": 0},
+            first_rules={"carry": partial(_set_of_keys, any_value=True)},
         ),
     ),
     "bank": (

@@ -69,7 +69,7 @@ def test_a_run_stored_without_workload_rules_replays_with_the_first(tmp_path) ->
     run.scenario.write_text(run.read_scenario().replace("workload_rules = 1\n", ""))
     assert "workload_rules =" not in run.read_scenario()
 
-    command = [sys.executable, "-m", "commands.cli", "replay", run.path, "--json", "--quiet"]
+    command = [sys.executable, "-m", "commands.cli", "replay", run.path, "--json"]
     replayed = subprocess.run(command, stdout=subprocess.PIPE, check=True)
 
     assert json.loads(replayed.stdout.splitlines()[-1])["identical"]

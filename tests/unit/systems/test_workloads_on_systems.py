@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
 from typing import Any
 
 import msgspec
@@ -31,18 +32,24 @@ from workloads.system_client import READERS, REFUSED_READ
 KEY_VALUE = ("read", "write")
 
 
+def stored_element(key: str) -> Reply:
+    """The reply to the read of a key of a set."""
+    return ok(int(key.removeprefix("e")))
+
+
 class Connection:
     """Answers each call of a method with what `replies` has for it; keeps the calls."""
 
     node = "n1"
 
-    def __init__(self, **replies: Reply) -> None:
+    def __init__(self, **replies: Reply | Callable[..., Reply]) -> None:
         self.replies = replies
         self.calls: list[tuple[Any, ...]] = []
 
     async def invoke(self, method: str, arguments: Any, _timeout_ns: int) -> Reply:
         self.calls.append((method, *arguments))
-        return self.replies[method]
+        reply = self.replies[method]
+        return reply(*arguments) if callable(reply) else reply
 
     def close(self) -> None:
         pass
@@ -136,7 +143,7 @@ def test_few_of_the_refused_elements_are_read() -> None:
     """A node that is down refuses thousands; the newest still tell whether a refused one
     is there.
     """
-    line = Connection(read=ok(3), write=refused("failed", "connection refused"))
+    line = Connection(read=stored_element, write=refused("failed", "connection refused"))
     adds = [Operation(f="add", value=number) for number in range(2 * REFUSED_READ)]
 
     *_, read = carried("set", KEY_VALUE, line, *adds, Operation(f="read"))
@@ -194,7 +201,7 @@ class SlowWorld(WallTimeline):
     async def invoke(self, method: str, arguments: Any, _timeout_ns: int) -> Reply:
         await asyncio.sleep(0.001)
         [key, *_] = arguments
-        return unknown("Reset", "gone") if key in self.lost else ok(1)
+        return unknown("Reset", "gone") if key in self.lost else stored_element(key)
 
     def close(self) -> None:
         pass
