@@ -1,8 +1,12 @@
 """Reports answers of nodes that have no meaning, such as a text where a list was read."""
 
+from typing import Any
+
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding
-from harness.history.operation import WRONG_ANSWER
+from harness.checkers.run.joint import WORKLOAD
+from harness.history.joint import workload_of
+from harness.history.operation import WRONG_ANSWER, Operation
 
 
 class WrongAnswers:
@@ -19,7 +23,14 @@ class WrongAnswers:
                 "answer",
                 f"{operation.f}: {operation.error.removeprefix(WRONG_ANSWER)}",
                 time_ns=operation.time_ns,
+                **_place(operation),
             )
             for operation in wrong[:EVIDENCE_MAX]
         ]
         return Verdict(valid=not wrong, facts={"wrong_answers": len(wrong)}, evidence=evidence)
+
+
+def _place(operation: Operation) -> dict[str, Any]:
+    """Return the node and, in a joint run, the workload, as fields of a finding."""
+    fields = {"node": operation.node, WORKLOAD: workload_of(operation.f)}
+    return {name: value for name, value in fields.items() if value}
