@@ -1,7 +1,7 @@
 """The public API of Reprise: ``import reprise``. Every other module is internal and may change.
 
-* Systems: `System`, `Service`, `Node`, `Fail`, and the clients `MySQLClient`, `PostgreSQLClient`,
-  `RedisClient`.
+* Systems: `System`, `Service`, `Node`, `Fail`, `BadReply`, `decoding`, and the clients
+  `MySQLClient`, `PostgreSQLClient`, `RedisClient`.
 * Runs: `run`, `search`, `replay`, `shrink`, `Result`, `Answer`, `load`, `load_nights`, `check`,
   `load_history`, `Operation`, `HarnessError`, `find_project`.
 * Crash states of any program: `explore`.
@@ -17,6 +17,7 @@ docs/python.md has examples.
 from cluster.systems.mariadb import Client as MySQLClient
 from cluster.systems.postgresql import Client as PostgreSQLClient
 from cluster.systems.redis import Client as RedisClient
+from cluster.systems.replies import BadReply, decoding
 from cluster.systems.system import Fail, Node, Service, System
 from cluster.worlds.world import World
 from commands.campaign.project.lookup import find_project
@@ -57,6 +58,7 @@ __version__ = VERSION
 
 __all__ = [
     "Answer",
+    "BadReply",
     "Bank",
     "Checker",
     "CounterSums",
@@ -85,6 +87,7 @@ __all__ = [
     "any_of",
     "check",
     "cycle",
+    "decoding",
     "delay",
     "each_thread",
     "explore",

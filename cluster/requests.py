@@ -11,6 +11,9 @@ import msgspec
 
 Status = Literal["ok", "refused", "unknown"]
 
+BAD_REPLY = "bad reply"
+"""The code of a `Reply` if a system reported success with something that nobody wrote."""
+
 
 class Request(msgspec.Struct, frozen=True, array_like=True):
     """A request to one node: `kind` selects the handler, `body` holds its arguments."""

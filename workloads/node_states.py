@@ -7,10 +7,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, cast
 
+from cluster.requests import BAD_REPLY
 from cluster.worlds.world import World
 from harness.checkers.run.node_agreement import differences
 from harness.checkers.run.rejoin import broken_at
 from harness.generator import SECOND_NS
+from harness.runner.client import WrongAnswer
 
 if TYPE_CHECKING:
     from cluster.worlds.system.connection import SystemConnection
@@ -52,6 +54,9 @@ async def compare_nodes(world: World, limit_ns: int, *, writes: bool) -> dict[st
             replies = {
                 node: await lines[node].invoke("local_state", (), limit_ns) for node in nodes
             }
+            for reply in replies.values():
+                if reply.code == BAD_REPLY:
+                    raise WrongAnswer(reply.message)
             silent = {node: one.message for node, one in replies.items() if one.status != "ok"}
             told = [
                 node for node in nodes if node not in silent and replies[node].value is not None

@@ -12,10 +12,12 @@ from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
+from cluster.requests import BAD_REPLY
 from cluster.worlds.world import Mailbox, World
 from harness.checkers.run.rejoin import broken_at, damaged_nodes
 from harness.generator import SECOND_NS
-from harness.history.operation import Operation
+from harness.history.operation import WRONG_ANSWER, Operation
+from harness.runner.client import WrongAnswer
 from harness.runner.timeouts import ClientTimeouts
 from workloads.node_states import client_nodes, compare_nodes, given_up
 
@@ -189,7 +191,7 @@ class NodeCaller:
         return self._is_reader or self._thread < len(client_nodes(self.world))
 
     async def read_all(self, keys: Sequence[str]) -> list[Any]:
-        """Read many keys over several connections. Raises what the first failed read raises."""
+        """Read many keys over several connections. Raises what a failed read raises."""
         readers = max(1, min(READERS, len(keys) // READS_EACH))
         if readers == 1:
             return [await self.ask("read", key, reads=True) for key in keys]
@@ -215,7 +217,7 @@ class NodeCaller:
         for _ in range(readers):
             await ended.get(None)
         if failed:
-            raise failed[0]
+            raise next((one for one in failed if isinstance(one, WrongAnswer)), failed[0])
         return [found[key] for key in keys]
 
     async def _ask(
@@ -236,6 +238,8 @@ class NodeCaller:
         if reply.status == "ok":
             self.tried.succeeded(self.node)
             return reply.value
+        if reply.code == BAD_REPLY:
+            raise WrongAnswer(reply.message)
         self._was_refused = reply.definite
         self.tried.failures[self.node] += 1
         if self.tried.failures[self.node] > FAILURES_AT_ONCE:
@@ -244,7 +248,10 @@ class NodeCaller:
         raise Unsuccessful("fail" if definite else "info", f"{reply.code}: {reply.message}")
 
     def _connect(self) -> SystemConnection:
-        return cast("SystemConnection", self.world.connect(self.node))
+        connection = cast("SystemConnection", self.world.connect(self.node))
+        # A user's workload has no `methods`, and may write values of any type.
+        connection.checks_types = bool(self._clients.methods)
+        return connection
 
     def _now_ns(self) -> int:
         """Return the time, which only the timeouts of final operations depend on."""
@@ -292,6 +299,8 @@ class SystemClient:
         except Unsuccessful as outcome:
             caller.move_on()
             return operation.completed(outcome.kind, error=str(outcome), node=node)
+        except WrongAnswer as answer:
+            return operation.completed("info", error=f"{WRONG_ANSWER}{answer}", node=node)
         completed = operation.completed("ok", node=node)
         return msgspec.structs.replace(completed, value=value, revision=caller.revision)
 

@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import aclosing, suppress
 from typing import Any
 
+from cluster.systems.replies import decoding
 from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
 
@@ -178,8 +179,9 @@ class Client:
 
     async def read(self, key: str) -> int | None:
         """Return the value of `key`."""
-        found = (await self.ask("kv/range", {"key": _text(key), **self._reads})).get("kvs")
-        return int(b64decode(found[0]["value"])) if found else None
+        with decoding(await self.ask("kv/range", {"key": _text(key), **self._reads})) as answer:
+            found = answer.get("kvs")
+            return int(b64decode(found[0]["value"])) if found else None
 
     async def write(self, key: str, value: int) -> int:
         """Set `key`."""
@@ -194,8 +196,8 @@ class Client:
 
     async def delete(self, key: str) -> int | None:
         """Remove `key`; there is no new revision if it does not exist."""
-        answer = await self.ask("kv/deleterange", {"key": _text(key)})
-        return _revision(answer) if int(answer.get("deleted", 0)) else None
+        with decoding(await self.ask("kv/deleterange", {"key": _text(key)})) as answer:
+            return _revision(answer) if int(answer.get("deleted", 0)) else None
 
     async def add(self, element: int) -> int:
         """Add an element to the set: a key below ``e/``."""
@@ -203,7 +205,8 @@ class Client:
 
     async def elements(self) -> list[int]:
         """Return the set."""
-        return _numbers(await self.ask("kv/range", self._listing("e")))
+        with decoding(await self.ask("kv/range", self._listing("e"))) as listing:
+            return _numbers(listing)
 
     async def txn(self, operations: list[list[Any]]) -> list[list[Any]]:
         """Read and append to lists in one transaction; each element is a key below its list."""
@@ -213,11 +216,11 @@ class Client:
             else self._put(f"l{key}/{value}", value)
             for f, key, value in operations
         ]
-        answers = (await self._commit(requests))["responses"]
-        return [
-            [f, key, _numbers(answer["response_range"]) if f == "r" else value]
-            for (f, key, value), answer in zip(operations, answers, strict=True)
-        ]
+        with decoding(await self._commit(requests)) as done:
+            return [
+                [f, key, _numbers(answer["response_range"]) if f == "r" else value]
+                for (f, key, value), answer in zip(operations, done["responses"], strict=True)
+            ]
 
     async def watch(self, prefix: str, after: int) -> Any:
         """Return the next changes after a revision, or up to which they were compacted."""
@@ -230,7 +233,8 @@ class Client:
         try:
             if (await self.ask("kv/range", {"key": _text("lock")})).get("kvs"):
                 raise Fail("the lock is held")
-            lease = (await self.ask("lease/grant", {"TTL": _LEASE_S}))["ID"]
+            with decoding(await self.ask("lease/grant", {"TTL": _LEASE_S})) as granted:
+                lease = granted["ID"]
         except RuntimeError as error:
             raise Fail(str(error)) from error
         put = {"request_put": {"key": _text("lock"), "lease": lease}}
@@ -251,8 +255,8 @@ class Client:
     async def local_state(self) -> dict[str, Any]:
         """Return the member's own revision, and its keys with revision, version and value."""
         every = {"key": _text("\0"), "range_end": _text("\0"), "keys_only": self._value_bytes > 0}
-        answer = await self.ask("kv/range", {**every, "serializable": True})
-        keys = {b64decode(one.pop("key")).decode(): one for one in answer.get("kvs", [])}
+        with decoding(await self.ask("kv/range", {**every, "serializable": True})) as answer:
+            keys = {b64decode(one.pop("key")).decode(): one for one in answer.get("kvs", [])}
         return {**keys, "revision": _revision(answer)}
 
     def _put(self, key: str, value: int) -> dict[str, Any]:
@@ -307,14 +311,18 @@ class _Watcher:
         events: list[list[Any]] = []
         end_s = asyncio.get_running_loop().time() + _EVENTS_WAIT_S
         while not events and (lines := await self._lines(end_s)):
-            for message in map(json.loads, lines):
-                result = message.get("result") or {"canceled": True}
+            for line in lines:
+                with decoding(bytes(line)):
+                    message = json.loads(line)
+                    result = message.get("result") or {"canceled": True}
+                    oldest = int(result.get("compact_revision", 0))
+                    changes = [*map(_event, result.get("events", ()))]
                 if result.get("canceled"):
                     self.close()
-                    if oldest := int(result.get("compact_revision", 0)):
+                    if oldest:
                         return events or {"compacted": oldest - 1}
                     raise ConnectionError(f"the watch ended: {message}")
-                events += map(_event, result.get("events", ()))
+                events += changes
         self._place = (prefix, events[-1][0] if events else after)
         return events
 
@@ -368,11 +376,16 @@ async def _response(reader: asyncio.StreamReader) -> tuple[bool, Any]:
             parts.append((await reader.readexactly(size + 2))[:-2])
         while await reader.readuntil(b"\r\n") != b"\r\n":
             pass  # trailers
-    return head.split()[1] == b"200", json.loads(b"".join(parts))
+    body = b"".join(parts)
+    if head.split()[1] != b"200":
+        return False, json.loads(body)
+    with decoding(body):
+        return True, {**json.loads(body)}
 
 
 def _revision(answer: Any) -> int:
-    return int(answer["header"]["revision"])
+    with decoding(answer):
+        return int(answer["header"]["revision"])
 
 
 def _below(folder: str) -> dict[str, str]:

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.systems.option_paths import is_one_path
+from cluster.systems.replies import decoding
 from cluster.systems.system import Fail, Node, System
 
 PORT = 4300
@@ -100,6 +101,8 @@ class Client:
         self._name = f"c{next(self._numbers) * len(node.nodes) + place}"
         self._node = node
         self._last_id = 0
+        self._accepted: set[str] = set()
+        """The types of the requests that have succeeded."""
         self._reader: asyncio.StreamReader
         self._writer: asyncio.StreamWriter | None = None
 
@@ -134,13 +137,16 @@ class Client:
         body = {"type": kind, "msg_id": self._last_id, **body}
         request = {"src": self._name, "dest": _id_of(self._node), "body": body}
         self._writer.write(json.dumps(request).encode() + b"\n")
-        while line := await self._reader.readline():
-            reply = json.loads(line)["body"]
-            if reply.get("in_reply_to") == self._last_id:
-                break
+        while (line := await self._reader.readline()).endswith(b"\n"):
+            with decoding(line):
+                reply = json.loads(line)["body"]
+                if reply.get("in_reply_to") == self._last_id:
+                    succeeded = reply["type"] != "error"
+                    break
         else:
             raise ConnectionResetError("the node ended")
-        if reply["type"] != "error":
+        if succeeded:
+            self._accepted.add(kind)
             return reply
         code = reply.get("code")
         text = f"error {code}: {reply.get('text', '')}"
@@ -150,15 +156,15 @@ class Client:
 
     async def echo(self, value: Any) -> Any:
         """Return what the node sends back."""
-        return (await self.ask("echo", echo=value))["echo"]
+        return _field(await self.ask("echo", echo=value), "echo")
 
     async def new_id(self) -> Any:
         """Return an id that the node has generated."""
-        return (await self.ask("generate"))["id"]
+        return _field(await self.ask("generate"), "id")
 
     async def read(self, key: Any) -> Any:
         """Return the value of `key`."""
-        return (await self.ask("read", key=_key_of(key)))["value"]
+        return self._read_value(await self.ask("read", key=_key_of(key)), "write", "value")
 
     async def write(self, key: Any, value: Any) -> None:
         """Set `key`."""
@@ -174,7 +180,17 @@ class Client:
 
     async def txn(self, operations: list[list[Any]]) -> Any:
         """Carry out a transaction of reads and appends."""
-        return (await self.ask("txn", txn=operations))["txn"]
+        return _field(await self.ask("txn", txn=operations), "txn")
+
+    def _read_value(self, reply: Any, writer: str, field: str) -> Any:
+        """Return what a read found of the data that requests of the type `writer` store.
+
+        Several workloads of Maelstrom have a ``read``. A node that answers for another one is not
+        wrong, unless it has accepted a `writer`.
+        """
+        if writer not in self._accepted and _is_of_another_workload(reply, writer):
+            raise Fail(f"the node answers read as for a workload without {writer}: {reply}")
+        return _field(reply, field)
 
 
 class SetClient(Client):
@@ -196,4 +212,19 @@ class SetClient(Client):
     async def elements(self) -> Any:
         """Return the set."""
         reply = await self.ask("read")
-        return reply["messages" if self._broadcast else "value"]
+        if self._broadcast:
+            return self._read_value(reply, "broadcast", "messages")
+        return self._read_value(reply, "add", "value")
+
+
+def _field(reply: Any, name: str) -> Any:
+    with decoding(reply):
+        return reply[name]
+
+
+def _is_of_another_workload(reply: Any, writer: str) -> bool:
+    if writer == "broadcast":
+        return "value" in reply and "messages" not in reply
+    if "value" not in reply:
+        return "messages" in reply
+    return isinstance(reply["value"], list if writer == "write" else int)

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import closing
 from typing import Any, ClassVar
 
+from cluster.systems.replies import BadReply, decoding, is_raised_in
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
 
@@ -144,6 +145,10 @@ class Client:
                 return changed, cursor.fetchall()
         except self._errors as error:
             raise outcome(error) from error
+        except ValueError as error:
+            if is_raised_in(error, "_read_row_from_packet"):
+                raise BadReply(error, "PyMySQL cannot decode a row") from error
+            raise
 
     def read(self, key: str) -> int | None:
         """Return the value of `key`."""
@@ -176,7 +181,8 @@ class Client:
             for f, key, value in operations:
                 if f == "r":
                     _, found = self.ask("select v from lists where k = %s", key)
-                    elements = [int(one) for one in found[0][0].split(",")] if found else []
+                    with decoding(found):
+                        elements = [int(one) for one in found[0][0].split(",")] if found else []
                     done.append([f, key, elements])
                 else:
                     self.ask(_APPEND, key, str(value))

@@ -13,6 +13,7 @@ from struct import pack, unpack_from
 from typing import Any
 from uuid import UUID, uuid4
 
+from cluster.systems.replies import decoding
 from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
 
@@ -144,8 +145,10 @@ class Client:
         self._writer.write(pack("<iiiiIB", _HEADER_BYTES + len(body), 1, 0, _OP_MSG, 0, 0) + body)
         header = await self._reader.readexactly(_HEADER_BYTES)
         content = await self._reader.readexactly(unpack_from("<i", header)[0] - _HEADER_BYTES)
-        reply, _ = _read_document(content, 0)
-        if reply["ok"] != 1:
+        with decoding(content):
+            reply, _ = _read_document(content, 0)
+            succeeded = reply["ok"] == 1
+        if not succeeded:
             self._deposed = reply.get("code") in _NOT_PRIMARY
             raise (Fail if self._deposed else RuntimeError)(reply.get("errmsg"))
         if "writeErrors" in reply or "writeConcernError" in reply:
@@ -166,7 +169,7 @@ class Client:
         """Return the value of `key`."""
         query = {"find": "registers", "filter": {"_id": key}, "maxTimeMS": 1500}
         found = await self.ask({**query, "readConcern": {"level": "linearizable"}})
-        return next((one["v"] for one in found["cursor"]["firstBatch"]), None)
+        return next(iter(_batch(found, "v")), None)
 
     async def write(self, key: str, value: int) -> None:
         """Set `key`."""
@@ -191,12 +194,12 @@ class Client:
         majority = {"w": "majority", "j": True}
         await self.ask({"update": "barrier", "updates": [change], "writeConcern": majority})
         query = {"find": "elements", "batchSize": 1_000_000, "readConcern": {"level": "majority"}}
-        cursor = (await self.ask(query))["cursor"]
-        found = cursor["firstBatch"]
-        while cursor["id"]:
-            cursor = (await self.ask({"getMore": cursor["id"], "collection": "elements"}))["cursor"]
-            found += cursor["nextBatch"]
-        return [one["_id"] for one in found]
+        reply = await self.ask(query)
+        found = _batch(reply, "_id")
+        while cursor := _cursor(reply):
+            reply = await self.ask({"getMore": cursor, "collection": "elements"})
+            found += _batch(reply, "_id", "nextBatch")
+        return found
 
     async def txn(self, operations: list[list[Any]]) -> list[list[Any]]:
         """Read and append to lists in one transaction, on a snapshot."""
@@ -216,7 +219,7 @@ class Client:
                 reply = await self.ask({**command, **inside, **({} if done else first)})
             except RuntimeError as error:  # it is never committed
                 raise Fail(str(error)) from error
-            lists = [one["v"] for one in reply["cursor"]["firstBatch"]] if f == "r" else [value]
+            lists = _batch(reply, "v") if f == "r" else [value]
             done.append([f, key, lists[0] if lists else []])
         try:
             await self.ask(
@@ -234,7 +237,20 @@ class Client:
         """Return how many documents matched."""
         change = {"q": query, "u": {"$set": {"v": value}}, "upsert": upsert}
         changed = {"update": "registers", "updates": [change], "writeConcern": self._concern}
-        return int((await self.ask(changed))["n"])
+        with decoding(await self.ask(changed)) as reply:
+            return int(reply["n"])
+
+
+def _batch(reply: dict[str, Any], field: str, batch: str = "firstBatch") -> list[Any]:
+    """Return a field of each document that a query found."""
+    with decoding(reply):
+        return [one[field] for one in reply["cursor"][batch]]
+
+
+def _cursor(reply: dict[str, Any]) -> int:
+    """Return the number with which to ask for the next batch; 0: there is none."""
+    with decoding(reply):
+        return int(reply["cursor"]["id"])
 
 
 def _document(values: dict[str, Any]) -> bytes:

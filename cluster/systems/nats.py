@@ -9,8 +9,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import aclosing, suppress
+from json import JSONDecodeError
 from typing import Any
 
+from cluster.systems.replies import BadReply, decoding
 from cluster.systems.shipped import Shipped, named_by_most, quoted
 from cluster.systems.system import Node
 
@@ -118,15 +120,14 @@ class Client:
     async def add(self, element: int) -> int:
         """Publish the element under a subject of its own; return the number of the message."""
         content = str(element).ljust(self._value_bytes).encode()
-        return int((await self.stream.publish(f"{_STREAM}.{element}", content, stream=_STREAM)).seq)
+        return await self._publish(f"{_STREAM}.{element}", content)
 
     async def newest_revision(self) -> int:
         """Publish a message that is no element, and return its number."""
-        return int((await self.stream.publish(_MARK, stream=_STREAM)).seq)
+        return await self._publish(_MARK, b"")
 
     async def elements(self) -> list[int]:
-        """Return the set as a consumer gets it; -1 for a message with another content than was
-        sent.
+        """Return the set as a consumer gets it.
 
         The consumer's server may have an old copy, so it must get as far as a message that is
         published first.
@@ -138,13 +139,26 @@ class Client:
             reached = message.metadata.sequence.stream
             if message.subject != _MARK:
                 element = message.subject.rpartition(".")[2]
-                found.append(int(element) if message.data.rstrip() == element.encode() else -1)
+                if message.data.rstrip() != element.encode():
+                    raise BadReply(message.data, f"it is the content of {message.subject}")
+                with decoding(message.subject):
+                    found.append(int(element))
         await source.unsubscribe()
         return found
 
     async def hand_over(self) -> None:
         """Let another server lead the stream."""
         await self._connection.request(f"$JS.API.STREAM.LEADER.STEPDOWN.{_STREAM}", b"")
+
+    async def _publish(self, subject: str, content: bytes) -> int:
+        try:
+            acknowledgement = await self.stream.publish(subject, content, stream=_STREAM)
+        except JSONDecodeError as error:
+            if not error.doc:  # an error may be only a status in the header
+                raise
+            raise BadReply(error.doc, "it is no acknowledgement") from error
+        with decoding(acknowledgement):
+            return int(acknowledgement.seq)
 
 
 async def _ignore(error: Exception) -> None:

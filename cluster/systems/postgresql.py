@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Any
 
+from cluster.systems.replies import BadReply, decoding, is_raised_in
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
 
@@ -236,7 +237,9 @@ class Client:
                         )
                     else:
                         balance = await self._connection.fetchval(_BALANCE, account) or 0
-                        await self._connection.execute(_SET_BALANCE, account, balance + change)
+                        with decoding(balance):
+                            balance += change
+                        await self._connection.execute(_SET_BALANCE, account, balance)
         except Exception as error:
             raise _classified(error) from error
 
@@ -252,9 +255,13 @@ class Client:
 
 
 def _classified(error: Exception) -> Exception:
-    """Return `Fail` for errors after which the transaction is certainly rolled back."""
+    """Return `Fail` for errors after which the transaction is certainly rolled back, and
+    `BadReply` for a row that cannot be decoded.
+    """
     import asyncpg  # noqa: PLC0415 - an extra
 
+    if is_raised_in(error, "_decode_row"):
+        return BadReply(error, "asyncpg cannot decode a row")
     definite = (
         asyncpg.SerializationError,
         asyncpg.DeadlockDetectedError,

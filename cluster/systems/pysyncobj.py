@@ -15,6 +15,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+from cluster.systems.replies import decoding
 from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
 
@@ -88,9 +89,10 @@ class Client:
         """Send a request and return the answer. Raises Fail if it certainly had no effect."""
         self._writer.write(json.dumps(request).encode() + b"\n")
         line = await self._reader.readline()
-        if not line:
+        if not line.endswith(b"\n"):
             raise ConnectionResetError("the node closed the connection")
-        answer = json.loads(line)
+        with decoding(line):
+            answer = {**json.loads(line)}
         if "error" in answer:
             raise (Fail if answer["definite"] else RuntimeError)(answer["error"])
         return answer
@@ -99,11 +101,14 @@ class Client:
         """Carry out a transaction."""
         reads = all(f == "r" for f, _, _ in operations)
         request = {"txn": operations, "local": reads and self._local}
-        return (await self.ask(request if reads else {**request, "padding": self._padding}))["txn"]
+        answer = await self.ask(request if reads else {**request, "padding": self._padding})
+        with decoding(answer):
+            return answer["txn"]
 
     async def local_state(self) -> Any:
         """Return the node's own keys and values."""
-        return (await self.ask({"state": True}))["state"]
+        with decoding(await self.ask({"state": True})) as answer:
+            return answer["state"]
 
     async def snapshot(self) -> None:
         """Let the node take a snapshot."""
@@ -111,7 +116,8 @@ class Client:
 
     async def read(self, key: str) -> Any:
         """Return the value of `key`."""
-        return (await self.txn([["r", key, None]]))[0][2]
+        with decoding(await self.txn([["r", key, None]])) as done:
+            return done[0][2]
 
     async def write(self, key: str, value: Any) -> None:
         """Set `key`."""

@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import aclosing, suppress
 from pathlib import Path
 
+from cluster.systems.replies import decoding
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
 
@@ -144,4 +145,5 @@ class Client:
             return None
         with suppress(Exception):  # the message has arrived, and may arrive again
             await self._channel.basic_ack(message.delivery_tag, wait=False)
-        return int(message.body)
+        with decoding(message.body):
+            return int(message.body)

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Any
 
-from cluster.systems.redis_client import KeyValueClient
+from cluster.systems.redis_client import ErrorReply, KeyValueClient
+from cluster.systems.replies import decoding
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
 
@@ -66,7 +67,8 @@ class Client(KeyValueClient):
 
     async def elements(self) -> list[int]:
         """Return the set."""
-        return [int(element) for element in await self.ask("SMEMBERS", "elements")]
+        with decoding(await self.ask("SMEMBERS", "elements")) as elements:
+            return _numbers(elements)
 
     async def increment(self, amount: int) -> None:
         """Increase the counter."""
@@ -74,7 +76,8 @@ class Client(KeyValueClient):
 
     async def count(self) -> int:
         """Return the counter."""
-        return int(await self.ask("GET", "counter") or 0)
+        with decoding(await self.ask("GET", "counter")) as count:
+            return 0 if count is None else int(count)
 
     async def enqueue(self, element: int) -> None:
         """Add an element to the end of the queue."""
@@ -82,8 +85,8 @@ class Client(KeyValueClient):
 
     async def dequeue(self) -> int | None:
         """Remove and return the first element of the queue; None if there is none."""
-        element = await self.ask("LPOP", "queue")
-        return None if element is None else int(element)
+        with decoding(await self.ask("LPOP", "queue")) as element:
+            return None if element is None else int(element)
 
     async def rewrite_log(self) -> None:
         """Begin to replace the append-only file by a snapshot."""
@@ -96,7 +99,16 @@ class Client(KeyValueClient):
             for f, key, value in operations
         ]
         replies = await self.ask_at_once([("MULTI",), *commands, ("EXEC",)])
-        return [
-            [f, key, [int(one) for one in reply] if f == "r" else value]
-            for (f, key, value), reply in zip(operations, replies, strict=True)
-        ]
+        if replies is None:
+            raise ErrorReply("the transaction was aborted")
+        with decoding(replies):
+            return [
+                [f, key, _numbers(reply) if f == "r" else value]
+                for (f, key, value), reply in zip(operations, replies, strict=True)
+            ]
+
+
+def _numbers(reply: Any) -> list[int]:
+    if not isinstance(reply, list):  # the bytes of a string would pass for numbers
+        raise TypeError("it is no array")
+    return [int(one) for one in reply]

@@ -12,6 +12,7 @@ import re
 from collections.abc import Sequence
 from typing import Any
 
+from cluster.systems.replies import BadReply, decoding
 from cluster.systems.system import Fail, Node
 
 _REFUSALS = re.compile(
@@ -76,8 +77,8 @@ class KeyValueClient:
 
     async def read(self, key: str) -> Any:
         """Return the value of `key`, or None."""
-        value = await self.ask("GET", key)
-        return None if value is None else json.loads(value)
+        with decoding(await self.ask("GET", key)) as value:
+            return None if value is None else json.loads(value)
 
     async def write(self, key: str, value: Any) -> None:
         """Set `key`."""
@@ -93,21 +94,27 @@ class KeyValueClient:
         kind, rest = line[:1], line[1:-2]
         if kind == b"+":
             return rest.decode(errors="backslashreplace")
-        if kind == b":":
-            return int(rest)
-        if kind == b"$":
-            size = int(rest)
-            return None if size < 0 else (await self._reader.readexactly(size + 2))[:-2]
-        if kind == b"*":
-            items = [await self._item() for _ in range(int(rest))]
-            errors = [item for item in items if isinstance(item, Exception)]
-            if errors:
-                raise ErrorReply(f"a part of the transaction failed: {errors[0]}")
-            return None if int(rest) < 0 else items
         if kind == b"-":
             text = rest.decode(errors="replace")
             raise Fail(text) if _REFUSALS.match(text) else ErrorReply(text)
-        raise ValueError(f"not a reply of the Redis protocol: {line[:80]!r}")
+        if kind not in (b":", b"$", b"*"):
+            raise BadReply(line, "not a reply of the Redis protocol")
+        with decoding(line):
+            number = int(rest)
+        if kind == b":":
+            return number
+        if number < 0:
+            return None
+        if kind == b"$":
+            content = await self._reader.readexactly(number + 2)
+            if not content.endswith(b"\r\n"):
+                raise BadReply(line + content, "it does not end at its length")
+            return content[:-2]
+        items = [await self._item() for _ in range(number)]
+        errors = [item for item in items if isinstance(item, Exception)]
+        if errors:
+            raise ErrorReply(f"a part of the transaction failed: {errors[0]}")
+        return items
 
     async def _item(self) -> Any:
         """Return one element of an array; an error is returned, so that the array is read to its

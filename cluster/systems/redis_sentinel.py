@@ -12,6 +12,7 @@ from typing import Any
 
 from cluster.systems.redis import Client, Redis
 from cluster.systems.redis_client import ErrorReply, KeyValueClient
+from cluster.systems.replies import decoding
 from cluster.systems.shipped import named_by_most, quoted
 from cluster.systems.system import Fail, Node
 
@@ -123,7 +124,9 @@ class ConfirmedClient(Client):
             reached = await super().ask_at_once([_MARK, ("WAIT", self._replicas, 1000)])
         except (Fail, ErrorReply) as refusal:  # the command itself took effect
             raise ConnectionError(f"the server is no primary any more: {refusal}") from refusal
-        if reached < self._replicas:
+        with decoding(reached):
+            is_confirmed = reached >= self._replicas
+        if not is_confirmed:
             raise TimeoutError("too few replicas have it")
         return reply
 

@@ -20,7 +20,8 @@ from cluster.systems.log_errors import LOG_ERRORS
 class Fail(Exception):
     """Raised by a client when an operation certainly had no effect; it is recorded as ``fail``.
 
-    Every other exception is recorded as ``info``: the outcome is unknown.
+    Every other exception is recorded as ``info``: the outcome is unknown. A `BadReply` is also a
+    finding.
     """
 
 

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from contextlib import closing
 from typing import Any
 
+from cluster.systems.replies import decoding
 from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
 
@@ -163,7 +164,8 @@ class Client:
     def elements(self) -> list[int]:
         """Return the set."""
         self._catch_up()
-        return [int(name) for name in self._session.get_children(_ELEMENTS)]
+        with decoding(self._session.get_children(_ELEMENTS)) as names:
+            return [int(name) for name in names]
 
     def newest_revision(self) -> int:
         """Write something, and return its zxid."""
@@ -187,7 +189,8 @@ class Client:
             value, status = self._session.get(f"/{key}")
         except NoNodeError:
             return None
-        return int(value), status.version
+        with decoding(value):
+            return int(value), status.version
 
     def _catch_up(self) -> None:
         """Write something. ZooKeeper's own ``sync`` asks no quorum, so a replaced leader can answer

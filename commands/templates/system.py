@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from reprise import Node, System
+from reprise import BadReply, Node, System, decoding
 
 SERVER = Path(__file__).with_name("new_name_server.py")
 
@@ -42,11 +42,14 @@ class Client:
 
     def __init__(self, node: Node) -> None:
         self.socket = socket.create_connection((node.address, node.port))
-        self.lines = self.socket.makefile("rw")
+        self.lines = self.socket.makefile("rw", errors="backslashreplace")
 
     def read(self, key: str) -> Any:
         """Return the value of `key`, or None."""
-        return self.ask("read", key)
+        value = self.ask("read", key)
+        if not isinstance(value, int | None):
+            raise BadReply(value)  # nobody wrote it, so the run is invalid
+        return value
 
     def write(self, key: str, value: int) -> None:
         """Set `key`."""
@@ -56,7 +59,11 @@ class Client:
         """Send a request and return the answer."""
         self.lines.write(json.dumps(request) + "\n")
         self.lines.flush()
-        return json.loads(self.lines.readline())
+        line = self.lines.readline()
+        if not line.endswith("\n"):
+            raise ConnectionError("the connection was lost")
+        with decoding(line):  # an error in here is a BadReply
+            return json.loads(line)
 
     def close(self) -> None:
         """Close the connection."""

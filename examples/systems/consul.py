@@ -15,7 +15,7 @@ from typing import Any
 
 from web import Connection
 
-from reprise import Fail, Node, System
+from reprise import Fail, Node, System, decoding
 
 
 class Client(Connection):
@@ -31,13 +31,17 @@ class Client(Connection):
         status, text = self.request(method, f"/v1/{path}", body)
         if status not in (200, 404):
             raise OSError(text)
-        return json.loads(text or "null")
+        if status == 404:
+            return json.loads(text or "null")
+        with decoding(text):
+            return json.loads(text or "null")
 
     def _entry(self, key: str) -> tuple[Any, int]:
-        (found,) = self.ask("GET", f"kv/{key}?{self._reads}") or [None]
-        if found is None:
-            return None, 0
-        return json.loads(base64.b64decode(found["Value"])), found["ModifyIndex"]
+        with decoding(self.ask("GET", f"kv/{key}?{self._reads}")) as entries:
+            if not entries:
+                return None, 0
+            (found,) = entries
+            return int(base64.b64decode(found["Value"])), found["ModifyIndex"]
 
     def read(self, key: str) -> Any:
         """Return a value."""
@@ -60,20 +64,23 @@ class Client(Connection):
     def elements(self) -> list[int]:
         """Return the set."""
         keys = self.ask("GET", f"kv/set/?keys&{self._reads}") or []
-        return [int(key.removeprefix("set/")) for key in keys]
+        with decoding(keys):
+            return [int(key.removeprefix("set/")) for key in keys]
 
     def acquire(self) -> int:
         """Take the lock; the index of that change is the token. Unused sessions end after 10 s."""
         if not self._session:
             session = {"TTL": "10s", "LockDelay": "1ms", "NodeChecks": []}
-            self._session = self.ask("PUT", "session/create", json.dumps(session))["ID"]
+            with decoding(self.ask("PUT", "session/create", json.dumps(session))) as created:
+                self._session = created["ID"]
         try:
             taken = self._transact({"Verb": "lock", "Key": "lock", "Session": self._session})
         except Fail as failure:
             if "invalid session" in str(failure):
                 self._session = ""
             raise
-        return taken[0]["KV"]["ModifyIndex"]
+        with decoding(taken):
+            return int(taken[0]["KV"]["ModifyIndex"])
 
     def release(self, token: int) -> None:
         """Give the lock back, if it is still held with `token`."""
@@ -90,7 +97,8 @@ class Client(Connection):
         )
         if status != 200:
             raise (Fail if status == 409 else OSError)(text)  # 409: it was rolled back
-        return json.loads(text)["Results"]
+        with decoding(text):
+            return json.loads(text)["Results"]
 
     def servers(self) -> dict[str, Any]:
         """Return the servers of the leader's Raft configuration, by their addresses."""

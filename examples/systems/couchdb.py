@@ -11,7 +11,7 @@ from typing import Any
 
 from web import Connection
 
-from reprise import Node, System
+from reprise import Node, System, decoding
 
 _SETTINGS = """
 [couchdb]
@@ -48,9 +48,10 @@ class Client(Connection):
     def ask(self, method: str, path: str, body: str = "") -> Any:
         """Return the answer. The status 202 means stored, but without a quorum."""
         status, text = self.request(method, f"/{path}", body, _ADMINISTRATOR)
-        if status not in (200, 201):
+        if status not in (200, 201) or '"error":' in text:  # a listing can fail after its status
             raise OSError(f"{status} {text}")
-        return json.loads(text)
+        with decoding(text):
+            return json.loads(text)
 
     def add(self, element: int) -> None:
         """Add an element."""
@@ -58,7 +59,8 @@ class Client(Connection):
 
     def elements(self) -> list[int]:
         """Return the set."""
-        return [int(row["id"]) for row in self.ask("GET", "test/_all_docs")["rows"]]
+        with decoding(self.ask("GET", "test/_all_docs")) as listing:
+            return [int(row["id"]) for row in listing["rows"]]
 
 
 class CouchDB(System):

@@ -7,7 +7,7 @@ from typing import Any
 
 from web import Connection
 
-from reprise import Node, System
+from reprise import Node, System, decoding
 
 _RAFT_PORT = 9001
 
@@ -16,16 +16,17 @@ class Client(Connection):
     """Registers are rows. The demo reports errors in the text of its answer."""
 
     def _ask(self, method: str, key: str, body: str = "") -> str:
-        text = self.request(method, f"/{key}", body)[1]
+        status, text = self.request(method, f"/{key}", body)
         if "no rows in result set" in text:
             return "null"
-        if text.startswith("Error"):
+        if status != 200 or text.startswith("Error"):
             raise OSError(text.strip())
         return text
 
     def read(self, key: str) -> Any:
         """Return a value."""
-        return json.loads(self._ask("GET", key))
+        with decoding(self._ask("GET", key)) as text:
+            return None if text == "null" else int(text)
 
     def write(self, key: str, value: Any) -> None:
         """Set a value."""

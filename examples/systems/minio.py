@@ -14,7 +14,7 @@ from typing import Any
 
 from web import Connection
 
-from reprise import Node, System
+from reprise import Node, System, decoding
 
 _USER, _PASSWORD = "tester", "only-a-test"
 
@@ -49,7 +49,8 @@ class Client(Connection):
 
     def read(self, key: str) -> Any:
         """Return a value."""
-        return json.loads(self.ask("GET", f"/test/{key}") or "null")
+        with decoding(self.ask("GET", f"/test/{key}")) as text:
+            return int(text) if text else None
 
     def write(self, key: str, value: Any) -> None:
         """Set a value."""
@@ -65,9 +66,10 @@ class Client(Connection):
         while True:
             after = f"set-{found[-1]}" if found else ""
             page = self.ask("GET", "/test", query=f"list-type=2&prefix=set-&start-after={after}")
-            found += re.findall(r"<Key>set-(\d+)<", page)
+            found += re.findall(r"<Key>set-([^<]*)<", page)
             if "<IsTruncated>true<" not in page:
-                return [*map(int, found)]
+                with decoding(found):
+                    return [*map(int, found)]
 
 
 def _digest(text: str) -> str:

@@ -15,7 +15,7 @@ from typing import Any
 from cluster.reference.client import NodeConnection
 from cluster.reference.node.start_node import CLUSTER, PORT
 from cluster.requests import Request
-from reprise import Fail, Node, System
+from reprise import Fail, Node, System, decoding
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 
@@ -87,21 +87,20 @@ class Client:
         self.sequence += 1
         body = {"operations": [[f, str(key), value] for f, key, value in operations]}
         answer = await self.ask("txn", client=self.name, sequence=self.sequence, **body)
-        if "result" in answer:
-            done, results, error = answer["result"]
-            if not done:
-                raise (RuntimeError if error == "stale" else Fail)(error)
-        else:
-            results = answer["value"]
-        return [
-            [f, key, result if f == "r" else value]
-            for (f, key, value), result in zip(operations, results, strict=True)
-        ]
+        with decoding(answer):
+            done, results, error = answer.get("result") or (True, answer["value"], "")
+            if done:
+                return [
+                    [f, key, result if f == "r" else value]
+                    for (f, key, value), result in zip(operations, results, strict=True)
+                ]
+        raise (RuntimeError if error == "stale" else Fail)(error)
 
     async def read(self, key: str) -> Any:
         """Return the value of `key`."""
         [[_, _, value]] = await self.txn([["r", key, None]])
-        return value
+        with decoding(value):
+            return None if value is None else int(value)
 
     async def write(self, key: str, value: Any) -> None:
         """Set `key`."""

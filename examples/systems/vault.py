@@ -14,7 +14,7 @@ from typing import Any
 
 from web import Connection
 
-from reprise import Node, System
+from reprise import Node, System, decoding
 
 
 class Client(Connection):
@@ -26,17 +26,17 @@ class Client(Connection):
         """Return the answer; None for a missing key."""
         body = json.dumps(fields) if fields else ""
         status, text = self.request(method, f"/v1/{path}", body, {"X-Vault-Token": self.token})
-        found = json.loads(text or "null")
-        if status == 404 and not found["errors"]:
+        if status == 404 and not json.loads(text)["errors"]:
             return None
         if status >= 300:
-            raise OSError(f"{status} {found}")
-        return found
+            raise OSError(f"{status} {text}")
+        with decoding(text):
+            return json.loads(text or "null")
 
     def read(self, key: str) -> Any:
         """Return a value."""
-        found = self.ask("GET", f"kv/{key}")
-        return found and found["data"]["value"]
+        with decoding(self.ask("GET", f"kv/{key}")) as found:
+            return None if found is None else int(found["data"]["value"])
 
     def write(self, key: str, value: Any) -> None:
         """Set a value."""
@@ -48,8 +48,8 @@ class Client(Connection):
 
     def elements(self) -> list[int]:
         """Return the set."""
-        found = self.ask("GET", "kv/set?list=true")
-        return [int(key) for key in found["data"]["keys"]] if found else []
+        with decoding(self.ask("GET", "kv/set?list=true")) as found:
+            return [int(key) for key in found["data"]["keys"]] if found else []
 
 
 class Vault(System):

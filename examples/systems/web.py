@@ -21,7 +21,10 @@ class Connection:
         """Return the status and the text of the answer."""
         self._http.request(method, path, body.encode() or None, headers or {})
         answer = self._http.getresponse()
-        return answer.status, answer.read().decode()
+        text = answer.read().decode(errors="backslashreplace")
+        if not text and answer.length is None and not answer.chunked:
+            raise ConnectionError("the connection was lost before the body")
+        return answer.status, text
 
     def close(self) -> None:
         """Close the connection."""

@@ -6,6 +6,7 @@ is a request, and each line on its standard output the answer::
                                                   {"methods": ["read", "write"]}
     {"method": "write", "arguments": ["k1", 5]}   {"ok": null}
     {"method": "read", "arguments": ["k1"]}       {"fail": "connection refused"}
+    {"method": "read", "arguments": ["k1"]}       {"bad_reply": "what the node sent"}
 
 Every other answer means that the outcome is unknown, and so does the end of the program. A client
 that is closed leaves its program to the next one, unless that still owes an answer.
@@ -30,6 +31,7 @@ from pathlib import Path
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from cluster.systems.replies import BadReply
 from cluster.systems.system import Fail, Node, Service, System
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.error_output import ErrorOutput
@@ -150,6 +152,8 @@ class _ClientProgram:
             return answer["ok"]
         if "fail" in answer:
             raise Fail(str(answer["fail"]))
+        if "bad_reply" in answer:
+            raise BadReply(answer["bad_reply"])
         raise RuntimeError(str(answer.get("unknown", answer)))
 
     def _answer(self) -> dict[str, Any]:

@@ -2,7 +2,7 @@
 
 A return is ``ok``. `Fail`, and an exception while the client is made, are definite failures.
 Everything else is unknown: the client is dropped, and the next call makes a new one, because a late
-reply could be taken for that of another request.
+reply could be taken for that of another request. A `BadReply` has a code of its own.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
-from cluster.requests import Reply, Request, ok, refused, unknown
+from cluster.requests import BAD_REPLY, Reply, Request, ok, refused, unknown
+from cluster.systems.replies import BadReply, check_result
 from cluster.systems.system import Fail, Node, Service, System
 from cluster.systems.user_code import is_user_code
 from cluster.worlds.system.calls import CallThread, ProcessExit, call
@@ -44,6 +45,8 @@ class SystemConnection:
         """
         self.writes_go = writes_go
         self.node = node.name
+        self.checks_types = False
+        """Whether the caller writes only what the built-in workloads do, see `check_result`."""
         self._succeeded = succeeded
         self._crashed = crashed
         self._system = system
@@ -75,7 +78,13 @@ class SystemConnection:
             async with asyncio.timeout(seconds):
                 value = await call(self._thread, function, *arguments)
             self._succeeded(began_ns)
+            if self.checks_types:
+                check_result(self._client, method, arguments, value)
             return ok(value)
+        except BadReply as reply:
+            self._succeeded(began_ns)  # the node serves, so nothing need wait for it
+            self._forget()
+            return unknown(BAD_REPLY, f"{self.node} answered with what nobody wrote: {reply}")
         except Fail as failure:
             return refused("failed", _one_line(failure))
         except Exception as error:  # noqa: BLE001 - a user's client may raise anything

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.requests import Reply
+from cluster.requests import BAD_REPLY, Reply
 from cluster.systems.system import Node
 from cluster.worlds.system.client_programs import _POOLS, end_clients, keep_errors
 from cluster.worlds.system.connection import SystemConnection
@@ -95,6 +95,16 @@ async def asked(connection: SystemConnection, method: str, *arguments: int) -> R
 def idle() -> bool:
     """Whether a client has left its program to the next one."""
     return any(pool._idle for pools in _POOLS.values() for pool in pools.values())
+
+
+def test_a_program_can_report_a_reply_that_it_cannot_decode(tmp_path: Path) -> None:
+    """That is no ordinary unknown outcome."""
+
+    async def use(connection: SystemConnection) -> None:
+        reply = await asked(connection, "cas")
+        assert (reply.code, "'x7#'" in reply.message) == (BAD_REPLY, True)
+
+    connected(tmp_path, PROGRAM.replace('"unknown": "timeout"', '"bad_reply": "x7#"'), use)
 
 
 @pytest.mark.parametrize(

@@ -17,6 +17,7 @@ import pytest
 from cluster.systems import etcd, mariadb, mongodb, nats, rabbitmq, redis, zookeeper
 from cluster.systems.catalogue import SHIPPED
 from cluster.systems.redis_client import ErrorReply
+from cluster.systems.replies import BadReply
 from cluster.systems.system import Fail, Node
 from commands.campaign.systems.catalogue import load_system, with_options
 
@@ -94,7 +95,8 @@ def read_nats(*contents: bytes) -> list[int]:
 def test_the_content_of_messages_of_nats_is_read() -> None:
     """One that changed is an element that nobody added."""
     assert read_nats(b"1  ", b"2  ", b"") == [1, 2]
-    assert read_nats(b"1  ", b"2 !", b"") == [1, -1]
+    with pytest.raises(BadReply, match="2 !"):
+        read_nats(b"1  ", b"2 !", b"")
 
 
 def test_an_old_copy_of_a_stream_of_nats_is_no_answer() -> None:
