@@ -16,7 +16,7 @@ import subprocess
 import threading
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from uuid import uuid4
 from zlib import crc32
@@ -24,6 +24,7 @@ from zlib import crc32
 import msgspec
 
 from cluster.command_name import CALLED
+from cluster.worlds.assertion_writes import MOUNTED_FILE, Write, take_record
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.host.limits import limit_open_files
 from cluster.worlds.host.power_disk.device import DeviceFault
@@ -117,6 +118,14 @@ class ProgramHost(ABC):
         path.write_text(text, encoding="utf-8")
         path.chmod(0o644)
         return path
+
+    def expect_assertions(self) -> Path:
+        """See `SystemHost`."""
+        return self.data / MOUNTED_FILE
+
+    def assertion_writes(self) -> Iterable[Write]:
+        """See `SystemHost`."""
+        return take_record(self.disk.source)
 
     # -- programs ----------------------------------------------------------------------------------
 

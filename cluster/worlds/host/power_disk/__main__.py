@@ -34,9 +34,10 @@ def main() -> int:
     )
     arguments = parser.parse_args()
     try:
-        from cluster.worlds.host.power_disk.operations import Operations, serve  # noqa: PLC0415 - may be missing
+        from cluster.worlds.host.power_disk.operations import serve  # noqa: PLC0415 - may be missing
     except (ImportError, OSError) as error:
         return _failed(str(error))
+    from cluster.worlds.host.power_disk.assertion_file import WithAssertionFile  # noqa: PLC0415
     from cluster.worlds.host.power_disk.backing import Backing  # noqa: PLC0415
     from cluster.worlds.host.power_disk.control import Control  # noqa: PLC0415
     from cluster.worlds.host.power_disk.device import Device  # noqa: PLC0415
@@ -56,7 +57,7 @@ def main() -> int:
     volume = Volume(
         backing, Recorder(), Device(), any_sync_stores_names=arguments.name_rule == "ext4"
     )
-    operations = Operations(volume, lambda: control.begin(operations))
+    operations = WithAssertionFile(volume, lambda: control.begin(operations), arguments.source)
     try:
         serve(
             operations, arguments.mount, f"reprise-power:{os.getpid()}:{start_ticks(os.getpid())}"

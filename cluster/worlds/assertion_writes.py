@@ -1,0 +1,47 @@
+"""The writes of programs to their file of assertions, as the worlds record them.
+
+Each write is recorded while it is made, by the mounted disk or by the simulator. Polling a plain
+file would miss what another process erases at once, and Go's SDK gives up on a pipe, which it
+cannot truncate. `cluster.worlds.system.assertions` decodes the writes.
+"""
+
+from __future__ import annotations
+
+from base64 import b64decode, b64encode
+from collections.abc import Iterator
+from pathlib import Path
+from typing import NamedTuple
+
+VARIABLE = "ANTITHESIS_SDK_LOCAL_OUTPUT"
+"""Names the file for a program."""
+MOUNTED_FILE = ".reprise-assertions"
+"""That file on a mounted disk, where no listing shows it and no fault reaches it."""
+RECORD = "assertion-writes"
+"""In the source folder of that disk: one line for each write."""
+
+
+class Write(NamedTuple):
+    """What a thread wrote, at a time of CLOCK_MONOTONIC."""
+
+    at_ns: int
+    thread: int
+    data: bytes
+
+    def line(self) -> bytes:
+        """Return the line for `RECORD`."""
+        return b"%d %d %s\n" % (self.at_ns, self.thread, b64encode(self.data))
+
+    @classmethod
+    def of(cls, line: bytes) -> Write:
+        """Return the write in a line of `RECORD`."""
+        at_ns, thread, data = line.split(b" ")
+        return cls(int(at_ns), int(thread), b64decode(data))
+
+
+def take_record(folder: Path) -> Iterator[Write]:
+    """Yield the writes in the `RECORD` in `folder`, and remove it."""
+    path = folder / RECORD
+    if path.exists():
+        with path.open("rb") as record:
+            path.unlink()
+            yield from map(Write.of, record)
