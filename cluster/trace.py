@@ -315,7 +315,7 @@ class Logged(_Fact, frozen=True, tag="logged"):
 
 
 class Asserted(_Fact, frozen=True, tag="asserted"):
-    """The program of a system reported an assertion; the time is the end of its process.
+    """The program of a system reported an assertion; without a `node` it was a client program.
 
     `rule`: always, always-or-unreachable, sometimes, reachable, unreachable. `outcome`: declared,
     true, false. `place` is file and line, `details` the beginning of the program's JSON.
@@ -326,6 +326,24 @@ class Asserted(_Fact, frozen=True, tag="asserted"):
     outcome: str
     place: str = ""
     details: str = ""
+
+    @property
+    def is_violated(self) -> bool:
+        """Whether it shows a bug by itself."""
+        if self.rule == "unreachable":
+            return self.outcome != "declared"
+        return self.rule.startswith("always") and self.outcome == "false"
+
+
+class AssertionsUnread(_Fact, frozen=True, tag="assertions_unread"):
+    """`count` lines in a file of assertions could not be read; `line` shows the first.
+
+    With `torn` they lack their end, as after a kill.
+    """
+
+    line: str
+    count: int
+    torn: bool
 
 
 class KeysStored(_Fact, frozen=True, tag="keys"):
@@ -403,4 +421,5 @@ Event = (
     | ReadAnswered
     | WorkLost
     | Asserted
+    | AssertionsUnread
 )

@@ -15,6 +15,7 @@ from cluster.trace import (
     Applied,
     Armed,
     Asserted,
+    AssertionsUnread,
     Committed,
     EpochBegun,
     Event,
@@ -42,6 +43,7 @@ from cluster.trace import (
     WorkLost,
 )
 from harness.checkers.invariant_names import DURABLE_WRITES, writer_name
+from harness.checkers.run.assertions import unread_words
 from harness.checkers.run.assertions import words as assertion_words
 
 VALUE_LENGTH_MAX: Final = 120
@@ -390,6 +392,7 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     ),
     ReadAnswered: _read,
     Asserted: assertion_words,
+    AssertionsUnread: unread_words,
     Logged: lambda event: f"logged: {event.line}",
     Installed: lambda event: (
         f"installed the snapshot of {event.sender or 'the leader'} at {event.index:,}"

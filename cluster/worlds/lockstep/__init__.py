@@ -46,6 +46,7 @@ Beside those in docs/simulation.md, these differences from Linux remain:
 `departures`     pure: says what was refused or ignored
 `call_log`       the system calls of a run as text, and the first that differs between two runs
 `recording`      messages, disk calls and the times of logs, for the page of a stored run
+`assertion_files` what guests write to their files of assertions
 `prepared`       the files that the commands of `prepare` leave, made once for many seeds
 `processor_time` where the processor time goes
 `debugging`      leaves a node stopped for a debugger

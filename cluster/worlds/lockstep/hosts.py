@@ -11,15 +11,17 @@ import select
 import signal
 import subprocess
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
 
+from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldMissing
 from cluster.worlds.isolated.namespaces import addresses
 from cluster.worlds.isolated.orders import find_account
 from cluster.worlds.isolated.program_host import ProgramHost
+from cluster.worlds.lockstep.assertion_files import file_of
 from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.linux import libc
 from cluster.worlds.lockstep.programs import Command
@@ -94,6 +96,17 @@ class SimulatedHost(ProgramHost):
             SUPERVISOR.prepared.keep(self.name, words)
         else:
             time.sleep(duration_ns / 1e9)  # or times in its files would be in the future
+
+    def expect_assertions(self) -> Path:
+        path = Path(file_of(self.name))
+        path.write_bytes(b"")
+        path.chmod(0o666)  # the program may run as any user
+        SUPERVISOR.assertions.expect(self.name)
+        return path
+
+    def assertion_writes(self) -> Iterable[Write]:
+        Path(file_of(self.name)).unlink(missing_ok=True)
+        return list(SUPERVISOR.assertions.newest(self.name))
 
     def arm(self, crash: DiskCrash | None) -> None:
         self.disk.gate.arm(crash)

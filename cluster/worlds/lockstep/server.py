@@ -26,6 +26,7 @@ from typing import NoReturn
 
 import msgspec
 
+from cluster.trace import Event
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS
 from cluster.worlds.lockstep import linux, programs
@@ -67,6 +68,8 @@ class Ending(msgspec.Struct, kw_only=True):
     """If the obstacle is that a client has ended its process: exit code and last output."""
     spinning: tuple[str, float] | None = None
     """See `Supervisor.spinning`."""
+    trace: list[Event] = []
+    """Without a `result`: see `AssertionFiles.trace`."""
     refused: dict[str, list[str]] = {}
     ignored: dict[str, list[str]] = {}
     """See `departures`."""
@@ -214,6 +217,8 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
             signal.setitimer(signal.ITIMER_REAL, 0)
     ending.cpu_parts = supervisor.processor_time.parts()
     ending.spinning = supervisor.spinning
+    if ending.result is None:
+        ending.trace = supervisor.assertions.trace(supervisor.began_ns)
     if simulation.debugged and ending.result is None and not ending.obstacle:
         node = supervisor.node(simulation.debugged)
         ending.stopped = hand_over(node, supervisor.tracer, outside)

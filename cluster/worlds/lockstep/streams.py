@@ -15,6 +15,7 @@ from stat import S_IFCHR, S_IFDIR, S_IFMT, S_IFREG, S_IFSOCK
 from termios import FIONREAD
 
 from cluster.worlds.lockstep import messages
+from cluster.worlds.lockstep.assertion_files import AssertionFiles
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.facts import is_random, read_random
 from cluster.worlds.lockstep.files import Files
@@ -60,11 +61,13 @@ class Streams:
         *,
         long_receives: LongReceives,
         logs: Logs,
+        assertions: AssertionFiles,
         recording: Recording | None,
     ) -> None:
         self._long_receives, self._logs, self._recording = long_receives, logs, recording
         self._scheduler, self._sockets, self._files = scheduler, sockets, files
         self._step, self._world = scheduler.step, world
+        self._assertions = assertions
         self._tcp = sockets.tcp.by_inode
 
     def _is_plain_tcp(self, thread: Thread, copy: int, found: os.stat_result) -> bool:
@@ -163,6 +166,7 @@ class Streams:
         elif not self._files.on_disk(found):
             # It takes no time, so that a print which is added leaves the run as it was.
             self.writes_outside(thread, found)
+            self._assertions.writes(thread, copy, partial(_gathered, thread, address, size))
         elif (flags := fcntl(copy, F_GETFL)) & os.O_ACCMODE and self._step(thread):
             self._write_file(thread, copy, flags, _gathered(thread, address, size))
 

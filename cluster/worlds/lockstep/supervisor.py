@@ -22,6 +22,7 @@ from cluster.worlds.isolated.first import LEFT_RUNNING
 from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS, addresses
 from cluster.worlds.isolated.program_host import Struck
 from cluster.worlds.lockstep import programs
+from cluster.worlds.lockstep.assertion_files import AssertionFiles
 from cluster.worlds.lockstep.asynchronous_io import AsynchronousIO
 from cluster.worlds.lockstep.call_log import CallLog
 from cluster.worlds.lockstep.children_and_locks import ChildrenAndLocks
@@ -121,8 +122,8 @@ class RunnerEnded(NotModelled):
 
 
 class Supervisor:
-    """The runner calls its public methods and those of its `disks`, `links`, `logs`, `network` and
-    `moment`.
+    """The runner calls its public methods and those of its `assertions`, `disks`, `links`, `logs`,
+    `network` and `moment`.
     """
 
     def __init__(
@@ -154,6 +155,7 @@ class Supervisor:
         sockets = Sockets(self.network, waits)
         self.recording = self._record() if simulation.folder else None
         receives = LongReceives(page.clock, sockets, waits)
+        self.assertions = AssertionFiles(page.clock)
         streams = Streams(
             scheduler,
             sockets,
@@ -161,6 +163,7 @@ class Supervisor:
             world,
             long_receives=receives,
             logs=logs,
+            assertions=self.assertions,
             recording=self.recording,
         )
         transfers = Transfers(sockets, files, streams.writes_outside)

@@ -11,13 +11,18 @@ import re
 import time
 from collections.abc import Sequence
 from contextlib import suppress
+from pathlib import Path
 from typing import Any, BinaryIO
 
+from cluster.trace import Event, Fault, Started
+from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.lockstep.assertion_files import file_of
 from cluster.worlds.lockstep.clocks import SECOND_NS
 from cluster.worlds.lockstep.departures import blame
 from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.hosts import SUPERVISOR
+from cluster.worlds.lockstep.links import CLIENTS
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.preparation import PREPARE_TIMEOUT_S
 from cluster.worlds.system.world import SystemWorld
@@ -52,6 +57,8 @@ class SimulatedWorld(SystemWorld):
 
     _no_leader: tuple[list[str], int, int] = ([], 0, 0)
     """The nodes that last had no leader, the messages until then, and how long that holds."""
+    _client_writes: Sequence[Write] = ()
+    """Those until `down`; what comes later differs from run to run."""
 
     async def leader(self, among: Sequence[str]) -> str:
         """See `Programs`. An election is mostly silence, and each question costs connections. So
@@ -69,6 +76,7 @@ class SimulatedWorld(SystemWorld):
         """See `World`."""
         start_s = len(self.nodes) * (PREPARE_TIMEOUT_S + self.system.ready_timeout_s)
         self.expect_end(round(start_s * SECOND_NS))
+        SUPERVISOR.assertions.expect(CLIENTS)
         try:
             await super().up()
         except WorldFailed as failure:
@@ -89,7 +97,22 @@ class SimulatedWorld(SystemWorld):
     async def down(self) -> None:
         """See `World`."""
         await super().down()
+        self._client_writes = SUPERVISOR.assertions.newest(CLIENTS)
         SUPERVISOR.end()
+
+    def _file_for_client(self) -> Path:
+        return Path(file_of(CLIENTS))
+
+    def _writes_of_clients(self) -> Sequence[Write]:
+        return self._client_writes
+
+    def _record(self, event: Event) -> None:
+        """Tell the supervisor what excuses assertions: a node that spins stops the runner too."""
+        super()._record(event)
+        if isinstance(event, Started) or (
+            isinstance(event, Fault) and event.action.startswith("disk-")
+        ):
+            SUPERVISOR.assertions.note(event)
 
     def _open_log(self, slot: NodeSlot) -> BinaryIO:
         name = str(slot.host.log.relative_to(RUN))

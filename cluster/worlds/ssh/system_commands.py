@@ -15,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.worlds.assertion_writes import RECORD
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.host.guard import Guard
 from cluster.worlds.host.repair_journal import Change, ChangeLog
@@ -22,7 +23,6 @@ from cluster.worlds.isolated.host import IsolatedHost
 from cluster.worlds.ssh.agent_messages import ProgramEnd, SystemOrder
 from cluster.worlds.ssh.file_follower import FileFollower
 from cluster.worlds.ssh.node_commands import HOME, NodeCommands, Send, opened, repair_host
-from cluster.worlds.system import assertions
 from cluster.worlds.system.programs import missing_program, search_path, version_of, which
 from cluster.worlds.world import DiskCrash, DiskFault, Limits
 
@@ -75,6 +75,7 @@ class SystemCommands(NodeCommands):
             changes=changes,
         )
         self._undo.callback(self._host.close)
+        self._followers.append(FileFollower(self._host.disk.source / RECORD, lines=True))
         self._host.tear_by(wanted.seed)
         await asyncio.to_thread(self._host.disk.start)
         guard = Guard()
@@ -117,9 +118,6 @@ class SystemCommands(NodeCommands):
     ) -> None:
         """Start the program; its end is sent as `ProgramEnd`."""
         await self._require(command[0], install)
-        if environment.get(assertions.VARIABLE) == str(path := self._folder / assertions.FILE):
-            assertions.make_empty(path)
-            self._followers = [self._followers[0], FileFollower(path, lines=True)]
         await opened(self._host).launch(
             command, user=user, environment=environment, ended=self._ended
         )

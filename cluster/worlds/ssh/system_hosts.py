@@ -9,13 +9,14 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
+from cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, Write, take_record
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.power_disk.messages import LostWork
 from cluster.worlds.host.power_disk.power_disk import NameRule
@@ -23,8 +24,8 @@ from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.ssh.agent_client import AgentClient
 from cluster.worlds.ssh.agent_messages import FileChunk, NodeExit, ProgramEnd, SystemOrder
 from cluster.worlds.ssh.agent_pool import Listener, on_each, open_agents
+from cluster.worlds.ssh.clock_alignment import HostClock
 from cluster.worlds.ssh.node_commands import DISK
-from cluster.worlds.system.assertions import FILE
 from cluster.worlds.system.programs import portable
 from cluster.worlds.world import DiskCrash, DiskFault, Limits, LinkFault
 
@@ -104,6 +105,7 @@ class RemoteHosts:
             )
             host.folder = Path(host.agent.call("system_open", **msgspec.to_builtins(order)))
             host.data = host.folder / "data"
+            host.agent.follow_clock(host.clock)
 
         try:
             on_each(open_host, hosts)
@@ -135,6 +137,7 @@ class RemoteHost:
         self._exit_code: int | None = None
         self._gone = asyncio.Event()
         self._lost = ""
+        self.clock = HostClock(same=False)
 
     @property
     def agent(self) -> AgentClient:
@@ -164,6 +167,12 @@ class RemoteHost:
         if not Path(name).is_absolute():
             (self._kept / name).write_text(text, encoding="utf-8")
         return Path(self.agent.call("system_write", name=name, data=text.encode()))
+
+    def expect_assertions(self) -> Path:
+        return self.data / MOUNTED_FILE
+
+    def assertion_writes(self) -> Iterable[Write]:
+        return take_record(self._kept)
 
     def run(
         self,
@@ -268,9 +277,18 @@ class RemoteHost:
     def _receive(self, message: FileChunk | NodeExit | ProgramEnd) -> None:
         if isinstance(message, ProgramEnd):
             self.loop.call_soon_threadsafe(self._finish, message)
-        elif isinstance(message, FileChunk) and message.name in (self.log.name, DISK, FILE):
+        elif isinstance(message, FileChunk) and message.name in (self.log.name, DISK):
             with (self._kept / message.name).open("ab") as file:
                 file.write(message.data)
+        elif isinstance(message, FileChunk) and message.name == RECORD:
+            self._keep_writes(map(Write.of, message.data.splitlines()))
+
+    def _keep_writes(self, writes: Iterable[Write]) -> None:
+        """Give each the latest time that it can have had here, so none precedes its cause."""
+        with (self._kept / RECORD).open("ab") as record:
+            for write in writes:
+                at_ns = self.clock.here(write.at_ns) + self.clock.uncertainty_ns
+                record.write(write._replace(at_ns=at_ns).line())
 
     def _lose(self, reason: str) -> None:
         self._lost = self._lost or reason

@@ -1,85 +1,118 @@
-"""Read what a program reports through the assertions of Antithesis's SDKs.
+"""Decode what a program reports through the assertions of Antithesis's SDKs. Pure.
 
-An SDK writes a line of JSON when an assertion is declared, first true, and first false. Some empty
-their file at each start, so every process of a node gets an empty one, which is read at its end.
+An SDK writes a line of JSON when an assertion is declared, first true, and first false. Other lines
+are events of the program. `cluster.worlds.assertion_writes` says how the writes are recorded.
 """
 
 from __future__ import annotations
 
+import json
+from collections import Counter
 from collections.abc import Iterable, Iterator
-from pathlib import Path
 from typing import Any
 
-import msgspec
+from cluster.trace import Asserted, AssertionsUnread
+from cluster.worlds.assertion_writes import Write
 
-from cluster.trace import Asserted
-
-VARIABLE = "ANTITHESIS_SDK_LOCAL_OUTPUT"
-FILE = "assertions.jsonl"
-"""In the node's folder, which no power loss reaches."""
-
-_DETAILS_MAX = 300
+_SHOWN_MAX = 300
+_KEY = "antithesis_assert"
+_UNREADABLE = (ValueError, LookupError, TypeError, RecursionError)
 
 
-class _Location(msgspec.Struct, frozen=True):
-    file: str | None = None
-    begin_line: int | None = None
+def events_of(
+    writes: Iterable[Write], node: str, incarnation: int, start_ns: int
+) -> Iterator[Asserted | AssertionsUnread]:
+    """Yield each outcome of each assertion once, and then what could not be read.
 
-
-class _Assertion(msgspec.Struct, frozen=True):
-    message: str
-    assert_type: str
-    condition: bool
-    hit: bool
-    must_hit: bool
-    location: _Location | None = None
-    details: Any = None
-
-
-class _Line(msgspec.Struct, frozen=True):
-    antithesis_assert: _Assertion
-
-
-def make_empty(path: Path) -> None:
-    """Create the file of a process, which may run as any user."""
-    path.write_bytes(b"")
-    path.chmod(0o666)
-
-
-def take(path: Path, node: str, incarnation: int, at_ns: int) -> list[Asserted]:
-    """Return the assertions in the file of a process that has ended, and remove the file."""
-    try:
-        with path.open("rb") as file:
-            found = [*dict.fromkeys(asserted(file, node, incarnation, at_ns))]
-    except FileNotFoundError:
-        return []
-    path.unlink()
-    return found
-
-
-def asserted(lines: Iterable[bytes], node: str, incarnation: int, at_ns: int) -> Iterator[Asserted]:
-    """Yield the assertions among `lines`; others are events of the program, or cut by a kill."""
-    for line in lines:
+    `writes` are all of one incarnation. The run began at `start_ns`; what came before has time 0.
+    """
+    seen: set[tuple[str, str, str]] = set()
+    unread: Counter[bool] = Counter()
+    first: dict[bool, dict[str, Any]] = {}
+    for at_ns, line, is_torn in _lines(writes):
+        common: dict[str, Any] = {
+            "at_ns": max(0, at_ns - start_ns),
+            "node": node,
+            "incarnation": incarnation,
+        }
         try:
-            one = msgspec.json.decode(line.decode(errors="replace"), type=_Line).antithesis_assert
-        except (msgspec.DecodeError, RecursionError):
+            fields = _assertion(line)
+        except _UNREADABLE:
+            unread[is_torn] += 1
+            first.setdefault(is_torn, {**common, "line": repr(line[:_SHOWN_MAX])[1:]})
             continue
-        place = one.location or _Location()
-        yield Asserted(
-            at_ns=at_ns,
-            node=node,
-            incarnation=incarnation,
-            message=one.message,
-            rule=_rule(one),
-            outcome="declared" if not one.hit else "true" if one.condition else "false",
-            place=f"{place.file}:{place.begin_line or 0}" if place.file else "",
-            details=msgspec.json.encode(one.details).decode()[:_DETAILS_MAX] if one.details else "",
-        )
+        if fields and (key := (fields["message"], fields["rule"], fields["outcome"])) not in seen:
+            seen.add(key)
+            yield Asserted(**common, **fields)
+    for is_torn, count in unread.items():
+        yield AssertionsUnread(**first[is_torn], count=count, torn=is_torn)
 
 
-def _rule(one: _Assertion) -> str:
-    if one.assert_type == "reachability":
-        return "reachable" if one.must_hit else "unreachable"
-    if one.assert_type == "always" and not one.must_hit:
-        return "always-or-unreachable"
-    return one.assert_type
+def _lines(writes: Iterable[Write]) -> Iterator[tuple[int, bytes, bool]]:
+    """Yield the time at which each line began, the line, and whether it lacks its end.
+
+    Some SDKs write a line in many pieces, so those of each thread are put together apart.
+    """
+    begun: dict[int, tuple[int, bytearray]] = {}
+    for write in writes:
+        *ends, rest = write.data.split(b"\n")
+        for end in ends:
+            at_ns, start = begun.pop(write.thread, (write.at_ns, bytearray()))
+            line = bytes(start + end)
+            if begun and not _is_readable(line):
+                # Threads that share a buffer end each other's lines.
+                for other in begun:
+                    if _is_readable(joined := bytes(begun[other][1] + line)):
+                        at_ns, line = begun.pop(other)[0], joined
+                        break
+            yield at_ns, line, False
+        if rest:
+            begun.setdefault(write.thread, (write.at_ns, bytearray()))[1].extend(rest)
+    for at_ns, start in begun.values():
+        yield at_ns, bytes(start), True
+
+
+def _is_readable(line: bytes) -> bool:
+    try:
+        _assertion(line)
+    except _UNREADABLE:
+        return False
+    return True
+
+
+def _assertion(line: bytes) -> dict[str, Any] | None:
+    """Return the fields of `Asserted`, or None for another line. Raises one of `_UNREADABLE`.
+
+    Python's SDK passes on what it gets: NaN, lone surrogates, a condition of any type.
+    """
+    text = line.decode("utf-8-sig", errors="replace").strip()
+    found = json.loads(text, strict=False) if text else None
+    if not isinstance(found, dict) or _KEY not in found:
+        return None
+    one = {"hit": True, **found[_KEY]}
+    location, details, place = one.get("location"), one.get("details"), ""
+    if isinstance(location, dict) and location.get("file"):
+        place = f"{location['file']}:{location.get('begin_line') or 0}"
+    shown = json.dumps(details, ensure_ascii=False, separators=(",", ":")) if details else ""
+    return {
+        "message": _legible(one["message"]),
+        "rule": _rule(one),
+        "outcome": "declared" if not one["hit"] else "true" if one["condition"] else "false",
+        "place": _legible(place),
+        "details": _legible(shown[:_SHOWN_MAX]),
+    }
+
+
+def _rule(one: dict[str, Any]) -> str:
+    match one["assert_type"]:
+        case "reachability":
+            return "reachable" if one["must_hit"] else "unreachable"
+        case "always":
+            return "always" if one.get("must_hit", True) else "always-or-unreachable"
+        case "sometimes":
+            return "sometimes"
+    raise ValueError("the type of the assertion is unknown")
+
+
+def _legible(value: object) -> str:
+    return str(value).encode(errors="backslashreplace").decode()

@@ -24,7 +24,7 @@ import re
 import shutil
 import signal
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
@@ -33,12 +33,15 @@ from weakref import WeakKeyDictionary
 
 from cluster.systems.replies import BadReply
 from cluster.systems.system import Fail, Node, Service, System
+from cluster.worlds.assertion_writes import VARIABLE
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.error_output import ErrorOutput
 from cluster.worlds.system.programs import note_command
 
 _SHOWN_BYTES = 2000
 _SHOWN_LINES = 3
+_SDK_NOTICE = b"Assertion output will be sent to: "
+"""Antithesis's SDK for Python prints this line, and an empty one."""
 _ANSWER_BYTES_MAX = 64 << 20
 _REASON = re.compile(r"error|(?<!above )exception(?! occurred)|fatal|panic", re.IGNORECASE)
 """Names an error. Python writes "another exception occurred" between two of them."""
@@ -56,7 +59,8 @@ async def open_client(
     command = tuple(map(str, client))
     note_command(system, command)
     pool = _POOLS.setdefault(system, {}).setdefault(command, _Pool(_LOGS.get(system)))
-    return await pool.take(command)
+    asserts = (service or system).assertions
+    return await pool.take(command, _ASSERTION_FILES.get(system) if asserts else None)
 
 
 def keep_errors(system: System, file: Path) -> None:
@@ -73,8 +77,14 @@ def keep_errors(system: System, file: Path) -> None:
         asyncio.get_running_loop().set_exception_handler(note)
 
 
+def keep_assertions(system: System, file: Callable[[], Path]) -> None:
+    """Let each client program of `system` write its assertions to what `file` returns."""
+    _ASSERTION_FILES[system] = file
+
+
 def end_clients(system: System) -> None:
     """End all client programs of a system."""
+    _ASSERTION_FILES.pop(system, None)
     for pool in _POOLS.pop(system, {}).values():
         pool.end()
 
@@ -83,7 +93,11 @@ class _ClientProgram:
     """A running program. Each operation that it names is a method; they block."""
 
     def __init__(
-        self, command: Sequence[str], idle: list[_ClientProgram], log: Path | None
+        self,
+        command: Sequence[str],
+        idle: list[_ClientProgram],
+        log: Path | None,
+        assertions: Path | None,
     ) -> None:
         """Start the program; call `begin` next. Raises OSError."""
         self._name = command[0]
@@ -98,6 +112,7 @@ class _ClientProgram:
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             start_new_session=True,
+            env={**os.environ, VARIABLE: str(assertions)} if assertions else None,
         )
         assert self._process.stderr is not None
         self._errors = ErrorOutput(self._process.stderr, log)
@@ -162,6 +177,9 @@ class _ClientProgram:
         """
         assert self._process.stdout is not None
         line = self._process.stdout.readline(_SHOWN_BYTES)
+        while line.startswith(_SDK_NOTICE):
+            self._process.stdout.readline(_SHOWN_BYTES)
+            line = self._process.stdout.readline(_SHOWN_BYTES)
         if line.lstrip().startswith(b"{") and not line.endswith(b"\n"):
             line += self._process.stdout.readline(_ANSWER_BYTES_MAX)
         if not line:
@@ -202,11 +220,15 @@ class _Pool:
         self._started: list[_ClientProgram] = []
         self._idle: list[_ClientProgram] = []
 
-    async def take(self, command: Sequence[str]) -> _ClientProgram:
+    async def take(
+        self, command: Sequence[str], assertions: Callable[[], Path] | None
+    ) -> _ClientProgram:
         """Return an idle program or a new one. One that starts slowly serves a later client."""
         if self._idle:
             return self._idle.pop()
-        program = _ClientProgram(command, self._idle, self._log)
+        program = _ClientProgram(
+            command, self._idle, self._log, assertions() if assertions else None
+        )
         self._started.append(program)
         thread = CallThread()
         beginning = thread.run(program.begin)
@@ -232,3 +254,6 @@ _POOLS: WeakKeyDictionary[System, dict[tuple[str, ...], _Pool]] = WeakKeyDiction
 
 _LOGS: WeakKeyDictionary[System, Path] = WeakKeyDictionary()
 """Where the errors of their client programs are kept."""
+
+_ASSERTION_FILES: WeakKeyDictionary[System, Callable[[], Path]] = WeakKeyDictionary()
+"""See `keep_assertions`."""

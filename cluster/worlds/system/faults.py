@@ -62,9 +62,9 @@ class HostFaults(NodeProcesses):
             await asyncio.to_thread(getattr(self._hosts.network, change), *arguments)
 
     async def disk_fault(self, node: str, fault: DiskFault) -> None:
-        """See `DiskFaults`."""
-        await self._slots[node].host.disk_fault(fault)
+        """See `DiskFaults`. It is recorded first, because it excuses only what comes later."""
         self._fault(f"disk-{fault.kind}", node)
+        await self._slots[node].host.disk_fault(fault)
 
     async def arm_disk(self, node: str, crash: DiskCrash | None) -> None:
         """See `DiskCrashes`."""
@@ -85,8 +85,11 @@ class HostFaults(NodeProcesses):
 
     async def limit_disk(self, node: str, disk_bytes: int) -> None:
         """See `DiskLimits`."""
+        if disk_bytes:
+            self._fault("disk-small", node)
         await self._slots[node].host.limit_disk(disk_bytes)
-        self._fault("disk-small" if disk_bytes else "disk-heal", node)
+        if not disk_bytes:
+            self._fault("disk-heal", node)
 
     async def damage(self, node: str, damage: FileDamage) -> dict[str, Any]:
         """See `FileFaults`."""

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
+from cluster.worlds.assertion_writes import Write
 from cluster.worlds.host.power_disk.messages import LostWork
 from cluster.worlds.world import DiskCrash, DiskFault, Limits
 
@@ -26,6 +27,12 @@ class SystemHost(Protocol):
 
     def write(self, name: str, text: str) -> Path:
         """Write a file into `folder` and return its path there."""
+
+    def expect_assertions(self) -> Path:
+        """Return the file for the assertions of the next program, as that sees it."""
+
+    def assertion_writes(self) -> Iterable[Write]:
+        """Return what was written there, with times of our clock; once, after the program's end."""
 
     def run(
         self,

@@ -13,7 +13,7 @@ import msgspec
 
 from cluster.ledger import legible
 from cluster.systems.system import Node, Service
-from cluster.trace import Asserted, Logged, RoleChanged, Started
+from cluster.trace import Asserted, Event, Logged, RoleChanged, Started
 from cluster.worlds.system import assertions
 from cluster.worlds.system.hosts import SystemHost
 from cluster.worlds.system.log_search import matching_lines
@@ -74,8 +74,8 @@ class NodeSlot:
         """Whether it was added to its cluster and has not been ready since. It may end meanwhile,
         for instance at a member that has not heard of it yet.
         """
-        self.asserts = False
-        """Whether the harness gives its processes a file for assertions."""
+        self._asserts = False
+        """Whether its newest process has a file for assertions that has not been read."""
         self._asserted: set[tuple[str, str, str]] = set()
 
     def serve(self, began_ns: int) -> None:
@@ -122,15 +122,21 @@ class NodeSlot:
 
     def expect_assertions(self) -> str:
         """Return the file for the assertions of the next process, as that sees it."""
-        self.asserts = True
-        assertions.make_empty(self.host.log.with_name(assertions.FILE))
-        return str(self.host.folder / assertions.FILE)
+        self._asserts = True
+        return str(self.host.expect_assertions())
 
-    def new_assertions(self) -> Iterator[Asserted]:
-        """Yield what the process that has ended asserted, unless this node did so before."""
-        path, last = self.host.log.with_name(assertions.FILE), self.incarnations[-1]
-        for one in assertions.take(path, self.node.name, last.number, last.ended_ns):
-            if (key := (one.message, one.rule, one.outcome)) not in self._asserted:
+    def new_assertions(self, start_ns: int) -> Iterator[Event]:
+        """Yield what the process that has ended asserted, in a run that began at `start_ns`.
+
+        Of earlier outcomes only failures are repeated: a fault may excuse one and not the next.
+        """
+        if not self._asserts:
+            return
+        self._asserts, writes = False, self.host.assertion_writes()
+        for one in assertions.events_of(writes, self.node.name, len(self.incarnations), start_ns):
+            if not isinstance(one, Asserted) or one.is_violated:
+                yield one
+            elif (key := (one.message, one.rule, one.outcome)) not in self._asserted:
                 self._asserted.add(key)
                 yield one
 

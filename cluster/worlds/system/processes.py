@@ -16,10 +16,11 @@ from cluster.node_names import OWN
 from cluster.systems.services import services_of
 from cluster.systems.system import Node, Service, System
 from cluster.trace import Event, Fault, Stopped, VersionStarted, WorkLost
+from cluster.worlds.assertion_writes import VARIABLE
 from cluster.worlds.isolated.first import LEFT_RUNNING
 from cluster.worlds.process.node import log_tail
 from cluster.worlds.process.timeline import WallTimeline
-from cluster.worlds.system import assertions, readiness
+from cluster.worlds.system import readiness
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.node import NodeSlot, started
@@ -142,8 +143,8 @@ class NodeProcesses(WallTimeline):
             # output as a protocol, as Maelstrom's does; then a missing flush is the node's bug.
             if not service.launcher(slot.node):
                 environment.setdefault("PYTHONUNBUFFERED", "1")
-            if service.assertions and assertions.VARIABLE not in environment:
-                environment[assertions.VARIABLE] = slot.expect_assertions()
+            if service.assertions and VARIABLE not in environment:
+                environment[VARIABLE] = slot.expect_assertions()
             incarnation = slot.begin()
             has_hook = type(service).after_start is not Service.after_start
             slot.starting = "after_start has not returned" if has_hook else ""
@@ -182,7 +183,7 @@ class NodeProcesses(WallTimeline):
         # A clean stop may leave children. An earlier exit may be noticed only as the run closes.
         if incarnation.number == 1 and (not slot.intent or self._closing):
             slot.went_to_background = LEFT_RUNNING in tail
-        self._trace += slot.new_assertions() if slot.asserts else ()
+        self._trace += slot.new_assertions(self.start_ns)
         self._trace.append(
             Stopped(
                 at_ns=incarnation.ended_ns,

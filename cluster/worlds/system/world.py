@@ -11,6 +11,7 @@ import asyncio
 import os
 import time
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 from typing import Any, BinaryIO
@@ -22,11 +23,19 @@ from cluster.node_names import OWN, by_service, first_service, service_of
 from cluster.requests import CrashOrder
 from cluster.systems.services import has_client, kind_of, services_of
 from cluster.systems.system import System, changes_members
+from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.system import readiness
 from cluster.worlds.system.abilities import abilities
+from cluster.worlds.system.assertions import events_of
 from cluster.worlds.system.calls import CallThread, call
-from cluster.worlds.system.client_programs import end_clients, keep_errors, open_client
+from cluster.worlds.system.client_assertions import ClientAssertions
+from cluster.worlds.system.client_programs import (
+    end_clients,
+    keep_assertions,
+    keep_errors,
+    open_client,
+)
 from cluster.worlds.system.connection import SystemConnection
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.leadership import Leadership
@@ -66,6 +75,7 @@ class SystemWorld(Members):
         )
         self._first_versions = [*first_versions] or [*self.versions[:1]] * own
         self._folder = folder
+        self._client_assertions = ClientAssertions(folder / "client-assertions")
         self._writes_go = asyncio.Event()
         self._writes_go.set()
         self.program = ""
@@ -81,8 +91,16 @@ class SystemWorld(Members):
         try:
             super().run(main)
         finally:
-            end_clients(self.system)
-            self._hosts.close()
+            with closing(self._hosts), closing(self._client_assertions):
+                end_clients(self.system)
+                self._trace += events_of(self._writes_of_clients(), "", 0, self.start_ns)
+
+    def _file_for_client(self) -> Path:
+        """Return the file for the assertions of a client program."""
+        return self._client_assertions.file()
+
+    def _writes_of_clients(self) -> Iterable[Write]:
+        return self._client_assertions.writes()
 
     # -- start and end -----------------------------------------------------------------------------
 
@@ -95,6 +113,7 @@ class SystemWorld(Members):
             self.service_programs = await asyncio.to_thread(ask)
         self._make_nodes()
         keep_errors(self.system, self._folder / "clients.log")
+        keep_assertions(self.system, self._file_for_client)
         began_ns = self.now_ns()
         for name in self._start_order():
             slots = self._slots_of(name)
@@ -137,6 +156,8 @@ class SystemWorld(Members):
             async with slot.turn:
                 slot.intent = slot.intent or "stop"
                 await slot.host.kill()
+        for slot in self._slots.values():  # if a start was cancelled, nothing reports its end
+            self._trace += slot.new_assertions(self.start_ns)
         self._thread.close()
         self._hosts.close()
         for slot in self._slots.values():

@@ -43,6 +43,7 @@ from commands.campaign.systems.plan import all_methods, plan_system, system_with
 from commands.campaign.systems.preparation import preparation_of
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
+from harness.checkers.run.assertions import Assertions
 from harness.checkers.run.cut_off import Wait
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS
@@ -175,7 +176,8 @@ def simulate_system(
     methods = observed.methods or all_methods(scenario.workload)
     plan = plan_system(scenario, tape, system, methods, observed.first_start_ns)
     if ending.obstacle:
-        test = msgspec.structs.replace(plan.test, checkers=(_Obstacle(ending),), stimuli={})
+        checkers = (_Obstacle(ending), Assertions())
+        test = msgspec.structs.replace(plan.test, checkers=checkers, stimuli={})
         plan = msgspec.structs.replace(plan, test=test)
     digest = blake2b(ending.fingerprint.encode(), digest_size=16)
     digest.update(msgspec.json.encode(observed.journal.operations if ending.result else ()))
@@ -208,6 +210,7 @@ def _left_by(ending: Ending, folder: RunFolder | None) -> Observed:
     return Observed(
         methods=frozenset(),
         journal=journal,
+        trace=ending.trace,
         duration_ns=ending.load_ns,
         is_cut_off=not ending.obstacle,
         wait=wait,

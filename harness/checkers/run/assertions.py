@@ -1,16 +1,16 @@
 """Checks the assertions inside a program: an ``always`` is never false, and an ``unreachable`` is
-never reached. As with errors in the log, those of a node whose disk was broken on purpose are
-expected.
+never reached. A node may fail them after its disk was broken on purpose. A whole line that cannot
+be read may be a failed assertion, so the verdict is then unknown.
 
 What must happen in some run, not in each, is only counted; `never_met` words it for a search.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
-from cluster.trace import Asserted
+from cluster.trace import Asserted, AssertionsUnread, Event, Fault, Started
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding
+from harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
 from harness.checkers.run.rejoin import broken_at
 
 _NEVER_SHOWN = 10
@@ -26,10 +26,12 @@ class Assertions:
 
         ``assertions_checked`` counts those that were reached and could have failed.
         ``assertions_reached`` and ``assertions_sometimes_true`` have 1 or 0 for each message that
-        must be so in some run.
+        must be so in some run. ``assertions_excused``, ``assertion_lines_torn`` and
+        ``assertion_lines_unreadable`` are left out if they are 0.
         """
         events = [event for event in run.trace if isinstance(event, Asserted)]
-        if not events:
+        unread = [event for event in run.trace if isinstance(event, AssertionsUnread)]
+        if not events and not unread:
             return Verdict(valid=True)
         reached: dict[str, int] = {}
         true: dict[str, int] = {}
@@ -44,24 +46,48 @@ class Assertions:
             if one.rule == "unreachable"
             or (one.rule.startswith("always") and one.outcome != "declared")
         }
-        evidence = [
-            finding(self.name, one.message or one.place, f"{one.node}: {words(one)}", one)
-            for one in events
-            if is_violated(one) and one.node not in broken_at(run.trace, one.at_ns)
-        ]
+        violated = [one for one in events if one.is_violated]
+        unexcused = [one for one in violated if not _is_excused(one, run.trace)]
+        first: dict[tuple[str, str, str], Asserted] = {}
+        for one in unexcused:
+            first.setdefault((one.node, one.message, one.rule), one)
+        evidence = [_finding(one.message or one.place, words(one), one) for one in first.values()]
+        unreadable = [one for one in unread if not one.torn]
+        counts = {
+            "assertions_excused": len(violated) - len(unexcused),
+            "assertion_lines_torn": sum(one.count for one in unread if one.torn),
+            "assertion_lines_unreadable": sum(one.count for one in unreadable),
+        }
         facts = {
             "assertions_checked": len(checked),
             "assertions_reached": reached,
             "assertions_sometimes_true": true,
+            **{name: count for name, count in counts.items() if count},
         }
+        if unreadable and not evidence:
+            evidence = [_finding("stimulus", unread_words(one), one) for one in unreadable]
+            return Verdict(valid="unknown", facts=facts, evidence=evidence[:EVIDENCE_MAX])
         return concluded(self.name, facts, evidence, idle="")
 
 
-def is_violated(event: Asserted) -> bool:
-    """Return whether `event` shows a bug by itself."""
-    if event.rule == "unreachable":
-        return event.outcome != "declared"
-    return event.rule.startswith("always") and event.outcome == "false"
+def _finding(invariant: str, what: str, event: Event) -> dict[str, Any]:
+    if event.node:
+        return finding(Assertions.name, invariant, f"{event.node}: {what}", event)
+    return finding(Assertions.name, invariant, f"a client: {what}", time_ns=event.at_ns)
+
+
+def _is_excused(event: Asserted, trace: Sequence[Event]) -> bool:
+    """Return whether the disk of the node was broken before `event`.
+
+    A process may assert before its start is recorded, so starts count by their numbers.
+    """
+    before = [
+        one
+        for one in trace
+        if (isinstance(one, Fault) and one.at_ns < event.at_ns)
+        or (isinstance(one, Started) and one.incarnation <= event.incarnation)
+    ]
+    return event.node in broken_at(before)
 
 
 def words(event: Asserted) -> str:
@@ -72,6 +98,17 @@ def words(event: Asserted) -> str:
     text = f'{event.rule} "{event.message}" was {outcome}'
     text += f" at {event.place}" if event.place else ""
     return text + (f", with {event.details}" if event.details else "")
+
+
+def unread_words(event: AssertionsUnread) -> str:
+    """Say which lines could not be read."""
+    more = f" (and {event.count - 1:,} more)" if event.count > 1 else ""
+    if event.torn:
+        return f"a line of its assertions was cut short: {event.line}{more}"
+    return (
+        f"a line of its assertions cannot be read: {event.line}{more}; "
+        "let only the SDK write to that file, or set assertions = false"
+    )
 
 
 def never_met(facts: Mapping[str, Any]) -> list[str]:
