@@ -3,6 +3,8 @@
 It needs no SDK, so it runs on any host. It opens the file as the SDK for Go does.
 """
 
+# ruff: noqa: T201 - a client program answers on its standard output
+
 import ctypes
 import json
 import os

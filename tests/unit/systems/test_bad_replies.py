@@ -211,7 +211,7 @@ def test_a_row_of_mysql_that_holds_no_number_is_a_bad_reply(column_type, call) -
     greeting = packets(0, b"\x0a8.0\0" + bytes(13) + b"\0\x82" + bytes(16))
     done, end = b"\0\0\0\2\0\0\0", b"\xfe\0\0\2\0"
     column = b"\3def\0\0\0\1v\1v" + pack("<BHIB5x", 12, 45, 11, column_type)
-    before = [packets(2, done), *[packets(1, done)] * (2 if call == TXN else 1)]
+    before = [packets(2, done), *[packets(1, done)] * (3 if call == TXN else 2)]
     rows = packets(1, b"\1", column, end, b"\3x7#", end)
 
     found = called(mariadb.Client, call, *before, rows, greeting=greeting)

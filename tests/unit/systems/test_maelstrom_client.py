@@ -100,6 +100,7 @@ def test_a_late_reply_to_an_earlier_request_is_ignored() -> None:
 
     async def main() -> Any:
         client = Client.__new__(Client)
+        client._accepted = set()
         client._reader, client._last_id, client._name = asyncio.StreamReader(), 4, "c4"
         client._node = Node(
             "n1", number=1, address="", port=1, data=Path(), folder=Path(), runs=lambda _: None
