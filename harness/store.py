@@ -295,7 +295,8 @@ class Store:
         # Named after the run, so that two harnesses never use the same temporary link.
         temporary = self.root / f".{_LATEST}-{path.parent.name}-{path.name}"
         try:
-            temporary.symlink_to(path.relative_to(self.root))
+            # `open_run` resolves links and "..", so `path` need not begin with the root.
+            temporary.symlink_to(Path(path.parent.name, path.name))
             temporary.replace(self.root / _LATEST)
         except OSError as error:
             raise UserMistake(f"cannot store a run in {self.root}: {error}") from None

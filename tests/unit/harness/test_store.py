@@ -77,6 +77,18 @@ class TestFolders:
 
         assert [one.test_name for one in store.runs()] == ["a", "c", "b"]
 
+    @pytest.mark.parametrize("way", ["link", "real/../real"])
+    def test_a_store_may_be_reached_by_a_detour(self, tmp_path: Path, way: str) -> None:
+        """A search names its runs by their real paths."""
+        (tmp_path / "real").mkdir()
+        (tmp_path / "link").symlink_to("real")
+        store = Store(tmp_path / way)
+        run = store.new_folder("set", START).resolve()
+
+        store.point_latest_at(run)
+
+        assert (tmp_path / "real/latest").resolve() == run
+
     def test_an_empty_store_has_no_runs(self, tmp_path: Path) -> None:
         """Asking for the newest says that there is none."""
         store = Store(tmp_path / "nowhere")
