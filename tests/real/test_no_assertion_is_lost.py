@@ -25,7 +25,7 @@ SYSTEM = f"""
 command = ["{sys.executable}", "{{here}}/erasing.py", "{{address}}", "{{data}}", "{{habit}}"]
 client = ["{sys.executable}", "{{here}}/erasing.py", "{{address}}"]
 port = 7000
-options = {{ habit = ["none", "unmodelled"] }}
+options = {{ habit = ["none", "unmodelled", "panics"] }}
 """
 FULL_DISK = {
     "f": "disk-fault",
@@ -87,6 +87,16 @@ def test_only_a_broken_disk_excuses_an_assertion(world, tmp_path, require, monke
         again = run(tmp_path, world)
         assert again.data["fingerprint"] == result.data["fingerprint"]
         assert failed(again) == failed(result)
+
+
+@pytest.mark.parametrize("world", ["local", "sim"])
+def test_a_broken_disk_excuses_no_earlier_panic_and_hides_no_later_one(world, tmp_path) -> None:
+    """The first process goes on after its panic, and logs many more when its disk is full."""
+    result = run(tmp_path, world, options={"habit": "panics"})
+
+    found = {one["what"] for one in result.data["checkers"]["log"]["evidence"]}
+    assert found == {f"n1 logged: panic: at the {which} start" for which in ("first", "next")}
+    assert result.data["facts"]["logged_errors_expected"] > 0
 
 
 def test_a_run_that_is_cut_off_keeps_its_assertions(tmp_path, require, monkeypatch) -> None:

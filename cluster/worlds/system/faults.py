@@ -64,6 +64,8 @@ class HostFaults(NodeProcesses):
     async def disk_fault(self, node: str, fault: DiskFault) -> None:
         """See `DiskFaults`. It is recorded first, because it excuses only what comes later."""
         self._fault(f"disk-{fault.kind}", node)
+        if fault.kind != "slow":
+            self._slots[node].mark_log(self._trace[-1].at_ns)
         await self._slots[node].host.disk_fault(fault)
 
     async def arm_disk(self, node: str, crash: DiskCrash | None) -> None:
@@ -87,6 +89,7 @@ class HostFaults(NodeProcesses):
         """See `DiskLimits`."""
         if disk_bytes:
             self._fault("disk-small", node)
+            self._slots[node].mark_log(self._trace[-1].at_ns)
         await self._slots[node].host.limit_disk(disk_bytes)
         if not disk_bytes:
             self._fault("disk-heal", node)

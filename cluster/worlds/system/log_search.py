@@ -50,6 +50,12 @@ def matching_lines(log: BinaryIO, end: int, patterns: Sequence[str]) -> Iterator
         yield from (found[number] for number in sorted(found))
 
 
+def skip_to(log: BinaryIO, end: int) -> None:
+    """Move on to byte `end` by reading, since the log of a simulation may not be able to seek."""
+    for _ in _blocks(log, end):
+        pass
+
+
 def _blocks(log: BinaryIO, end: int) -> Iterator[bytes]:
     """Yield whole lines, many at a time; a line that is longer than a block comes in parts."""
     rest = b""

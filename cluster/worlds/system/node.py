@@ -16,10 +16,10 @@ from cluster.systems.system import Node, Service
 from cluster.trace import Asserted, Event, Logged, RoleChanged, Started
 from cluster.worlds.system import assertions
 from cluster.worlds.system.hosts import SystemHost
-from cluster.worlds.system.log_search import matching_lines
+from cluster.worlds.system.log_search import matching_lines, skip_to
 
 MATCHES_MAX = 20
-"""Lines of one node's log that are reported."""
+"""Lines that are reported of each part of a log; those that a fault excuses hide no later ones."""
 FAILED_STARTS_MAX = 3
 DAMAGED_START_NS = 5_000_000_000
 """How long a run waits for a node whose files were damaged."""
@@ -33,6 +33,13 @@ class Incarnation(msgspec.Struct):
     number: int
     log_start: int
     ended_ns: int = -1
+    before_disk_fault: tuple[int, int] | None = None
+    """The size of the log just before its disk first failed, and that time."""
+
+    def log_parts(self, end: int) -> list[tuple[int, int]]:
+        """Return where each part of its log ends, and by when that part was written."""
+        whole = (end, self.ended_ns)
+        return [self.before_disk_fault, whole] if self.before_disk_fault else [whole]
 
 
 class NodeSlot:
@@ -110,6 +117,11 @@ class NodeSlot:
         """Return the size of the log."""
         return self.host.log.stat().st_size if self.host.log.exists() else 0
 
+    def mark_log(self, fault_ns: int) -> None:
+        """Note what is in the log before a disk fault at `fault_ns`, which cannot excuse that."""
+        if self.running and self.incarnations[-1].before_disk_fault is None:
+            self.incarnations[-1].before_disk_fault = (self.log_end(), fault_ns - 1)
+
     def log_lines(self, since: int) -> tuple[list[str], int]:
         """Return the newest whole lines of the log after the byte `since`, and where they end."""
         end = self.log_end()
@@ -157,12 +169,13 @@ def matches(
         return
     ends = [*(one.log_start for one in slot.incarnations[1:]), slot.host.log.stat().st_size]
     with open_log() as log:
-        found = (
-            Logged(at_ns=one.ended_ns, node=slot.node.name, incarnation=one.number, line=line)
-            for one, end in zip(slot.incarnations, ends, strict=True)
-            for line in matching_lines(log, end, patterns)
-        )
-        yield from islice(found, MATCHES_MAX)
+        for one, last in zip(slot.incarnations, ends, strict=True):
+            for end, at_ns in one.log_parts(last):
+                for line in islice(matching_lines(log, end, patterns), MATCHES_MAX):
+                    yield Logged(
+                        at_ns=at_ns, node=slot.node.name, incarnation=one.number, line=line
+                    )
+                skip_to(log, end)
 
 
 def role_of(node: str, incarnation: int, role: str) -> RoleChanged:

@@ -31,7 +31,8 @@ def broken_at(trace: Sequence[Event], time_ns: float = inf) -> set[str]:
     """
     broken: set[str] = set()
     failing: set[str] = set()
-    for event in takewhile(lambda one: one.at_ns <= time_ns, trace):
+    before = [*takewhile(lambda one: one.at_ns <= time_ns, trace)]
+    for event in before:
         if isinstance(event, Started) and event.node not in failing:
             broken.discard(event.node)
         elif isinstance(event, Fault) and is_disk_fault(event):
@@ -39,7 +40,7 @@ def broken_at(trace: Sequence[Event], time_ns: float = inf) -> set[str]:
             failing.add(event.node)
         elif isinstance(event, Fault) and event.action == DISK_HEALED:
             failing.discard(event.node)
-    return broken | damaged_nodes(trace)
+    return broken | damaged_nodes(before)
 
 
 def damaged_nodes(trace: Sequence[Event]) -> set[str]:

@@ -33,6 +33,8 @@ def serve(address, folder, habit):
     fail("the log is whole" if log.exists() else "the first start is fine")
     if log.exists() and habit == "unmodelled":
         ctypes.CDLL(None).syscall(UNKNOWN_CALL)
+    if habit == "panics":
+        print(f"panic: at the {'next' if log.exists() else 'first'} start", flush=True)
     log.touch()
     values = dict(map(json.loads, log.read_text().splitlines()))
     server = socket.create_server((address, 7000))
@@ -50,6 +52,7 @@ def store(log, record):
         with log.open("a") as file:
             print(json.dumps(record), file=file)
     except OSError:
+        print("panic: the disk is full\n" * 30, flush=True)
         fail("the disk has room")
         fail("the log is whole")
         FILE.write_text('{"antithesis_assert": {"mess')

@@ -195,6 +195,13 @@ def test_a_search_says_how_to_get_the_faults_and_workloads_that_it_lacked() -> N
     assert "set (" not in workloads
 
 
+def test_damaged_files_excuse_nothing_that_came_before() -> None:
+    """They excuse all that follows."""
+    trace = [Fault(at_ns=10, node="n1", incarnation=0, action="disk-flip", target="n1")]
+
+    assert (broken_at(trace, 9), broken_at(trace, 11)) == (set(), {"n1"})
+
+
 def test_a_failing_disk_excuses_its_node_until_it_starts_with_a_healed_one() -> None:
     """Or one such episode would hide what that node does in the rest of the run."""
 
