@@ -7,32 +7,10 @@ so many short runs of its default faults. Without it three systems have runs of 
 all faults.
 
     python benchmarks/system_false_alarms.py [--seeds N | --minutes N] [--only etcd,redis]
-        [--first SEED] [--store DIR]
+        [--first SEED] [--world sim] [--store DIR]
 
-A short run has 10 s of load at 50 operations a second; the workloads take turns. With five seeds,
-each system went through 10 to 36 kills and 10 to 32 power losses, as far as its default faults have
-them.
-
-The longer searches of that page were ``reprise search --system NAME --budget TIME --keep-going``,
-several at a time on two virtual cores of a Xeon at 2.6 GHz:
-
-* etcd 3.4.23, 30 minutes: 1 of 73 not valid (a false alarm: a member was still catching up at its
-  timeout).
-* postgresql 18.6, 30 minutes: 0 of 59 not valid.
-* zookeeper 3.8.0, 30 minutes: 7 of 25 not valid (five have a hole in the log, some perhaps of the
-  kind that ext4 hides; one an empty log file; one is probably a false alarm, from TCP's wait after
-  a partition of minutes).
-* postgresql-replica 18.6, 20 minutes: 0 of 18 not valid.
-* mongodb 8.3, 20 minutes: 0 of 18 not valid.
-* pysyncobj 0.3.17, 20 minutes: 7 of 26 not valid (lost writes, and followers that stay behind).
-* nats 2.9.10, 20 minutes: 9 of 14 not valid (lost messages).
-* redis-sentinel 8.8, 7 minutes: 3 of 7 not valid (it promotes a server that lacks acknowledged
-  writes).
-* mariadb-galera 10.11, 20 minutes: 3 of 7 not valid (in the two runs looked at, no primary
-  component or no donor).
-* mysql-group-replication 9.6, 13 minutes: 1 of 1 not valid (torn undo logs, and a doublewrite file
-  that was not fsynced).
-* rabbitmq 4.2.5, 20 minutes: 1 of 3 not valid (still booting ten minutes after a partition).
+A short run has 10 s of load at 50 operations a second, or in simulation 3 s at 20. The workloads
+take turns.
 """
 
 from __future__ import annotations
@@ -66,6 +44,7 @@ OPTIONS = {"maelstrom": {"command": f"python3 {ROOT}/examples/maelstrom/broadcas
 LONG_SYSTEMS = ("etcd", "redis", "postgresql")
 LONG: dict[str, Any] = {"nemesis": ["all"], "time_limit_s": 30}
 SHORT: dict[str, Any] = {"rate": 50, "time_limit_s": 10}
+SIMULATED: dict[str, Any] = {"world": "sim", "rate": 20, "time_limit_s": 3}
 FINDINGS_SHOWN = 3
 CRASHES = ("kills", "power_losses")
 
@@ -108,6 +87,7 @@ def main() -> None:
     length = parser.add_mutually_exclusive_group()
     length.add_argument("--seeds", type=int, default=0, help="short runs of each system")
     length.add_argument("--minutes", type=int, default=30, help="minutes of load for each system")
+    parser.add_argument("--world", choices=("local", "sim"), default="local")
     parser.add_argument("--first", type=int, default=0, help="the first seed")
     parser.add_argument(
         "--store", type=Path, default=Path("store"), help="where failed runs are kept"
@@ -118,6 +98,8 @@ def main() -> None:
     else:
         systems, settings, faults = [*LONG_SYSTEMS], LONG, "all"
         runs = options.minutes * 60 // LONG["time_limit_s"]
+    if options.world == "sim":
+        settings = settings | SIMULATED if options.seeds else settings | {"world": "sim"}
     passed = True
     for system in options.only.split(",") if options.only else systems:
         began_s = time.monotonic()
