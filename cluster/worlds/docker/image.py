@@ -8,6 +8,7 @@ for docker-compose.yml.
 from __future__ import annotations
 
 import hashlib
+import os
 import shutil
 import tempfile
 import tomllib
@@ -18,6 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cluster.worlds.docker.base import base_image, has_image, known_base
+from cluster.worlds.docker.command_output import output_of
 from cluster.worlds.docker.wheels import IMAGE, ImagePython, make_wheels, pins
 from cluster.worlds.errors import WorldFailed
 
@@ -133,14 +135,11 @@ def _hash_of(files: Iterable[Path], words: Iterable[str]) -> str:
 
 
 def _python_of(client: DockerClient, base: str) -> ImagePython:
-    from docker.errors import ContainerError  # noqa: PLC0415 - an extra
-
+    command = ["python3", "-c", _PYTHON_VERSION]
     try:
-        output = client.containers.run(
-            base, ["python3", "-c", _PYTHON_VERSION], remove=True, network_mode="none"
-        )
-        version, machine, glibc = output.decode().split()
-    except (ContainerError, ValueError) as error:
+        output = output_of(client, base, f"image-{os.getpid()}", stderr=False, command=command)
+        version, machine, glibc = output.split()
+    except (WorldFailed, ValueError) as error:
         raise WorldFailed(f"{base} has no Python that can run a node: {error}") from None
     if int(glibc) == 0:
         raise WorldFailed(f"{base} has no glibc; use a base such as Debian or Ubuntu")

@@ -22,6 +22,7 @@ from zlib import crc32
 
 from cluster.worlds.docker.base import base_image
 from cluster.worlds.docker.cleanup import labels, remove_leftovers, remove_run
+from cluster.worlds.docker.command_output import output_of
 from cluster.worlds.docker.daemon import connect, require_daemon_here, require_host, require_visible
 from cluster.worlds.docker.network import make_network
 from cluster.worlds.docker.system_program import ContainerProgram
@@ -109,27 +110,24 @@ class ContainerHosts:
         return portable(command)
 
     def version(self, command: Sequence[str]) -> str:
-        from docker.errors import DockerException  # noqa: PLC0415 - an extra
-
         if not command:
             return ""
         client = connect()
         try:
-            output = client.containers.run(
+            output = output_of(
+                client,
                 self._image,
+                self._run,
+                stderr=True,
                 entrypoint=portable(command),
-                labels=labels(self._run),
-                network_mode="none",
                 userns_mode="host",
                 mounts=self._readable(),
-                remove=True,
-                stderr=True,
             )
-        except DockerException:
+        except WorldFailed:
             return ""
         finally:
             client.close()
-        return str(output.decode(errors="replace").strip().partition("\n")[0])
+        return output.strip().partition("\n")[0]
 
     def _open(self, client: DockerClient) -> None:
         require_daemon_here(client)

@@ -122,12 +122,14 @@ def test_a_program_beside_its_system_is_asked_for_its_version(monkeypatch, tmp_p
     can.
     """
     client = Mock()
-    client.containers.run.return_value = b"db 1.2\nbuilt today\n"
+    container = client.containers.create.return_value
+    container.wait.return_value = {"StatusCode": 0}
+    container.logs.return_value = b"db 1.2\nbuilt today\n"
     monkeypatch.setattr(system_hosts, "connect", lambda: client)
     hosts = system_hosts.ContainerHosts(["n1"], tmp_path / "run", image="db", files=tmp_path)
 
     assert hosts.version([f"{tmp_path}/db", "--version"]) == "db 1.2"
-    [mount] = client.containers.run.call_args.kwargs["mounts"]
+    [mount] = client.containers.create.call_args.kwargs["mounts"]
     assert (mount["Source"], mount["Target"], mount["ReadOnly"]) == (*[str(tmp_path)] * 2, True)
 
 
