@@ -242,7 +242,7 @@ class ContainerHost(ProgramHost):
         self._group: GroupLimits | None = None
 
     def _launch(
-        self, command: Sequence[str], user: str, environment: Mapping[str, str]
+        self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
     ) -> ContainerProgram:
         from docker.types import Ulimit  # noqa: PLC0415 - an extra
 

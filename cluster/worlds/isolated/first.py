@@ -56,6 +56,8 @@ if TYPE_CHECKING:
         """The path of the program."""
         command: list[str]
         environment: dict[str, str]
+        is_hook: bool
+        """Whether a hook runs it, so that it is not the node's own command."""
 
 
 _CLONE_NEWNS, _CLONE_NEWUTS, _CLONE_NEWIPC, _CLONE_NEWPID = (
@@ -72,6 +74,11 @@ _NOT_STARTED, _NOT_FOUND = 126, 127
 
 LEFT_RUNNING = "reprise: the command ended and left processes running, which are killed now"
 """The line at the end of the log of a program that went to the background."""
+HOOK_LEFT_RUNNING = (
+    "reprise: a hook left a job in the background, which is killed now; "
+    "start a job that must stay from the node's command"
+)
+"""The same for the command of a hook, which writes to the same log."""
 
 
 def main() -> int:
@@ -114,7 +121,8 @@ def _run_first(order: Order) -> NoReturn:
                 os.read(awake, 4096)
                 code = _reap(program)
                 if code == 0 and _others_run():
-                    os.write(2, f"\n{LEFT_RUNNING}\n".encode())
+                    note = HOOK_LEFT_RUNNING if order["is_hook"] else LEFT_RUNNING
+                    os.write(2, f"\n{note}\n".encode())
                 if code is not None:
                     _write_line(str(code))
                     os._exit(0)

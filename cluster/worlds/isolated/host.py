@@ -54,7 +54,9 @@ class IsolatedHost(ProgramHost):
             short=short,
         )
 
-    def _launch(self, command: Sequence[str], user: str, environment: Mapping[str, str]) -> Program:
+    def _launch(
+        self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
+    ) -> Program:
         # In place: a program that is running has this file mounted.
         with os.fdopen(os.open(self._boot_file, os.O_WRONLY | os.O_CREAT), "w") as file:
             os.fchmod(file.fileno(), 0o644)
@@ -65,6 +67,7 @@ class IsolatedHost(ProgramHost):
             user=user,
             environment={"PATH": search_path(), **environment},
             open_files=self._limits.open_files,
+            is_hook=is_hook,
         )
         with self.log.open("ab") as log:
             if order["user"] is not None and not order["alias"]:

@@ -53,6 +53,7 @@ def make_order(
     user: str,
     environment: Mapping[str, str],
     open_files: int,
+    is_hook: bool = False,
 ) -> Order:
     """Return the order for `command`. Raises WorldFailed for an unknown program or user.
 
@@ -93,6 +94,7 @@ def make_order(
         else _passages([data, *_installed([*searched, *_behind(program)])], owner),
         "program": str(Path(program).absolute()),
         "command": list(command),
+        "is_hook": is_hook,
         "environment": {**variables, "PATH": os.pathsep.join(searched)},
     }
 

@@ -104,7 +104,7 @@ class ProgramHost(ABC):
 
     @abstractmethod
     def _launch(
-        self, command: Sequence[str], user: str, environment: Mapping[str, str]
+        self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
     ) -> RunningProgram:
         """Start a program, whose output goes to `log`. Any thread may call this."""
 
@@ -144,7 +144,7 @@ class ProgramHost(ABC):
         """
         begin = self.log.stat().st_size if self.log.exists() else 0
         with self._starting:
-            program = self._launch(command, user, environment)
+            program = self._launch(command, user, environment, is_hook=True)
             self._steps.append(program)
         try:
             code = program.wait(timeout_s)
@@ -192,7 +192,7 @@ class ProgramHost(ABC):
             if self._program is not None:
                 raise WorldFailed(f"{self.name} is running already: kill it first")
             self.killed_by = None
-            self._program = self._launch(command, user, environment)
+            self._program = self._launch(command, user, environment, is_hook=False)
             return self._program
 
     def _adopt(self, program: RunningProgram, ended: Ended) -> None:

@@ -125,7 +125,9 @@ class SimulatedHost(ProgramHost):
     def _limit_group(self, program: Any, limits: Limits) -> None:
         SUPERVISOR.limit(self.name, limits.cpu_percent, limits.open_files)
 
-    def _launch(self, command: Sequence[str], user: str, environment: Mapping[str, str]) -> Any:
+    def _launch(
+        self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
+    ) -> Any:
         account, path = find_account(user) if user else None, f"{search_path()}:/nowhere"
         variables = {
             **{name: os.environ[name] for name in (*PASSED_ON, "LANG", "TZ") if name in os.environ},
@@ -136,7 +138,7 @@ class SimulatedHost(ProgramHost):
         }
         words = [os.path.abspath(find_program(command, "")[0]), *command[1:]]
         ids = (account.pw_uid, account.pw_gid) if account else None
-        return _Program(self, Command(words, variables, ids))
+        return _Program(self, Command(words, variables, ids, is_hook))
 
 
 class SimulatedHosts:

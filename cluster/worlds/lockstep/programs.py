@@ -29,6 +29,7 @@ class Command(msgspec.Struct, frozen=True):
     words: Sequence[str]
     environment: Mapping[str, str]
     user: tuple[int, int] | None
+    is_hook: bool = False
 
 
 def shared_memory(node: Node) -> str:

@@ -18,7 +18,7 @@ from typing import Any, TextIO
 import msgspec
 
 from cluster.worlds.host.power_disk.backing import Losable
-from cluster.worlds.isolated.first import LEFT_RUNNING
+from cluster.worlds.isolated.first import HOOK_LEFT_RUNNING, LEFT_RUNNING
 from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS, addresses
 from cluster.worlds.isolated.program_host import Struck
 from cluster.worlds.lockstep import programs
@@ -374,7 +374,7 @@ class Supervisor:
         def ended(code: int) -> None:
             if not code and program.left_processes:
                 with open(f"{RUN}/nodes/{name}/node.log", "a") as log:
-                    log.write(f"\n{LEFT_RUNNING}\n")
+                    log.write(f"\n{HOOK_LEFT_RUNNING if command.is_hook else LEFT_RUNNING}\n")
             if not node.processes:
                 node.ended_ns = self.clock[NOW]
                 self._scheduler.resume(node)
