@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 import threading
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -16,6 +17,8 @@ from cluster.worlds.ssh.agent_client import AgentClient, Hear
 from cluster.worlds.ssh.agent_messages import FileChunk, HostAbilities, NodeExit, ProgramEnd
 from cluster.worlds.ssh.bundles import Bundles, find_python, upload
 from cluster.worlds.ssh.connection import HostConnection, host_addresses
+
+_REACH_TIMEOUT_S = 3.0
 
 Item = TypeVar("Item")
 Result = TypeVar("Result")
@@ -88,6 +91,29 @@ def examined(agent: AgentClient) -> HostAbilities:
     """Return what the host of `agent` can do. Blocks."""
     found = msgspec.convert(agent.call("examine"), HostAbilities)
     return msgspec.structs.replace(found, address=agent.address)
+
+
+def check_reach(
+    targets: Sequence[tuple[str, int]], agents: Mapping[str, AgentClient], remedy: str
+) -> None:
+    """Raise WorldMissing unless the harness and every host can connect to every node's port."""
+    failures = [f"from here: {problem}" for problem in on_each(_unreached, targets) if problem]
+    found = on_each(lambda node: agents[node].call("reach", addresses=targets), list(agents))
+    failures += [
+        f"from {node}: {', '.join(problems)}"
+        for node, problems in zip(agents, found, strict=True)
+        if problems
+    ]
+    if failures:
+        raise WorldMissing(f"nodes cannot be reached {'; '.join(failures)}: a firewall?", remedy)
+
+
+def _unreached(address: tuple[str, int]) -> str:
+    try:
+        socket.create_connection(address, _REACH_TIMEOUT_S).close()
+    except OSError as error:
+        return f"{address[0]}:{address[1]} ({error})"
+    return ""
 
 
 def link_fault_obstacle(examined: Mapping[str, HostAbilities], word: str) -> tuple[str, str]:

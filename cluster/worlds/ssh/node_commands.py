@@ -116,7 +116,7 @@ class NodeCommands:
         """Send the node's disk, if it has one, as chunks of the file `DISK`. The node must
         be down.
         """
-        if not (self._folder / "data").exists():
+        if self._changes is None or not (self._folder / "data").exists():
             return
         packed = self._folder / DISK
         await asyncio.to_thread(sparse_files.pack, self._folder / "data", packed)

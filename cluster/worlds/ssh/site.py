@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import signal
-import socket
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -18,7 +17,7 @@ from typing import Any
 import msgspec
 
 from cluster.reference.node.process_config import Address, ProcessConfig
-from cluster.worlds.errors import WorldFailed, WorldMissing
+from cluster.worlds.errors import WorldFailed
 from cluster.worlds.process.host import AwaitedProcess, Host
 from cluster.worlds.process.host import ExitCallback as OnExit
 from cluster.worlds.ssh.addresses import SshAccess
@@ -34,6 +33,7 @@ from cluster.worlds.ssh.agent_messages import (
 )
 from cluster.worlds.ssh.agent_pool import (
     Listener,
+    check_reach,
     examined,
     link_fault_obstacle,
     on_each,
@@ -44,7 +44,7 @@ from cluster.worlds.ssh.node_commands import DISK
 
 _LOG = "node.log"
 _TRACE = "trace.jsonl"
-_REACH_TIMEOUT_S = 3.0
+_OPEN_PORT = "--node-port PORT with a port that is open between all of them"
 
 
 class SshProcess(AwaitedProcess):
@@ -265,7 +265,7 @@ class SshSite:
 
         try:
             on_each(open_node, list(hosts))
-            _check_reach({node: host.address for node, host in hosts.items()}, agents)
+            check_reach([host.address for host in hosts.values()], agents, _OPEN_PORT)
             on_each(lambda agent: agent.call("stop_listening"), [*agents.values()])
         except BaseException:
             for agent in agents.values():
@@ -278,31 +278,6 @@ class SshSite:
             able.add("limits")
         self.able = frozenset(able)
         return dict(hosts)
-
-
-def _check_reach(addresses: Mapping[str, Address], agents: Mapping[str, AgentClient]) -> None:
-    """Raise WorldMissing unless the harness and every host can connect to every node's port."""
-    targets = list(addresses.values())
-    failures = [f"from here: {problem}" for problem in map(_unreached, targets) if problem]
-    found = on_each(lambda node: agents[node].call("reach", addresses=targets), list(agents))
-    failures += [
-        f"from {node}: {', '.join(problems)}"
-        for node, problems in zip(agents, found, strict=True)
-        if problems
-    ]
-    if failures:
-        raise WorldMissing(
-            f"nodes cannot be reached {'; '.join(failures)}: a firewall?",
-            "--node-port PORT with a port that is open between all of them",
-        )
-
-
-def _unreached(address: Address) -> str:
-    try:
-        socket.create_connection(address, _REACH_TIMEOUT_S).close()
-    except OSError as error:
-        return f"{address[0]}:{address[1]} ({error})"
-    return ""
 
 
 def _append(path: Path, data: bytes) -> None:

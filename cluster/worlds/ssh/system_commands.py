@@ -40,7 +40,7 @@ class SystemCommands(NodeCommands):
 
     NAMES = (
         *NodeCommands.NAMES,
-        *("do", "run", "start", "version", "write"),
+        *("do", "run", "start", "stop_listening", "version", "write"),
         *("arm", "disk_fault", "limit"),
     )
 
@@ -48,6 +48,7 @@ class SystemCommands(NodeCommands):
         super().__init__(send)
         self._installing = asyncio.Lock()
         self._host: IsolatedHost | None = None
+        self._placeholder: socket.socket | None = None
 
     async def open(self, **order: Any) -> str:
         """Make the node's disk; return its folder. Installs the program if it is missing."""
@@ -58,7 +59,8 @@ class SystemCommands(NodeCommands):
                 "log in as root, or as a user with `sudo -n`",
             )
         repair_host()
-        _check_address(wanted.addresses[wanted.node], wanted.port)
+        self._placeholder = _listen(wanted.addresses[wanted.node], wanted.port)
+        self._undo.callback(self._placeholder.close)
         self._port = wanted.port
         changes = self._prepare(wanted.cluster, wanted.node, wanted.seed)
         self._folder.chmod(0o755)
@@ -81,6 +83,10 @@ class SystemCommands(NodeCommands):
         guard = Guard()
         self._undo.callback(guard.dismiss)
         return str(self._folder)
+
+    async def stop_listening(self) -> None:
+        """Free the node's port, which the other hosts have tried since `open`."""
+        opened(self._placeholder).close()
 
     async def close(self) -> None:
         """End the program and undo everything. May be called in any state."""
@@ -200,14 +206,15 @@ def _install(program: str, install: str, changes: ChangeLog) -> None:
         raise WorldMissing(f"{reason}, and `{install}` fails: {output}", f"install {program} there")
 
 
-def _check_address(address: str, port: int) -> None:
-    """Raise WorldMissing unless the node can listen at `address`."""
-    with socket.socket() as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind((address, port))
-        except OSError as error:
-            raise WorldMissing(
-                f"the node cannot listen at {address}:{port}: {error.strerror}",
-                f"end the program that uses port {port} there, or name another host",
-            ) from None
+def _listen(address: str, port: int) -> socket.socket:
+    """Listen where the node will. Raises WorldMissing.
+
+    Connections are never accepted: one that this side closed would keep the port in TIME_WAIT.
+    """
+    try:
+        return socket.create_server((address, port))
+    except OSError as error:
+        raise WorldMissing(
+            f"the node cannot listen at {address}:{port}: {os.strerror(error.errno or 0)}",
+            f"end the program that uses port {port} there, or name another host",
+        ) from None

@@ -23,7 +23,7 @@ from cluster.worlds.host.power_disk.power_disk import NameRule
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.ssh.agent_client import AgentClient
 from cluster.worlds.ssh.agent_messages import FileChunk, NodeExit, ProgramEnd, SystemOrder
-from cluster.worlds.ssh.agent_pool import Listener, on_each, open_agents
+from cluster.worlds.ssh.agent_pool import Listener, check_reach, on_each, open_agents
 from cluster.worlds.ssh.clock_alignment import HostClock
 from cluster.worlds.ssh.node_commands import DISK
 from cluster.worlds.system.programs import portable
@@ -107,12 +107,14 @@ class RemoteHosts:
             host.data = host.folder / "data"
             host.agent.follow_clock(host.clock)
 
-        try:
-            on_each(open_host, hosts)
-        except BaseException:
-            for agent in agents:
-                agent.close()
-            raise
+        on_each(open_host, hosts)
+        if self._port:
+            check_reach(
+                [(host.address, self._port) for host in hosts],
+                dict(zip(self.hosts, agents, strict=True)),
+                f"open TCP port {self._port} between all hosts, and for this machine",
+            )
+        on_each(lambda agent: agent.call("system_stop_listening"), agents)
 
 
 class RemoteHost:
