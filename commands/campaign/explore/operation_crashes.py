@@ -141,8 +141,8 @@ def explore_system(
     """
     hosts = IsolatedHosts(["n1"], folder, name_rule=name_rule)
     with asyncio.Runner() as loop, ExitStack() as undo:
-        loop.run(hosts.open())
         undo.callback(hosts.close)
+        loop.run(hosts.open())
         undo.callback(end_clients, system)
         end_s = time.monotonic() + bounds.budget_s
         node = SingleNode(system, hosts.hosts["n1"], load=load)
