@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 import time
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -16,8 +17,11 @@ import docker_lab
 import pytest
 
 import reprise
+from cluster.worlds.docker.base import known_base
 from cluster.worlds.docker.cleanup import HARNESS
 from cluster.worlds.docker.daemon import connect
+from cluster.worlds.docker.image import _python_of
+from cluster.worlds.docker.system_hosts import ContainerHosts
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -82,3 +86,23 @@ def test_a_system_loses_its_power_in_a_container(tmp_path: Path, require: Any) -
     assert containers_of(client, killed.pid) == []
     assert containers_of(client, os.getpid()) == others
     client.close()
+
+
+@pytest.mark.parametrize("driver", ["local", "none"])
+def test_output_is_read_under_any_log_driver(tmp_path: Path, monkeypatch: Any, driver: str) -> None:
+    """A container that names no driver gets this one, as from a daemon that is set up so."""
+    image = docker_lab.image()
+    with closing(connect()) as client:
+        create = type(client.containers).create
+
+        def with_default(*given: Any, **named: Any) -> Any:
+            return create(*given, **{"log_config": {"type": driver}, **named})
+
+        monkeypatch.setattr(type(client.containers), "create", with_default)
+        others = containers_of(client, os.getpid())
+        hosts = ContainerHosts(["n1"], tmp_path, image=image)
+
+        assert hosts.version(["sh", "-c", "echo mydb 1.0 >&2"]) == "mydb 1.0"
+        assert hosts.version(["sh", "-c", "echo no such option; exit 2"]) == ""
+        assert _python_of(client, known_base(client, "")).version.startswith("3.")
+        assert sorted(containers_of(client, os.getpid())) == sorted(others)

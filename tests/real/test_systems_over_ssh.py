@@ -10,6 +10,7 @@ import pytest
 import ssh_lab
 
 import reprise
+from commands.cli import main
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -73,3 +74,26 @@ def test_a_system_loses_its_power_on_another_host(tmp_path: Path, monkeypatch: A
     assert lab.run(0, "ls", f"/home/{ssh_lab.TRUSTED}/.reprise/runs") == ""
     assert "store.py" not in lab.run(0, "ps", "ax")
     assert "reprise" not in lab.run(0, "cat", "/proc/self/mounts")
+
+
+def test_a_firewall_between_hosts_is_named(tmp_path: Path, capsys: Any) -> None:
+    """The run is refused before a program starts, and leaves no folder on the hosts."""
+    lab = ssh_lab.lab()
+    reach = lab.reach()
+    file = tmp_path / "store.toml"
+    file.write_text('[system]\nprotocol = "redis"\nnodes = 2\ncommand = ["false"]\n')
+    words = ["run", "set", "--system", str(file), "--world", "ssh", "--nemesis", "none"]
+    words += ["--hosts", ",".join(reach.hosts[:2]), "--ssh-key", reach.key]
+    words += ["--known-hosts", reach.known_hosts, "--store", str(tmp_path / "store")]
+    rule = f"INPUT -s {lab.addresses[0]} -p tcp --dport 6379 -j DROP".split()
+
+    assert lab.run(1, "iptables", "-A", *rule) == ""
+    try:
+        assert main(words) == 254
+    finally:
+        lab.run(1, "iptables", "-D", *rule)
+
+    said = capsys.readouterr().err
+    assert f"from n1: {lab.addresses[1]}:6379 (no answer): a firewall?" in said
+    assert "open TCP port 6379 between all hosts" in said
+    assert lab.run(1, "ls", "/root/.reprise/runs") == ""

@@ -56,3 +56,30 @@ def test_a_system_that_does_not_stay_is_refused(
     assert not (tmp_path / "store" / "latest").exists()
     processes = subprocess.run(["ps", "axww"], capture_output=True, text=True, check=True).stdout
     assert str(tmp_path) not in processes
+
+
+@pytest.mark.parametrize("world", ["local", "sim"])
+def test_a_job_that_a_hook_leaves_is_not_blamed_on_the_command(
+    tmp_path: Path, require: Callable[[str, str], str], world: str
+) -> None:
+    """The server stays in the foreground, so the run passes; its log says what was killed."""
+    require("namespaces", "makes the network of the nodes")
+    require("fuse", "mounts their disks")
+    require("redis", "is the program")
+    hook = [["sh", "-c", "sleep 1000 &"]]
+    system = {"command": ["redis-server", "--protected-mode", "no"], "protocol": "redis"}
+    file = tmp_path / "store.toml"
+    file.write_text(dumps({"system": {**system, "setup": hook, "after_start": hook}}))
+    words = ["run", "set", "--system", str(file), "--store", str(tmp_path / "store")]
+    words += ["--world", world, "--seed", "1", "--nemesis", "none", "--time-limit", "1"]
+    done = subprocess.run(
+        [sys.executable, "-m", "commands.cli", *words],
+        cwd=Path(__file__).parents[2],
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+
+    assert done.returncode == 0, done.stdout + done.stderr
+    log = (tmp_path / "store/latest/nodes/n1/node.log").read_text()
+    assert (log.count("a hook left a job"), "the command ended" in log) == (2, False)
