@@ -80,7 +80,8 @@ class NodeConnection:
                 reason = str(error) or "the connection attempt timed out"
                 return refused("Unavailable", f"{self.node} cannot be reached: {reason}")
             except asyncio.CancelledError:
-                if not connecting.cancelled():
+                caller = asyncio.current_task()
+                if not connecting.cancelled() or (caller is not None and caller.cancelling()):
                     raise
                 return refused("Unavailable", "the client closed the connection before sending")
         return await connection.call(number, data, deadline_s)

@@ -4,9 +4,11 @@ commands.cli``.
 
 from __future__ import annotations
 
+import _thread
 import os
 import signal
 import sys
+import time
 from contextlib import suppress
 from pathlib import Path
 
@@ -28,7 +30,26 @@ def _interrupt(number: int, _frame: object) -> None:
     raise KeyboardInterrupt
 
 
+# A run in real time handles such signals itself (`cluster.worlds.process.interrupts`).
+_interrupt.acts_like_ctrl_c = True  # type: ignore[attr-defined]
+
+
+def _repeat_interrupt(dropped: sys.UnraisableHookArgs) -> None:
+    """Python drops a KeyboardInterrupt that falls into a finalizer, and each import has one."""
+
+    def again(thread: int) -> None:
+        time.sleep(0.01)  # until this hook has returned
+        is_ignored = signal.getsignal(signal.SIGINT) is signal.SIG_IGN
+        signal.pthread_kill(thread, signal.SIGTERM if is_ignored else signal.SIGINT)
+
+    if dropped.exc_type is KeyboardInterrupt:
+        _thread.start_new_thread(again, (_thread.get_ident(),))
+    else:
+        sys.__unraisablehook__(dropped)
+
+
 try:
+    sys.unraisablehook = _repeat_interrupt
     # SIGTERM and SIGHUP act like Ctrl-C, so that nodes and workers are stopped. An ignored signal
     # (nohup) stays ignored.
     for number in (signal.SIGTERM, signal.SIGHUP):
@@ -37,8 +58,9 @@ try:
 
     if not __package__:
         sys.path.append(str(Path(__file__).resolve().parents[2]))
-    from commands.cli import main
+    from commands.cli import main as run_command_line
     from commands.cli.client_watch import allow_watching
+    from commands.cli.ending import exit_in_time
 except KeyboardInterrupt:
     # `main`, which would print "interrupted", is not imported yet.
     sys.exit(130)
@@ -50,6 +72,12 @@ except ImportError as error:
     sys.exit(254)
 
 allow_watching()
+
+
+def main() -> int:
+    """Run the command of this process, which must then exit with the result."""
+    return exit_in_time(run_command_line())
+
 
 if __name__ == "__main__":  # child processes import this file under another name
     sys.exit(main())

@@ -46,10 +46,11 @@ def _main(name: str, request: str) -> int:
     _begin()
     from commands.cli.call_arguments import command_values
     from commands.cli.client_watch import allow_watching
+    from commands.cli.ending import exit_in_time
     from commands.cli.error_handling import run_command
 
     allow_watching()
-    return run_command([name], lambda: {name: command_values(name, Path(request))})
+    return exit_in_time(run_command([name], lambda: {name: command_values(name, Path(request))}))
 
 
 if __name__ == "__main__":

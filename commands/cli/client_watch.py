@@ -19,6 +19,8 @@ from typing import NoReturn
 _VARIABLE = "REPRISE_PROCESS_NOTE"
 _ENDED = b"\nended\n"
 _PASSED_ON = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT}
+_INTERRUPTED = 130
+"""The code of `commands.cli.ending`, which may exit before the note is complete."""
 _SET_DEATH_SIGNAL = 1
 _FROM_TERMINAL = 0x80
 _may_fork: list[bool] = []
@@ -91,7 +93,7 @@ def _wait(child: int) -> int:
 def _watch(child: int, note: int, system: str) -> NoReturn:
     code = _wait(child)
     with open(note, "rb") as file:
-        if file.read().endswith(_ENDED) or -code in _PASSED_ON:
+        if file.read().endswith(_ENDED) or -code in _PASSED_ON or code == _INTERRUPTED:
             sys.exit(code if code >= 0 else 128 - code)
         sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
         from commands.campaign.run.process_note import ProcessNote

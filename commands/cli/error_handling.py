@@ -110,8 +110,9 @@ def _run_command(arguments: list[str], values: Callable[[], dict[str, Any]]) -> 
         return _fail(_usage(mistake), Exit.MISTAKE)
     except RunFailed as failure:
         return _fail(str(failure), Exit.INTERNAL)
-    except (KeyboardInterrupt, click.Abort):
-        return _fail("interrupted", Exit.INTERRUPTED)
+    except (KeyboardInterrupt, click.Abort) as interrupt:
+        left = str(interrupt.__cause__ or "") if isinstance(interrupt, click.Abort) else ""
+        return _fail(f"interrupted; {left}" if left else "interrupted", Exit.INTERRUPTED)
     except (BrokenPipeError, SystemExit):
         # The reader of standard output has closed it (`| head`). Redirecting it keeps the
         # interpreter's flush at exit from failing too. Click would exit with 1, which means invalid
@@ -129,6 +130,8 @@ def _run_command(arguments: list[str], values: Callable[[], dict[str, Any]]) -> 
     except Exception as error:  # noqa: BLE001 - every other exception is a defect, of a user's file or of Reprise
         from harness.user_files import mistake_in_file
 
+        if isinstance(error.__cause__, KeyboardInterrupt):  # it fell into the making of a class
+            return _fail("interrupted", Exit.INTERRUPTED)
         if word := _word_that_is_not_utf8(error):
             line = f"{word} is not UTF-8, so results and scenarios cannot hold it; rename it"
             return _fail(line, Exit.MISTAKE)

@@ -29,6 +29,7 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.network import HostNetwork, NodeInterface
 from cluster.worlds.host.repair_journal import ChangeLog, changes_directory, repair
 from cluster.worlds.process.disks import NodeDisk
+from cluster.worlds.process.event_loop import NODES_END_S
 from cluster.worlds.process.host import ExitCallback, Host
 from cluster.worlds.process.same_host import DisksAndClocks
 
@@ -180,7 +181,8 @@ class DockerHost:
         path.chmod(0o644)  # readable for the node, whatever the umask
         _chown_data(self._folder / "data")
         try:
-            self.container.wait()  # until the daemon has noticed that the last process exited
+            # Until the daemon has noticed that the last process exited.
+            self.container.wait(timeout=NODES_END_S)
             self.container.start()
             self.container.reload()
             require_visible(self.container)
@@ -188,6 +190,8 @@ class DockerHost:
             raise WorldFailed(
                 f"{self.container.name} does not start: {error.explanation}"
             ) from error
+        except OSError as error:
+            raise WorldFailed(f"{self.container.name} does not start: {error}") from error
 
 
 def _create_container(

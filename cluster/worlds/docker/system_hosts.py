@@ -93,7 +93,7 @@ class ContainerHosts:
             await asyncio.gather(
                 *(asyncio.to_thread(host.disk.start) for host in self.hosts.values())
             )
-        except BaseException:
+        except Exception:  # after a cancellation threads still work, so the world closes later
             self.close()
             raise
 

@@ -14,6 +14,7 @@ import subprocess
 import sys
 import time
 from contextlib import closing
+from functools import cache
 
 from cluster.worlds.host.power_disk.power_disk import remove_stale, unmount_stale
 from cluster.worlds.host.programs import module_path
@@ -47,6 +48,12 @@ class Guard:
         self._process.wait(_END_S)
         assert self._process.stdin is not None
         self._process.stdin.close()
+
+
+@cache  # keeps the pipe open
+def guard_until_exit(*, containers: bool) -> Guard:
+    """Start a guard that is never dismissed, for a cleanup that this process could not finish."""
+    return Guard(containers=containers)
 
 
 def main() -> None:

@@ -62,6 +62,7 @@ class LocalRunner:
                 text=True,
                 check=False,
                 timeout=_TIMEOUT_S,
+                process_group=0,  # Ctrl-C must not end a program that undoes a fault
                 env={**os.environ, "PATH": search_path()},
             )
         except FileNotFoundError:

@@ -86,7 +86,7 @@ class IsolatedHosts:
         repair(changes_directory())
         try:
             await self._open()
-        except BaseException:
+        except Exception:  # after a cancellation threads still work, so the world closes later
             self.close()
             raise
 

@@ -17,6 +17,7 @@ import threading
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from uuid import uuid4
 from zlib import crc32
@@ -34,9 +35,12 @@ from cluster.worlds.isolated.process import RunningProgram
 from cluster.worlds.isolated.program_clock import ProgramClock
 from cluster.worlds.isolated.unprivileged import exists_here
 from cluster.worlds.log_excerpt import log_excerpt
+from cluster.worlds.process.event_loop import is_set_within
 from cluster.worlds.world import DiskCrash, DiskFault, Limits
 
 __all__ = ["DiskCrash", "Ended", "ProgramHost", "Struck"]
+
+_KILLED_S = 5.0
 
 Ended = Callable[[int, int], None]
 """Called in the event loop when all processes of a program have ended.
@@ -93,6 +97,7 @@ class ProgramHost(ABC):
         """The programs that `run` waits for."""
         self._starting = threading.Lock()
         """Held until a program that was started is `_program`, or one of `_steps`."""
+        self._is_closed = False
         self._paused = False
         self._gone = asyncio.Event()
         self._exit_code: int | None = None
@@ -144,6 +149,7 @@ class ProgramHost(ABC):
         """
         begin = self.log.stat().st_size if self.log.exists() else 0
         with self._starting:
+            self._require_open()
             program = self._launch(command, user, environment, is_hook=True)
             self._steps.append(program)
         try:
@@ -191,6 +197,7 @@ class ProgramHost(ABC):
         with self._starting:
             if self._program is not None:
                 raise WorldFailed(f"{self.name} is running already: kill it first")
+            self._require_open()
             self.killed_by = None
             self._program = self._launch(command, user, environment, is_hook=False)
             return self._program
@@ -225,7 +232,8 @@ class ProgramHost(ABC):
         """Kill all processes of the program, and wait until they have ended."""
         if self._program is not None:
             self._program.kill()
-            await self._gone.wait()
+            if self._descriptor >= 0:  # else `launch` was cancelled, and `close` waits for it
+                await self._gone.wait()
 
     async def terminate(self) -> None:
         """Ask all processes of the program to end."""
@@ -240,11 +248,8 @@ class ProgramHost(ABC):
         await self._signal(signal.SIGCONT)
 
     async def wait(self, timeout_s: float | None = None) -> int | None:
-        if self._program is not None:
-            try:
-                await asyncio.wait_for(self._gone.wait(), timeout_s)
-            except TimeoutError:
-                return None
+        if self._program is not None and not await is_set_within(self._gone, timeout_s):
+            return None
         return self._exit_code
 
     # -- faults ------------------------------------------------------------------------------------
@@ -325,6 +330,7 @@ class ProgramHost(ABC):
     def close(self) -> None:
         """Kill the program, unmount the disk and leave its files in `data`."""
         with self._starting:
+            self._is_closed = True
             steps = self._steps[:]
         for step in steps:  # else Ctrl-C would wait for their threads
             step.kill()
@@ -332,7 +338,8 @@ class ProgramHost(ABC):
         if program is not None:
             program.kill()
             self._forget()
-            self._exit_code = program.wait()
+            with suppress(subprocess.TimeoutExpired):  # it hangs in its disk, which ends next
+                self._exit_code = program.wait(_KILLED_S)
             self._gone.set()
         self._limit_group(None, Limits())
         self.disk.close()
@@ -345,6 +352,11 @@ class ProgramHost(ABC):
             shutil.rmtree(self.disk.source)
 
     # -- private -----------------------------------------------------------------------------------
+
+    def _require_open(self) -> None:
+        """The thread of a hook goes on after its run was interrupted."""
+        if self._is_closed:
+            raise WorldFailed(f"{self.name} starts no program: its run is over")
 
     async def _signal(self, number: signal.Signals) -> None:
         async with self._signals:

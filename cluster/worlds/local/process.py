@@ -9,10 +9,13 @@ import subprocess
 import sys
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 
 from cluster.worlds.host.programs import module_path
 from cluster.worlds.process.host import AwaitedProcess, ExitCallback
+
+_KILLED_S = 5.0
 
 
 class NodeProcess(AwaitedProcess):
@@ -52,7 +55,8 @@ class NodeProcess(AwaitedProcess):
         """Kill the process without an event loop, when the harness itself ends."""
         if self.exit_code is None:
             self._popen.kill()
-            self._popen.wait()
+            with suppress(subprocess.TimeoutExpired):  # it hangs in its disk, which ends next
+                self._popen.wait(_KILLED_S)
 
     def _exited(self) -> None:
         asyncio.get_running_loop().remove_reader(self._descriptor)

@@ -10,7 +10,6 @@ import os
 import re
 import time
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -23,6 +22,7 @@ from cluster.worlds.lockstep.departures import blame
 from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.hosts import SUPERVISOR
 from cluster.worlds.lockstep.links import CLIENTS
+from cluster.worlds.process.event_loop import is_set_within
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.preparation import PREPARE_TIMEOUT_S
 from cluster.worlds.system.world import SystemWorld
@@ -148,8 +148,7 @@ class SimulatedWorld(SystemWorld):
         os.close(reporting)
         loop.add_reader(report, reached.set)
         try:
-            with suppress(TimeoutError):
-                await asyncio.wait_for(reached.wait(), timeout_ns / SECOND_NS)
+            await is_set_within(reached, timeout_ns / SECOND_NS)
         finally:
             SUPERVISOR.moment.disarm()
             loop.remove_reader(report)

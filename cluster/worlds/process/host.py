@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from cluster.reference.node.process_config import Address, ProcessConfig
+from cluster.worlds.process.event_loop import is_set_within
 
 ExitCallback = Callable[[int, int], None]
 """Called once in the event loop when a process has ended, with exit code (-9: killed by signal 9)
@@ -47,11 +48,7 @@ class AwaitedProcess:
         self._finished = asyncio.Event()
 
     async def wait(self, timeout_s: float | None = None) -> int | None:
-        try:
-            await asyncio.wait_for(self._finished.wait(), timeout_s)
-        except TimeoutError:
-            return None
-        return self.exit_code
+        return self.exit_code if await is_set_within(self._finished, timeout_s) else None
 
     def _report_end(self, exit_code: int, ended_ns: int) -> None:
         self.exit_code = exit_code

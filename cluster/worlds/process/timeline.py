@@ -9,10 +9,24 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any, Generic, TypeVar
 
+from cluster.worlds.host.guard import guard_until_exit
+from cluster.worlds.process.event_loop import RunLoop
+from cluster.worlds.process.interrupts import Interrupts
+
 Item = TypeVar("Item")
+
+UNDO_S, BLOCKED_S, TASKS_S, THREADS_S, CLEANUP_S = 3.0, 4.0, 5.0, 7.0, 12.0
+"""Seconds after Ctrl-C at which the main coroutine is cancelled again, code that blocks the event
+loop gets KeyboardInterrupt, coroutines are abandoned, the world is closed although threads still
+work on it, and the cleanup is left to a guard.
+"""
+UNHURRIED = 5
+"""Without Ctrl-C, coroutines and threads get so many times as long from the end of the run."""
+CANCEL_AGAIN_S = 0.5
+"""A library may swallow a cancellation."""
 
 
 class RealMailbox(Generic[Item]):
@@ -52,13 +66,18 @@ class RealMailbox(Generic[Item]):
 class WallTimeline:
     """Implements `cluster.worlds.world.Timeline`; `run` is the counterpart of `Kernel.run`."""
 
+    name = ""
+
     def __init__(self) -> None:
         self.start_ns = time.monotonic_ns()
         """The CLOCK_MONOTONIC reading at which the run began."""
         self._tasks: dict[asyncio.Task[None], None] = {}
         self._errors: list[BaseException] = []
         """Exceptions of spawned coroutines, in order."""
-        self._failed: asyncio.Event | None = None
+        self._loop: RunLoop | None = None
+        self._interrupts = Interrupts(self._wake)
+        self._ended_s: float | None = None
+        """When (`time.monotonic`) `run` began to cancel what was left."""
 
     def now_ns(self) -> int:
         return time.monotonic_ns() - self.start_ns
@@ -79,34 +98,116 @@ class WallTimeline:
         """Run until `main` finishes. Exceptions of all coroutines are raised here.
 
         Several exceptions (of a spawned coroutine, and of `main` during its cleanup) are raised as
-        a group. Ctrl-C cancels `main`, whose ``finally`` blocks run, and raises KeyboardInterrupt.
-        Unfinished coroutines are cancelled at the end.
+        a group. Ctrl-C cancels `main`, whose ``finally`` blocks run, and raises KeyboardInterrupt
+        within `CLEANUP_S`. In every case unfinished coroutines are cancelled, and the world is
+        closed.
         """
-        asyncio.run(self._drive(main))
-
-    async def _drive(self, main: Coroutine[Any, Any, None]) -> None:
-        loop = asyncio.get_running_loop()
-        self._failed = asyncio.Event()
-        main_task = loop.create_task(main)
-        failed_task = loop.create_task(self._failed.wait())
-        try:
-            await asyncio.wait({main_task, failed_task}, return_when=asyncio.FIRST_COMPLETED)
-        finally:
-            await _cancel([failed_task, main_task, *self._tasks])
-            _raise_all([*self._errors, *_errors_of(main_task)])
-
-    def _done(self, task: asyncio.Task[None]) -> None:
-        del self._tasks[task]
-        errors = _errors_of(task)
-        if errors and self._failed is not None:
-            self._errors += errors
-            self._failed.set()
+        self._loop = loop = RunLoop()
+        self._interrupts, self._ended_s = Interrupts(self._wake), None
+        with self._interrupts.noted():
+            try:
+                self._run_tasks(loop, main)
+            finally:
+                left = self._clean_up(loop)
+        if self._interrupts.came:
+            raise KeyboardInterrupt(left) from next(iter(self._errors), None)
+        _raise_all(self._errors)
 
     def fail(self, error: Exception) -> None:
         """End `run` with `error`, unless it is ending with another."""
-        if self._failed is not None and not self._errors:
+        if self._loop is not None and not self._errors:
             self._errors.append(error)
-            self._failed.set()
+            self._wake()
+
+    def _close(self) -> None:
+        """Undo all that a world has made, without the event loop. It may be called repeatedly."""
+
+    def _close_unless_cancelled(self) -> None:
+        """The thread of a cancelled call may still be making things; `run` closes after it."""
+        if self._ended_s is None:
+            with self._interrupts.within(CLEANUP_S):
+                self._close()
+
+    def _run_tasks(self, loop: RunLoop, main: Coroutine[Any, Any, None]) -> None:
+        asyncio.set_event_loop(loop)
+        first = loop.create_task(main)
+        self._tasks[first] = None
+        first.add_done_callback(self._done)
+        try:
+            while not (first.done() or self._errors or self._interrupts.came):
+                self._step(loop, [first], None)
+        finally:
+            self._ended_s = time.monotonic()
+            try:
+                first.cancel()
+                # Other tasks last: the cleanup of `main` needs those that watch processes.
+                self._cancel(loop, lambda: [*self._tasks], first)
+                last = loop.create_task(loop.shutdown_asyncgens())
+                self._cancel(loop, lambda: [*asyncio.all_tasks(loop)], last)
+            finally:
+                loop.abandon_tasks()
+                asyncio.set_event_loop(None)
+                loop.close()
+
+    def _cancel(
+        self, loop: RunLoop, left: Callable[[], list[asyncio.Task[Any]]], spared: asyncio.Task[None]
+    ) -> None:
+        """Cancel tasks until none is `left` or the time is up; `spared` may clean up first."""
+        again_s = 0.0
+        while tasks := left():
+            now_s = time.monotonic()
+            if now_s >= again_s:
+                again_s = now_s + CANCEL_AGAIN_S
+                for task in tasks:
+                    if task is not spared or now_s >= self._end_of(UNDO_S):
+                        task.cancel()
+            self._step(loop, tasks, min(again_s, self._end_of(TASKS_S)) - now_s)
+            if now_s >= self._end_of(TASKS_S):
+                return
+
+    def _step(self, loop: RunLoop, tasks: list[asyncio.Task[Any]], timeout_s: float | None) -> None:
+        try:
+            with self._interrupts.within(BLOCKED_S):
+                loop.step(tasks, timeout_s)
+        except KeyboardInterrupt:
+            if not self._interrupts.came:
+                raise
+
+    def _clean_up(self, loop: RunLoop) -> str:
+        """Close the world. After Ctrl-C return what went wrong, instead of raising it."""
+        problem = "did not end in time"
+        try:
+            with self._interrupts.within(CLEANUP_S):
+                is_quiet = loop.join_threads(lambda: self._end_of(THREADS_S))
+                self._close()
+                if not is_quiet:  # most end when their programs and connections are gone
+                    is_quiet = loop.join_threads(lambda: self._end_of(CLEANUP_S))
+                    self._close()
+            if is_quiet and time.monotonic() < self._interrupts.at_s + CLEANUP_S:
+                return ""
+        except (KeyboardInterrupt, Exception) as error:
+            if not self._interrupts.came:
+                raise
+            if isinstance(error, Exception):
+                problem = f"failed ({error})"
+        if self.name != "sim":  # a simulation ends with all that is in it
+            guard_until_exit(containers=self.name == "docker")
+        return f"the cleanup {problem}; a guard process or the next run removes what is left"
+
+    def _end_of(self, limit_s: float) -> float:
+        """Return when (`time.monotonic`) one of the limits above is reached."""
+        assert self._ended_s is not None
+        return min(self._interrupts.at_s + limit_s, self._ended_s + UNHURRIED * limit_s)
+
+    def _wake(self) -> None:
+        if self._loop is not None:
+            self._loop.wake()
+
+    def _done(self, task: asyncio.Task[None]) -> None:
+        del self._tasks[task]
+        if errors := _errors_of(task):
+            self._errors += errors
+            self._wake()
 
 
 def _errors_of(task: asyncio.Task[None]) -> list[BaseException]:
@@ -120,11 +221,3 @@ def _raise_all(errors: list[BaseException]) -> None:
         raise errors[0]
     if errors:
         raise BaseExceptionGroup("several coroutines of the run failed", errors)
-
-
-async def _cancel(tasks: list[asyncio.Task[Any]]) -> None:
-    """Cancel unfinished tasks and wait until they have ended."""
-    for task in tasks:
-        if not task.done():
-            task.cancel()
-    await asyncio.gather(*tasks, return_exceptions=True)

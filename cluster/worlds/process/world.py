@@ -31,6 +31,7 @@ from cluster.requests import CrashOrder, Reply, Request
 from cluster.trace import Armed, Event, Fault, HitPoint, Stopped
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.log_excerpt import log_excerpt
+from cluster.worlds.process.event_loop import ending_nodes
 from cluster.worlds.process.host import Host, ProcessHandle, Site
 from cluster.worlds.process.node import NodeRecord, exit_cause
 from cluster.worlds.process.timeline import WallTimeline
@@ -66,8 +67,6 @@ class ProcessOptions(msgspec.Struct, frozen=True, kw_only=True):
 class ProcessWorld(WallTimeline):
     """Implements `cluster.worlds.world.World`."""
 
-    name: str
-
     def __init__(
         self,
         nodes: Sequence[str],
@@ -102,12 +101,8 @@ class ProcessWorld(WallTimeline):
         self._reader = TraceReader(node.trace for node in self._nodes.values())
         self._trace: list[Event] = []
 
-    def run(self, main: Coroutine[Any, Any, None]) -> None:
-        """See `WallTimeline.run`. No process is left at the end, also after an exception."""
-        try:
-            super().run(main)
-        finally:
-            self._site.close()
+    def _close(self) -> None:
+        self._site.close()
 
     # -- processes ---------------------------------------------------------------------------------
 
@@ -128,9 +123,10 @@ class ProcessWorld(WallTimeline):
     async def down(self) -> None:
         """See `World`. Asks every node to stop, and kills it after a timeout."""
         try:
-            await asyncio.gather(*(self._stop(node) for node in self._nodes.values()))
+            async with ending_nodes():
+                await asyncio.gather(*(self._stop(node) for node in self._nodes.values()))
         finally:
-            self._site.close()
+            self._close_unless_cancelled()
             for node in self._nodes.values():
                 if node.connection is not None:
                     node.connection.close()
@@ -152,6 +148,8 @@ class ProcessWorld(WallTimeline):
         real = self._nodes[node]
         if real.process is not None or real.launching.locked():
             return
+        if self._ended_s is not None:
+            return  # a start that was cancelled may have left a process that only the site knows
         async with real.launching:
             real.changes = {**real.changes, **changes}
             real.begin_incarnation()

@@ -194,6 +194,7 @@ class AgentClient:
             except WorldFailed as failure:
                 if not self._closing.is_set():
                     self._lost(str(failure))
+                    self.close()  # fails the calls that still wait for an answer
                 return
 
     def _read_clock(self, clock: HostClock) -> None:

@@ -219,6 +219,8 @@ class SshSite:
         """
         self.clocks: dict[str, HostClock] = {}
         """The estimated clock of each node's host; kept after `close`."""
+        self._closed: list[SshHost] = []
+        """Each `close` closes them again: an interrupted `open` may connect them later."""
         self._reach = reach
         self._seed = seed
         self._power_disk = power_disk
@@ -239,8 +241,9 @@ class SshSite:
         return {node: host.address[0] for node, host in self.hosts.items()}
 
     def close(self) -> None:
-        hosts, self.hosts = list(self.hosts.values()), {}
-        on_each(SshHost.close, hosts)
+        self._closed += self.hosts.values()
+        self.hosts = {}
+        on_each(SshHost.close, self._closed)
 
     def _open(self, cluster: str) -> Mapping[str, Host]:
         hosts = self.hosts

@@ -20,6 +20,7 @@ from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.host.guard import Guard
 from cluster.worlds.host.repair_journal import Change, ChangeLog
 from cluster.worlds.isolated.host import IsolatedHost
+from cluster.worlds.process.event_loop import ending_nodes
 from cluster.worlds.ssh.agent_messages import ProgramEnd, SystemOrder
 from cluster.worlds.ssh.file_follower import FileFollower
 from cluster.worlds.ssh.node_commands import HOME, NodeCommands, Send, opened, repair_host
@@ -90,7 +91,12 @@ class SystemCommands(NodeCommands):
 
     async def close(self) -> None:
         """End the program and undo everything. May be called in any state."""
-        await asyncio.to_thread(self._undo.close)
+        try:
+            if self._host is not None:  # else the event loop and the thread would both reap it
+                async with ending_nodes():
+                    await self._host.kill()
+        finally:
+            await asyncio.to_thread(self._undo.close)
 
     # -- the program -------------------------------------------------------------------------------
 

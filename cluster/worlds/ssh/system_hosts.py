@@ -20,6 +20,7 @@ from cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, Write, take_re
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.power_disk.messages import LostWork
 from cluster.worlds.host.power_disk.power_disk import NameRule
+from cluster.worlds.process.event_loop import is_set_within
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.ssh.agent_client import AgentClient
 from cluster.worlds.ssh.agent_messages import FileChunk, NodeExit, ProgramEnd, SystemOrder
@@ -200,13 +201,17 @@ class RemoteHost:
         self._ended, self.killed_by, self._exit_code = ended, None, None
         self._gone.clear()
         self.log.touch()
-        await self.agent.ask(
-            "system_start",
-            command=await asyncio.to_thread(self._with_files, command),
-            install=self._install,
-            user=user,
-            environment=dict(environment),
-        )
+        try:
+            await self.agent.ask(
+                "system_start",
+                command=await asyncio.to_thread(self._with_files, command),
+                install=self._install,
+                user=user,
+                environment=dict(environment),
+            )
+        except BaseException:
+            self._ended = None  # `kill` must not wait for a program that may never have started
+            raise
 
     async def kill(self) -> None:
         if self._ended is not None:
@@ -223,8 +228,7 @@ class RemoteHost:
         await self._do("resume")
 
     async def wait(self, timeout_s: float) -> int | None:
-        with suppress(TimeoutError):
-            await asyncio.wait_for(self._gone.wait(), timeout_s)
+        await is_set_within(self._gone, timeout_s)
         return self._exit_code
 
     # -- faults ------------------------------------------------------------------------------------
@@ -278,7 +282,7 @@ class RemoteHost:
 
     def _receive(self, message: FileChunk | NodeExit | ProgramEnd) -> None:
         if isinstance(message, ProgramEnd):
-            self.loop.call_soon_threadsafe(self._finish, message)
+            self._report_end(message)
         elif isinstance(message, FileChunk) and message.name in (self.log.name, DISK):
             with (self._kept / message.name).open("ab") as file:
                 file.write(message.data)
@@ -294,8 +298,11 @@ class RemoteHost:
 
     def _lose(self, reason: str) -> None:
         self._lost = self._lost or reason
+        self._report_end(ProgramEnd(-9, struck=False))
+
+    def _report_end(self, end: ProgramEnd) -> None:
         with suppress(RuntimeError):  # the loop is closed: the run is over
-            self.loop.call_soon_threadsafe(self._finish, ProgramEnd(-9, struck=False))
+            self.loop.call_soon_threadsafe(self._finish, end)
 
     def _finish(self, end: ProgramEnd) -> None:
         ended, self._ended = self._ended, None

@@ -14,6 +14,7 @@ from typing import Any
 
 from cluster.systems.system import System
 from cluster.worlds.damage import DamageImpossible
+from cluster.worlds.process.event_loop import is_set_within
 from cluster.worlds.system import readiness
 from cluster.worlds.system.faults import HostFaults
 from cluster.worlds.system.hosts import SystemHosts
@@ -41,8 +42,7 @@ class Members(HostFaults):
             return False
         self._changing, self._change, has_left = node, asyncio.Event(), asyncio.Event()
         self.spawn(self._leave_and_join(self._slots[node], has_left, self._change))
-        with suppress(TimeoutError):
-            await asyncio.wait_for(has_left.wait(), timeout_ns / 1e9)
+        await is_set_within(has_left, timeout_ns / 1e9)
         if not has_left.is_set():
             self._change.set()
         return has_left.is_set()

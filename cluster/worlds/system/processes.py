@@ -91,7 +91,7 @@ class NodeProcesses(WallTimeline):
             for service in self._start_order():
                 slots = [one for one in self._slots_of(service) if one.node.name in nodes]
                 slots = [one for one in slots if not one.running]
-                if slots and not self._closing:
+                if slots and not self._closing and not self._interrupts.came:
                     await self._launch_service(slots, changes)
 
     async def _launch_service(self, slots: Sequence[NodeSlot], changes: Mapping[str, Any]) -> None:

@@ -25,6 +25,7 @@ from cluster.systems.services import has_client, kind_of, services_of
 from cluster.systems.system import System, changes_members
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.process.event_loop import ending_nodes
 from cluster.worlds.system import readiness
 from cluster.worlds.system.abilities import abilities
 from cluster.worlds.system.assertions import events_of
@@ -75,6 +76,7 @@ class SystemWorld(Members):
         )
         self._first_versions = [*first_versions] or [*self.versions[:1]] * own
         self._folder = folder
+        self._has_clients = True
         self._client_assertions = ClientAssertions(folder / "client-assertions")
         self._writes_go = asyncio.Event()
         self._writes_go.set()
@@ -86,14 +88,13 @@ class SystemWorld(Members):
         self.awaited_since_ns = 0
         """See `nemesis.ready.AwaitedNodes`."""
 
-    def run(self, main: Any) -> None:
-        """See `WallTimeline.run`. Nothing is left at the end, also after an exception."""
-        try:
-            super().run(main)
-        finally:
-            with closing(self._hosts), closing(self._client_assertions):
-                end_clients(self.system)
-                self._trace += events_of(self._writes_of_clients(), "", 0, self.start_ns)
+    def _close(self) -> None:
+        with closing(self._hosts):
+            if self._ended_s is not None and self._has_clients:  # they may outlast `down`
+                self._has_clients = False
+                with closing(self._client_assertions):
+                    end_clients(self.system)
+                    self._trace += events_of(self._writes_of_clients(), "", 0, self.start_ns)
 
     def _file_for_client(self) -> Path:
         """Return the file for the assertions of a client program."""
@@ -152,14 +153,15 @@ class SystemWorld(Members):
         self._closing = True
         for leadership in self._leaderships.values():
             leadership.end()
-        for slot in self._slots.values():
-            async with slot.turn:
-                slot.intent = slot.intent or "stop"
-                await slot.host.kill()
+        async with ending_nodes():
+            for slot in self._slots.values():
+                async with slot.turn:
+                    slot.intent = slot.intent or "stop"
+                    await slot.host.kill()
         for slot in self._slots.values():  # if a start was cancelled, nothing reports its end
             self._trace += slot.new_assertions(self.start_ns)
         self._thread.close()
-        self._hosts.close()
+        self._close_unless_cancelled()
         for slot in self._slots.values():
             self._trace += matches(slot, slot.service.log_errors, partial(self._open_log, slot))
         readiness.require_foreground(self._slots.values())

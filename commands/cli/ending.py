@@ -1,0 +1,24 @@
+"""Let the process of an interrupted command exit, whatever threads are left in it."""
+
+from __future__ import annotations
+
+import os
+import sys
+import threading
+from contextlib import suppress
+
+from commands.cli.exit_codes import Exit
+
+_EXIT_S = 1.5
+
+
+def exit_in_time(code: int) -> int:
+    """Return `code`. After Ctrl-C, limit Python's wait for threads, such as those of a client."""
+    if code == Exit.INTERRUPTED:
+        for stream in filter(None, (sys.stdout, sys.stderr)):
+            with suppress(OSError, ValueError):  # it is closed
+                stream.flush()
+        timer = threading.Timer(_EXIT_S, os._exit, (code,))
+        timer.daemon = True
+        timer.start()
+    return code
