@@ -25,6 +25,10 @@ work on it, and the cleanup is left to a guard.
 """
 UNHURRIED = 5
 """Without Ctrl-C, coroutines and threads get so many times as long from the end of the run."""
+HOOKS_S = 2.0
+"""In place of `THREADS_S` without Ctrl-C. The command of a hook may end only with the world, and a
+search does not wait long for a run that it has cut off.
+"""
 CANCEL_AGAIN_S = 0.5
 """A library may swallow a cancellation."""
 
@@ -175,10 +179,12 @@ class WallTimeline:
 
     def _clean_up(self, loop: RunLoop) -> str:
         """Close the world. After Ctrl-C return what went wrong, instead of raising it."""
-        problem = "did not end in time"
+        problem, soon_s = "did not end in time", time.monotonic() + HOOKS_S
         try:
             with self._interrupts.within(CLEANUP_S):
-                is_quiet = loop.join_threads(lambda: self._end_of(THREADS_S))
+                is_quiet = loop.join_threads(
+                    lambda: self._end_of(THREADS_S) if self._interrupts.came else soon_s
+                )
                 self._close()
                 if not is_quiet:  # most end when their programs and connections are gone
                     is_quiet = loop.join_threads(lambda: self._end_of(CLEANUP_S))

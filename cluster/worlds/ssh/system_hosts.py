@@ -150,6 +150,7 @@ class RemoteHost:
         return self._agent
 
     def connect(self, agent: AgentClient) -> None:
+        self._kept.mkdir(parents=True, exist_ok=True)  # `close` copies the disk there
         self._agent, self.address = agent, agent.address
 
     def close(self) -> None:
