@@ -221,6 +221,7 @@ class SshSite:
         """The estimated clock of each node's host; kept after `close`."""
         self._closed: list[SshHost] = []
         """Each `close` closes them again: an interrupted `open` may connect them later."""
+        self._agents: dict[str, AgentClient] = {}
         self._reach = reach
         self._seed = seed
         self._power_disk = power_disk
@@ -234,6 +235,7 @@ class SshSite:
         self.hosts = {
             node: SshHost(folder, self._start_ns(), self._lost) for node, folder in folders.items()
         }
+        await asyncio.to_thread(self._connect, self.hosts)  # after Ctrl-C, nothing more is made
         return await asyncio.to_thread(self._open, cluster)
 
     def addresses(self) -> dict[str, str]:
@@ -243,13 +245,19 @@ class SshSite:
     def close(self) -> None:
         self._closed += self.hosts.values()
         self.hosts = {}
-        on_each(SshHost.close, self._closed)
+        try:
+            on_each(SshHost.close, self._closed)
+        finally:
+            for agent in self._agents.values():
+                agent.close()
+
+    def _connect(self, hosts: Mapping[str, SshHost]) -> None:
+        listeners = [host.listener for host in hosts.values()]
+        self._agents = dict(zip(hosts, open_agents(self._reach, listeners), strict=True))
 
     def _open(self, cluster: str) -> Mapping[str, Host]:
-        hosts = self.hosts
+        hosts, agents = self.hosts, self._agents
         found: dict[str, HostAbilities] = {}
-        listeners = [host.listener for host in hosts.values()]
-        agents = dict(zip(hosts, open_agents(self._reach, listeners), strict=True))
 
         def open_node(node: str) -> None:
             agent = agents[node]

@@ -83,16 +83,21 @@ class RemoteHosts:
     async def open(self) -> None:
         for host in self.hosts.values():
             host.loop = asyncio.get_running_loop()
-        await asyncio.to_thread(self._open)
+        agents = await asyncio.to_thread(self._connect)  # after Ctrl-C, nothing more is made
+        await asyncio.to_thread(self._open, agents)
 
     def close(self) -> None:
         on_each(RemoteHost.close, list(self.hosts.values()))
 
-    def _open(self) -> None:
+    def _connect(self) -> list[AgentClient]:
         hosts = list(self.hosts.values())
         agents = open_agents(self._reach, [host.listener for host in hosts], as_root=True)
         for host, agent in zip(hosts, agents, strict=True):
             host.connect(agent)
+        return agents
+
+    def _open(self, agents: Sequence[AgentClient]) -> None:
+        hosts = list(self.hosts.values())
         addresses = {host.name: host.address for host in hosts}
 
         def open_host(host: RemoteHost) -> None:
