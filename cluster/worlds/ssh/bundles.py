@@ -105,6 +105,7 @@ def launch_script(python: HostPython, bundles: Bundles, *, as_root: bool = False
     script = f'export PYTHONPATH="{path}"; '
     if as_root:
         script += (
+            'mkdir -p "$HOME/.reprise/runs"; '  # as the user, who also has runs without sudo
             'if [ "$(id -u)" != 0 ] && sudo -n true 2>/dev/null; then '
             f'exec sudo -n env PYTHONPATH="$PYTHONPATH" HOME="$HOME" {agent}; fi; '
         )
