@@ -59,6 +59,7 @@ class ContainerHosts:
         image: str,
         files: Path | None = None,
         name_rule: NameRule = "ext4",
+        zeros: bool = True,
         seed: int = 0,
     ) -> None:
         """`files` is a folder that programs may read, at the same path as here.
@@ -71,6 +72,7 @@ class ContainerHosts:
         self._image = image
         self._files = files
         self._name_rule: NameRule = name_rule
+        self._zeros = zeros
         self._seed = seed
         self._run = f"{directory.name}-{secrets.token_hex(4)}"
         self._network: HostNetwork | None = None
@@ -169,6 +171,7 @@ class ContainerHosts:
                 folder=self._directory / "nodes" / node,
                 seen_as=short / node,
                 name_rule=self._name_rule,
+                zeros=self._zeros,
                 changes=changes,
                 start=self._starter(
                     client, str(holder.id), self._directory / "nodes" / node, short / node
@@ -230,12 +233,15 @@ class ContainerHost(ProgramHost):
         folder: Path,
         seen_as: Path | None = None,
         name_rule: NameRule,
+        zeros: bool = True,
         changes: ChangeLog,
         start: Callable[..., ContainerProgram],
         owner: Callable[[str], tuple[int, int]],
     ) -> None:
         """`start` starts a program in a container; `owner` returns a user's ids there."""
-        super().__init__(name, address, folder=folder, name_rule=name_rule, seen_as=seen_as)
+        super().__init__(
+            name, address, folder=folder, name_rule=name_rule, zeros=zeros, seen_as=seen_as
+        )
         self._changes = changes
         self._start = start
         self._owner = owner

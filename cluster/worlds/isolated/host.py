@@ -32,6 +32,7 @@ class IsolatedHost(ProgramHost):
         folder: Path,
         names: Path,
         name_rule: NameRule,
+        zeros: bool = True,
         changes: ChangeLog,
         short: Path | None = None,
     ) -> None:
@@ -39,7 +40,9 @@ class IsolatedHost(ProgramHost):
         records the control group for limits. `short` is a link to the parent of `folder`.
         """
         seen_as = short and short / folder.name
-        super().__init__(name, address, folder=folder, name_rule=name_rule, seen_as=seen_as)
+        super().__init__(
+            name, address, folder=folder, name_rule=name_rule, zeros=zeros, seen_as=seen_as
+        )
         self.before_start: Callable[[int], None] | None = None
         """Gets the process that is about to start a program, for instance to trace it."""
         self._network = network

@@ -42,6 +42,7 @@ class IsolatedHosts:
         directory: Path,
         *,
         name_rule: NameRule = "ext4",
+        zeros: bool = True,
         seed: int | None = None,
     ) -> None:
         """`name_rule`: see `PowerDisk`. `seed` decides which packets are lost or delayed, and how
@@ -51,6 +52,7 @@ class IsolatedHosts:
         self._nodes = tuple(nodes)
         self._directory = directory.absolute()
         self._name_rule: NameRule = name_rule
+        self._zeros = zeros
         self._seed = seed
         self._network: HostNetwork | None = None
         self._undo = ExitStack()
@@ -129,6 +131,7 @@ class IsolatedHosts:
                 folder=self._directory / "nodes" / name,
                 names=names,
                 name_rule=self._name_rule,
+                zeros=self._zeros,
                 changes=changes,
                 short=short if short.is_symlink() else None,
             )

@@ -69,6 +69,7 @@ class ProgramHost(ABC):
         *,
         folder: Path,
         name_rule: NameRule,
+        zeros: bool = True,
         seen_as: Path | None = None,
     ) -> None:
         """`folder` gets the folder ``data`` and the file ``node.log``. Until `close`, programs
@@ -79,7 +80,7 @@ class ProgramHost(ABC):
         self.folder = seen_as or folder
         self.data = self.folder / "data"
         self.log = folder / "node.log"
-        self.disk = PowerDisk(folder / "disk", folder / "data", name_rule=name_rule)
+        self.disk = PowerDisk(folder / "disk", folder / "data", name_rule=name_rule, zeros=zeros)
         self.struck: list[Struck] = []
         """The armed crashes that have killed a program here."""
         self.killed_by: Struck | None = None

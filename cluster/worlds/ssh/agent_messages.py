@@ -101,6 +101,7 @@ class SystemOrder(msgspec.Struct, frozen=True, kw_only=True):
     """The IPv4 address of each node, by name."""
     port: int
     name_rule: Literal["ext4", "posix"]
+    zeros: bool
     seed: int
 
 

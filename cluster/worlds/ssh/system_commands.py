@@ -75,6 +75,7 @@ class SystemCommands(NodeCommands):
             folder=self._folder,
             names=names,
             name_rule=wanted.name_rule,
+            zeros=wanted.zeros,
             changes=changes,
         )
         self._undo.callback(self._host.close)

@@ -54,6 +54,7 @@ class RemoteHosts:
         install: str,
         files: Path,
         name_rule: NameRule = "ext4",
+        zeros: bool = True,
         seed: int = 0,
     ) -> None:
         """`port` is that of the nodes, and `install` the command that installs a missing program.
@@ -68,6 +69,7 @@ class RemoteHosts:
         self._reach = reach
         self._port = port
         self._name_rule = name_rule
+        self._zeros = zeros
         self._seed = seed
         self._run = f"{directory.name}-{secrets.token_hex(4)}"
 
@@ -107,6 +109,7 @@ class RemoteHosts:
                 addresses=addresses,
                 port=self._port,
                 name_rule=self._name_rule,
+                zeros=self._zeros,
                 seed=self._seed,
             )
             host.folder = Path(host.agent.call("system_open", **msgspec.to_builtins(order)))
