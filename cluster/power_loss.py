@@ -5,7 +5,7 @@ which draws a number in [0, n), or None to lose everything un-synced without a d
 
 The model is the worst case of POSIX (compare LazyFS): each un-synced sector of 512 bytes survives
 or is lost independently, and so does each un-synced change of a directory, in the order of the
-changes.
+changes. The length of a file can also survive without its bytes, which then read as zeros.
 """
 
 from collections.abc import Callable, Sequence
@@ -46,6 +46,17 @@ def surviving_content(
     if below is not None and undo:
         _keep_some(content, written, shortest, _written_sectors(undo, len(written)), below)
     return content
+
+
+def drawn_zeros(left: int, size: int, undo: Sequence[Undo], below: Below) -> bytes:
+    """Return the zeros that follow the `left` bytes which have survived of a file of `size` bytes.
+
+    There are none (draw 0), or they reach to a length that the file has had, the longest first.
+    """
+    lengths = sorted({end for _, end, _, _ in undo if left < end <= size}, reverse=True)
+    if not lengths or not below(2):
+        return b""
+    return bytes(lengths[below(len(lengths))] - left)
 
 
 def left_unsynced(

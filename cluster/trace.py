@@ -308,6 +308,12 @@ class WorkLost(_Fact, frozen=True, tag="work_lost"):
     names: tuple[str, ...]
 
 
+class ZerosLeft(_Fact, frozen=True, tag="zeros_left"):
+    """A power loss kept the new length of these `files`, with zeros in place of the lost bytes."""
+
+    files: tuple[str, ...]
+
+
 class Logged(_Fact, frozen=True, tag="logged"):
     """The program of a system wrote a line that reports an error into its log."""
 
@@ -420,6 +426,7 @@ Event = (
     | ReadConfirmed
     | ReadAnswered
     | WorkLost
+    | ZerosLeft
     | Asserted
     | AssertionsUnread
 )

@@ -108,6 +108,8 @@ class RunResult(_Judged):
     promise: str = ""
     promise_source: str = ""
     disk_rule: str = ""
+    zeros: bool = False
+    """Whether the disks of a system could keep a new length without the new bytes."""
     refused: dict[str, list[str]] = {}
     ignored: dict[str, list[str]] = {}
     """By node: what its programs asked of the simulator in vain, with an error and without."""

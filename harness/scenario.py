@@ -140,6 +140,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     with their smallest value, in addition to those that the workload needs. `name` is the test name
     in the store; empty means the workload's name. `keep_disks` keeps the disks of real nodes also
     if the run passes. Without `keep_program` the run keeps no copies of the user's files.
+    With `zeros` a power loss can keep the new length of a file without its new bytes.
     """
 
     workload: str
@@ -157,6 +158,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     compat: str = ""
     keep_disks: bool = False
     keep_program: bool = True
+    zeros: bool = True
     options: dict[str, Any] = {}
     stimuli: dict[str, Count] = {}
     faults: list[FaultEntry] = []
@@ -192,6 +194,11 @@ _KINDS: dict[object, type[At | After | OnEvent | InOrder]] = {
     "order": InOrder,
 }
 
+_ALWAYS_DUMPED = frozenset(
+    {"name", "world", "nodes", "concurrency", "rate", "seed", "nemesis", "bug", "compat", "stimuli"}
+)
+"""`dump_scenario` of every release writes these keys, also where they are empty."""
+
 _AT = re.compile(r"(.*) - at `(\$[\w.\[\]]*)`", re.DOTALL)
 _UNKNOWN_FIELD = re.compile(r"Object contains unknown field `(.*)`\Z", re.DOTALL)
 _MISSING_FIELD = re.compile(r"Object missing required field `(.+)`\Z")
@@ -207,6 +214,8 @@ def load_scenario(text: str, known: Known) -> Scenario:
     spelled = raw.get("concurrency")
     if isinstance(spelled, str) and isinstance(raw.get("nodes", 5), int):
         raw["concurrency"] = parse_concurrency(spelled, raw.get("nodes", 5))
+    if raw.keys() >= _ALWAYS_DUMPED:
+        raw.setdefault("zeros", False)  # it was stored by a release whose disks left none
     scenario = _converted(raw)
     _refuse_dates("options", scenario.options)
     for number, fault in enumerate(scenario.faults):

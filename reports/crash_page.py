@@ -50,7 +50,8 @@ def tried_phrase(found: Exploration) -> str:
         for kind, words in STATE_KINDS.items()
         if found.tried.get(kind)
     ]
-    return f"{', '.join(parts) or 'nothing'}; by the rules of {found.disk_rule}"
+    rule = found.disk_rule if found.zeros else f"{found.disk_rule} without zeros"
+    return f"{', '.join(parts) or 'nothing'}; by the rules of {rule}"
 
 
 def cause_remarks(cause: CrashCause, *, prepared: bool) -> list[str]:
@@ -58,6 +59,7 @@ def cause_remarks(cause: CrashCause, *, prepared: bool) -> list[str]:
     early = "while the program starts" if prepared else "--prepare leaves the creation out"
     remarks = {
         f"only before the first output; {early}": cause.before_first_output,
+        "it needs the zeros, which ext4 can leave; --no-zeros leaves them out": cause.needs_zeros,
         "the budget ended first, so fewer losses may do": not cause.minimal,
         "the check does not fail on this image every time": not cause.repeats,
     }

@@ -12,7 +12,7 @@ import msgspec
 from cluster.trace import Applied, Event, Fault, Started, Stopped, WorkLost
 from harness.checkers.finding_order import FindingKind, alike, summary
 from harness.checkers.invariant_names import name_of, named_finding
-from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, steps_of_loss
+from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, ZEROS, steps_of_loss
 from harness.history.operation import NEMESIS, Operation
 from reports.finding_faults import (
     FAULTS_MAX,
@@ -45,6 +45,7 @@ from reports.wording import (
     event_phrase,
     offset_phrase,
     time_phrase,
+    zeros_phrase,
 )
 
 FINDINGS_MAX: Final = 25
@@ -81,6 +82,7 @@ _SHOWN_FIELDS: Final = frozenset(
         "durable_id",
         CIRCUMSTANCES,
         UNSYNCED,
+        ZEROS,
     }
 )
 
@@ -192,6 +194,8 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
     lost = [path for one in crashes if isinstance(one, WorkLost) for path, _, _ in one.files]
     files = found.get(UNSYNCED, [*dict.fromkeys(lost)])
     unsynced = unsynced_sentence(files, mounted=not context.simulated)
+    if found.get(ZEROS):
+        sentences.append(f"Before this, {zeros_phrase(found[ZEROS])}.")
     rows = [_differing(row) for row in found.get("rows", ())]
     return Card(
         number=number,

@@ -41,6 +41,7 @@ from cluster.trace import (
     VersionStarted,
     VoteDecided,
     WorkLost,
+    ZerosLeft,
 )
 from harness.checkers.invariant_names import DURABLE_WRITES, writer_name
 from harness.checkers.run.assertions import unread_words
@@ -351,6 +352,23 @@ def _work_lost(event: WorkLost) -> str:
     return f"lost all or part of what it had not fsynced: {', '.join(lost[:LOST_MAX])}{more}"
 
 
+def _zeros_left(event: ZerosLeft) -> str:
+    return f"has zeros in place of the lost bytes of {_some_files(event.files)}"
+
+
+def zeros_phrase(files: Sequence[str]) -> str:
+    """Return that a finding came after power losses had left zeros in these `files`."""
+    return (
+        f"a power loss left zeros in place of unsynced bytes of {_some_files(files)}, as ext4 can; "
+        "if the failure needs them, it is gone with --no-zeros"
+    )
+
+
+def _some_files(files: Sequence[str]) -> str:
+    more = f" and {len(files) - LOST_MAX} more" if len(files) > LOST_MAX else ""
+    return ", ".join(files[:LOST_MAX]) + more
+
+
 def fault_phrase(fault: Fault) -> str:
     """Return a fault as a noun: ``the partition n1 | n2 n3``."""
     name = _FAULTS.get(fault.action, f"the fault {fault.action} of")
@@ -407,6 +425,7 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     Stopped: _stopped,
     Fault: _fault,
     WorkLost: _work_lost,
+    ZerosLeft: _zeros_left,
 }
 
 

@@ -116,5 +116,6 @@ def _scenario_keys(
     keys, folder = parse_toml(text), file.parent
     register(*files_in(keys), folder)
     written = stored_in_place(load_scenario(text, known()), file)
+    keys["zeros"] = written.zeros
     options = {**absolute_paths(written.options, folder), **settings.get("options", {})}
     return {**keys, **settings, "options": options, "system": found_system(written.system, folder)}

@@ -33,6 +33,9 @@ def explore(given: dict[str, Any]) -> int:
     def values() -> dict[str, Any]:
         named = {"budget_s": given.pop("budget", None)}
         named["option"] = [("names", given.pop("names", "ext4"))]
+        if not isinstance(zeros := given.pop("zeros", True), bool):
+            raise UserMistake(f"zeros: give True or False, not {zeros!r}")
+        named["no_zeros"] = not zeros
         for name in given.keys() - {"run", "check", "prepare", "depth", "errors", "store"}:
             raise UserMistake(f"explore has no argument {name!r}")
         # Click calls a value that is a function, and takes its result.

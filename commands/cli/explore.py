@@ -21,6 +21,7 @@ from commands.cli.options import (
     check_store,
     key_value_option,
     known,
+    no_zeros_option,
     output_options,
     request_from,
     scenario_options,
@@ -128,6 +129,7 @@ _number_option: Final = partial(click.option, show_default=True, metavar="N")
     help="Set an option of the system, or names=posix for a disk without the journal of ext4; "
     "repeatable."
 )
+@no_zeros_option
 @store_option
 @output_options
 @click.pass_context
@@ -149,7 +151,10 @@ def command(
     """  # noqa: D301 - click reads the backspace
     of_program = {name: how.pop(name) for name in ("run", "check", "prepare", "depth", "errors")}
     given = next((f"--{name}" for name, value in of_program.items() if value), "")
+    how["zeros"] = not how.pop("no_zeros")
     if context.invoked_subcommand is not None:
+        if not how["zeros"]:
+            raise UserMistake(f"explore: write --no-zeros after {context.invoked_subcommand}")
         if system is not None or given:
             raise UserMistake(f"explore: {given or '--system'} and a command exclude each other")
         return Exit.VALID
@@ -236,6 +241,7 @@ def images(*, bound: int, passes: int, **values: Any) -> int:
 )
 @_number_option("--seed", type=click.IntRange(0, 2**63 - 1), default=0, help="Seed of the run.")
 @bug_option
+@no_zeros_option
 @store_option
 @output_options
 def crashes(
@@ -245,6 +251,7 @@ def crashes(
     occurrences: int,
     seed: int,
     bug: str | None,
+    no_zeros: bool,
     store: Path,
     json: bool,
     quiet: bool,
@@ -260,7 +267,9 @@ def crashes(
     from reports.loading import write_report
 
     check_store(store)
-    scenario = Scenario(workload=workload or USUAL_WORKLOAD, seed=seed, bug=bug or "")
+    scenario = Scenario(
+        workload=workload or USUAL_WORKLOAD, seed=seed, bug=bug or "", zeros=not no_zeros
+    )
     check_names(scenario, known())
     with progress("crashing", 0, quiet=quiet) as bar:
         found = explore_crashes(

@@ -47,6 +47,7 @@ def explore_program(
     prepare: Step | None,
     depth: int | None,
     errors: bool,
+    zeros: bool,
     options: Mapping[str, Any],
     budget_s: float | None,
     store: Path,
@@ -68,6 +69,7 @@ def explore_program(
         depth=depth or 1,
         errors=errors,
         disk_rule=rule,
+        zeros=zeros,
     )
     request = msgspec.structs.replace(request, command=_command_for(request))
     folder = Store(store).new_folder(folder_name(f"explore-{request.name}"), start_time_now())
@@ -163,6 +165,7 @@ def _command_for(request: Request) -> str:
     words += ["--depth", "2"] if request.depth > 1 else []
     words += ["--errors"] if request.errors else []
     words += ["-o", "names=posix"] if request.disk_rule != "ext4" else []
+    words += [] if request.zeros else ["--no-zeros"]
     words += ["--budget", f"{request.budget_s:g}s"] if request.budget_s != BUDGET_S else []
     return f"{REPRISE} {shlex.join(words)}"
 

@@ -53,6 +53,7 @@ def explore_one_system(
     *,
     load: bool,
     power: bool,
+    zeros: bool,
     at: str | None,
     crashes_max: int | None,
     budget_s: float | None,
@@ -75,7 +76,13 @@ def explore_one_system(
     try:
         with world_errors(), progress("crashing", 0, quiet=quiet) as bar:
             found = explore_system(
-                system, folder, bounds, load=load, name_rule=rule, progress=_counting(bar)
+                system,
+                folder,
+                bounds,
+                load=load,
+                name_rule=rule,
+                zeros=zeros,
+                progress=_counting(bar),
             )
     except BaseException:
         if not any(folder.glob("findings/*/data")):
@@ -114,6 +121,7 @@ def _page_of(found: OperationCrashes, name: str, rule: str) -> Exploration:
         unknown=found.unknown,
         left_out=[f"{found.left_out:,} more states"] if found.left_out else [],
         disk_rule=rule,
+        zeros=found.zeros,
     )
 
 
@@ -123,6 +131,7 @@ def explore_running_cluster(
     *,
     restart: bool,
     power: bool,
+    zeros: bool,
     at: str | None,
     crashes_max: int | None,
     budget_s: float | None,
@@ -146,6 +155,7 @@ def explore_running_cluster(
         name=folder_name(f"explore-{system}"),
         system=name,
         world="local",
+        zeros=zeros,
         options=dict(options),
         **subject_of(name).usual_size("local"),
     )
@@ -163,6 +173,7 @@ def explore_running_cluster(
             budget_s=budget_s or CLUSTER_BUDGET_S,
             progress=_counting(bar),
         )
+    found = msgspec.structs.replace(found, zeros=zeros)
     for one in found.findings:
         write_report(open_run(Path(one.folder)))
     phase = f"a node that {'starts again' if restart else 'serves'} in a running cluster"

@@ -205,6 +205,8 @@ def _changes(values: Mapping[str, Any], base: Scenario) -> dict[str, Any]:
         changes["keep_disks"] = True
     if values.get("no_keep_program"):
         changes["keep_program"] = False
+    if values.get("no_zeros"):
+        changes["zeros"] = False
     if values.get("system") is not None:
         from commands.campaign.systems.catalogue import full_name
 
@@ -289,6 +291,11 @@ copy_option: Final = click.option(
     "that the run has kept).",
 )
 
+no_zeros_option: Final = click.option(
+    "--no-zeros",
+    is_flag=True,
+    help="Let no power loss keep the new length of a file without its new bytes.",
+)
 bug_option: Final = click.option(
     "--bug", metavar="ID", help="Run the cluster with this seeded bug (see reprise bugs list)."
 )
@@ -367,6 +374,7 @@ _SCENARIO_OPTIONS: Final = (
         is_flag=True,
         help="Do not copy the files of your project into a run that did not pass.",
     ),
+    no_zeros_option,
     key_value_option(help="Set an option of the workload or the system; repeatable."),
 )
 

@@ -21,7 +21,7 @@ from harness.checkers.checker import UNKNOWN, verdict_word
 from harness.checkers.finding_order import alike
 from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.invariant_names import named_cause
-from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED
+from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, ZEROS
 from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
 from harness.records.failure_cause import Cause
 from harness.run_result import RunResult, Summary
@@ -31,7 +31,7 @@ from reports.accounts import aside_phrase, runs_phrase, thin_phrase
 from reports.guarantees import faults_phrase, guarantee_table, guarantees
 from reports.services import services_phrase
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
-from reports.wording import counted, options_phrase, version_phrase, versions_phrase
+from reports.wording import counted, options_phrase, version_phrase, versions_phrase, zeros_phrase
 
 VERDICT_WORDS: Final = {valid: verdict_word(valid).upper() for valid in (True, False, UNKNOWN)}
 """Only for programs that import it."""
@@ -92,6 +92,8 @@ def print_summary(
         lines += _not_fsynced(
             {path: summary.facts.get(NOT_FSYNCED, {}).get(path, 1) for path in files}
         )
+    if not summary.losses_that_matter and (files := _unsynced_files(summary, ZEROS)):
+        lines += _wrapped("  zeros:     ", zeros_phrase([*dict.fromkeys(files)]))
     if len(summary.causes) > (summary.valid is False):
         lines += cause_lines(summary.causes, summary.run if summary.valid == UNKNOWN else "")
     if summary.valid is not True:
@@ -209,10 +211,10 @@ def _counters(summary: Summary) -> list[str]:
     return lines
 
 
-def _unsynced_files(summary: Summary) -> list[str]:
-    """Return the files whose lost changes can explain a finding that is printed."""
+def _unsynced_files(summary: Summary, field: str = UNSYNCED) -> list[str]:
+    """Return the files whose lost changes, or `ZEROS`, can explain a finding that is printed."""
     firsts = [kind.first for kind in alike(summary.evidence)[:FINDINGS_SHOWN]]
-    return [path for found in firsts for path in found.get(UNSYNCED, ())]
+    return [path for found in firsts for path in found.get(field, ())]
 
 
 def _not_fsynced(files: Mapping[str, int]) -> list[str]:
@@ -242,7 +244,7 @@ def _promise(summary: Summary, *, verbose: bool) -> list[str]:
         *([f"  services:  {services_phrase(summary)}"] if summary.services else []),
         (
             "  disk:      a power loss drops all or part of what was not fsynced; "
-            f"the model is {summary.disk_rule}"
+            f"the model is {summary.disk_rule}{'' if summary.zeros else ' without zeros'}"
         ),
         *_departures(summary),
         *([f"  limit:     {summary.may_not_repeat}"] if summary.may_not_repeat else []),

@@ -29,6 +29,7 @@ STATE_KINDS: Final = {
     "nothing": "with nothing kept",
     "torn": "with a torn write",
     "single": "with one loss",
+    "zeros": "with zeros",
     "more": "with other losses",
     "second": "of a second crash",
     "error": "after an error",
@@ -61,6 +62,8 @@ class CrashCause(msgspec.Struct, kw_only=True):
     """Whether all of its failures came before the program had printed anything."""
     minimal: bool = True
     """False if the budget ended before the fewest lost operations were found."""
+    needs_zeros: bool = False
+    """Whether a file has kept its new length without its new bytes."""
     repeats: bool = True
     """Whether the check has failed again when the image was stored."""
     found_after_s: float = 0.0
@@ -89,6 +92,8 @@ class Exploration(msgspec.Struct, kw_only=True):
     second_runs: int = 0
     error_runs: int = 0
     disk_rule: str = "ext4"
+    zeros: bool = False
+    """Whether states with zeros were among those to try."""
     steps: dict[str, str] = {}
     """The commands or functions: prepare, run and check."""
     command: str = ""

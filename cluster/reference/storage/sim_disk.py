@@ -273,15 +273,19 @@ class SimDisk:
         self.generation += 1
         self.locks.clear()
 
-    def power_loss(self, below: Below | None) -> None:
+    def power_loss(self, below: Below | None, zeros: Below | None = None) -> None:
         """Simulate a power loss: like `kill`, but only a drawn part of the un-synced data survives.
 
         `below(n)` draws a number in [0, n); None loses everything un-synced without a draw.
+        `zeros` draws which files keep a length without its bytes.
         """
         self.kill()
         dirty, self.dirty = self.dirty, {}
         for node in dirty:
-            node.lose_power(below)
+            if isinstance(node, Inode):
+                node.lose_power(below, zeros)
+            else:
+                node.lose_power(below)
 
     def image(self) -> SimDisk:
         """Return a deep copy of the current disk, without open files, locks and faults."""

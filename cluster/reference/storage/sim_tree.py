@@ -5,7 +5,14 @@
 
 from __future__ import annotations
 
-from cluster.power_loss import Below, Change, Undo, surviving_content, surviving_entries
+from cluster.power_loss import (
+    Below,
+    Change,
+    Undo,
+    drawn_zeros,
+    surviving_content,
+    surviving_entries,
+)
 
 
 class Node:
@@ -59,9 +66,12 @@ class Inode(Node):
         end = max(record[1] for record in records)
         return [f"{path}: bytes {first}..{end} not fsynced"]
 
-    def lose_power(self, below: Below | None) -> None:
-        """Restore the durable content with a drawn part of the un-synced writes."""
+    def lose_power(self, below: Below | None, zeros: Below | None = None) -> None:
+        """Restore the durable content with a drawn part of the un-synced writes, and `zeros`."""
+        size = len(self.content)
         self.content = surviving_content(self.content, self.undo, below, self.dropped)
+        if zeros is not None:
+            self.content += drawn_zeros(len(self.content), size, self.undo, zeros)
         self.undo.clear()
         self.dropped.clear()
 

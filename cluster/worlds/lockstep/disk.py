@@ -140,7 +140,12 @@ class Disk:
     """One disk, mounted at `data`. The methods without a descriptor are orders of the runner."""
 
     def __init__(
-        self, node: Node, name_rule: str, loses_only: Sequence[Losable] | None = None
+        self,
+        node: Node,
+        name_rule: str,
+        loses_only: Sequence[Losable] | None = None,
+        *,
+        zeros: bool,
     ) -> None:
         self.node = node
         self.data = f"{RUN}/nodes/{node.name}/data"
@@ -152,7 +157,9 @@ class Disk:
         # Guests see only this part: beside it are the files whose removal is not durable.
         mount(backing.files, self.data, flags=BIND)
         self._ledger, ext4 = _Ledger(), name_rule == "ext4"
-        self.volume = _Volume(backing, self._ledger, Device(), any_sync_stores_names=ext4)
+        self.volume = _Volume(
+            backing, self._ledger, Device(), any_sync_stores_names=ext4, zeros=zeros
+        )
         self.gate = CrashGate()
         self.mapped: dict[int, MappedFile] = {}
         self.modified_ns: dict[int, int] = {}
@@ -335,6 +342,6 @@ class Disk:
 
     def status(self) -> StatusReply:
         """Return the state of the disk."""
-        volume, lost = self.volume, lost_work(*self.volume.lost)
+        volume, lost = self.volume, lost_work(*self.volume.lost, self.volume.zeroed)
         newest, errors = volume.recorder.newest, volume.device.errors
         return StatusReply(False, volume.losses, volume.written_back, newest, lost, errors)

@@ -77,6 +77,7 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[str, ...]
     seed: int
     name_rule: str = "ext4"
+    zeros: bool = True
     loses_only: tuple[Losable, ...] | None = None
     """If given, power losses keep everything else."""
     named: str = ""
@@ -140,7 +141,7 @@ class Supervisor:
         world.name_hosts(places)
         self._nodes = {name: Node(name, ip, simulation.seed) for name, ip in places.items()}
         self.disks = {
-            name: Disk(node, simulation.name_rule, simulation.loses_only)
+            name: Disk(node, simulation.name_rule, simulation.loses_only, zeros=simulation.zeros)
             for name, node in self._nodes.items()
         }
         for name, node in self._nodes.items():

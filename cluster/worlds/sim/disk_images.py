@@ -4,7 +4,8 @@ An image is the result of `SimDisk.power_loss` on a copy of the disk with one se
 its draws. The POSIX model is in `cluster.power_loss`; images that it cannot draw are not
 listed here. Each unsynced sector, each unsynced directory change and each unsynced truncation is
 one *choice*, kept or lost. In addition, the last unsynced write of each file may be torn within a
-sector (`TEARS`) while everything else is kept.
+sector (`TEARS`) while everything else is kept. With `zeros`, each image in which a file is cut
+short comes again with zeros up to the file's length.
 
 Bounded exhaustive enumeration of crash states is the idea of ALICE (OSDI 2014) and CrashMonkey
 (OSDI 2018).
@@ -14,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from hashlib import blake2b
-from itertools import combinations
+from itertools import chain, combinations
 
 import msgspec
 
@@ -57,19 +58,19 @@ class ImageSummary(msgspec.Struct, kw_only=True):
 
 
 def legal_images(
-    photograph: SimDisk, bound: int, below: Callable[[int], int]
+    photograph: SimDisk, bound: int, below: Callable[[int], int], *, zeros: bool = True
 ) -> tuple[ImageSummary, Iterator[PowerLossImage]]:
     """Return the summary, and a generator of the images without duplicates.
 
     `photograph` is a `SimDisk.image()`. Up to `bound` combinations are all generated. If there are
     more, the result has `bound` images: all lost and all kept, those that differ from them in up to
-    `DEVIATIONS_MAX` choices, then random ones drawn with `below(n)`. The few torn images come in
-    addition.
+    `DEVIATIONS_MAX` choices, then random ones drawn with `below(n)`. The few torn images, and those
+    with `zeros`, come in addition.
     """
     counts = _choice_counts(photograph)
     choices = sum(count for _, count in counts)
     album = ImageSummary(choices=choices, complete=1 << choices <= bound)
-    return album, _images(photograph, album, counts, bound, below)
+    return album, _images(photograph, album, counts, bound, below, zeros=zeros)
 
 
 _ChoiceCounts = list[tuple[str, int]]
@@ -82,12 +83,15 @@ def _images(
     counts: _ChoiceCounts,
     bound: int,
     below: Callable[[int], int],
+    *,
+    zeros: bool,
 ) -> Iterator[PowerLossImage]:
     seen: dict[bytes, None] = {}
     masks = (
         range(1 << album.choices) if album.complete else _sample_masks(album.choices, bound, below)
     )
-    for image in _images_of_masks(photograph, counts, masks):
+    images = _images_of_masks(photograph, counts, masks)
+    for image in chain(images, _with_zeros(photograph, counts, masks if zeros else ())):
         album.tried += 1
         digest = _digest(image.disk)
         if digest not in seen:
@@ -104,6 +108,22 @@ def _images_of_masks(
         disk.power_loss(_Answers(mask).below)
         yield PowerLossImage(disk=disk, words=_description(counts, mask))
     yield from _torn(photograph)
+
+
+def _with_zeros(
+    photograph: SimDisk, counts: _ChoiceCounts, masks: Sequence[int]
+) -> Iterator[PowerLossImage]:
+    """Generate the images of `masks` again, with each file at its full length."""
+    for mask in masks:
+        disk = photograph.image()
+        sizes = {node: len(node.content) for node in disk.dirty if isinstance(node, Inode)}
+        disk.power_loss(_Answers(mask).below)
+        short = [node for node, size in sizes.items() if len(node.content) < size]
+        for node in short:
+            node.content = node.content.ljust(sizes[node], b"\0")
+        if short:
+            words = f"{_description(counts, mask)}; zeros in place of lost appends"
+            yield PowerLossImage(disk=disk, words=words)
 
 
 def _description(counts: _ChoiceCounts, mask: int) -> str:

@@ -49,6 +49,8 @@ class SimOptions(msgspec.Struct, frozen=True, kw_only=True):
     client_link: LinkModel = LinkModel(delay_min_ns=200_000, delay_max_ns=1 * _MS, ordered=True)
     fsync_ns: int = 500_000
     write_ns: int = 5_000
+    zeros: bool = True
+    """Whether a power loss can keep the new length of a file without its new bytes."""
     drift_ppm_max: int = 200
     """Each node's clock runs fast or slow by up to this many parts per million."""
     kek: bytes = b""
@@ -276,7 +278,7 @@ class SimWorld:
     async def power_loss(self, node: str) -> None:
         """See `World`. A stopped node loses power too."""
         slot = self._slots[node]
-        slot.disk.power_loss(self.tape.stream(f"disk.power_loss/{node}").below)
+        self._cut_power(slot)
         if slot.node is not None:
             self._scheduler.end(slot, cause="power", exit_code=-9)
 
@@ -405,12 +407,17 @@ class SimWorld:
         self._slots[node].disk.faults.heal()
         self._recorder.fault("disk-heal", node)
 
+    def _cut_power(self, slot: NodeSlot) -> None:
+        below = self.tape.stream(f"disk.power_loss/{slot.name}").below
+        zeros = self.tape.stream(f"disk.zeros/{slot.name}").below if self._options.zeros else None
+        slot.disk.power_loss(below, zeros)
+
     def _strike(self, slot: NodeSlot, order: CrashOrder) -> None:
         if order.action == "stall":
             slot.disk.elapsed_ns += order.stall_ns
             return
         if order.action == "power":
-            slot.disk.power_loss(self.tape.stream(f"disk.power_loss/{slot.name}").below)
+            self._cut_power(slot)
         else:
             slot.disk.kill()
         raise Crash(order.point, order.action)

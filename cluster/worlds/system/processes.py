@@ -15,7 +15,7 @@ import msgspec
 from cluster.node_names import OWN
 from cluster.systems.services import services_of
 from cluster.systems.system import Node, Service, System
-from cluster.trace import Event, Fault, Stopped, VersionStarted, WorkLost
+from cluster.trace import Event, Fault, Stopped, VersionStarted, WorkLost, ZerosLeft
 from cluster.worlds.assertion_writes import VARIABLE
 from cluster.worlds.isolated.first import LEFT_RUNNING
 from cluster.worlds.process.node import log_tail
@@ -244,6 +244,8 @@ class NodeProcesses(WallTimeline):
             node, incarnation = slot.node.name, len(slot.incarnations)
             files, names = tuple(lost.files), tuple(lost.names)
             self._record(WorkLost(node=node, incarnation=incarnation, files=files, names=names))
+            if lost.zeros:
+                self._record(ZerosLeft(node=node, incarnation=incarnation, files=tuple(lost.zeros)))
 
     async def pause(self, node: str) -> None:
         """See `World`."""

@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Hashable
 
 from cluster.ledger import legible
-from cluster.worlds.host.crash_images.losses import CrashState, image_of
+from cluster.worlds.host.crash_images.losses import CrashState, image_of, needs_zeros
 from cluster.worlds.host.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.host.recording.operations import SYNCS, UNSEEN, Operation, Stack
 from commands.campaign.explore.causes import Reduced
@@ -26,6 +26,7 @@ _LOST_SHOWN, _OUTPUT_SHOWN = 4, 40
 _DRAWN_NAME = re.compile(r"[0-9a-f]{16,}|(?<=[_.-])(?=\w*[A-Z0-9])[A-Za-z0-9]{6,}$|(?<=tmp)\w{6,}")
 """Hashes, and what mkstemp and its kin make up."""
 _BEFORE, _OPERATIONS_SHOWN = 8, 60
+_ZEROS = Line("and leaves", "zeros in its place")
 
 
 class Stories:
@@ -52,6 +53,9 @@ class Stories:
             kind, advice = self._of_kill(state)
             if reduced.mended_at:
                 story.append(self.line("and comes before", reduced.mended_at - 1))
+        elif state.lost[0] == state.point - 1 and state.lost[0] in state.zeroed:
+            kind = NOT_ATOMIC
+            advice = "no sync helps; let recovery drop an append that has zeros, by a checksum"
         elif state.part is not None and state.point - 1 == state.lost[0]:
             kind = NOT_ATOMIC
             advice = (
@@ -68,6 +72,7 @@ class Stories:
             failures=reduced.failures,
             before_first_output=reduced.before_first_output,
             minimal=reduced.minimal,
+            needs_zeros=needs_zeros(self._disk, state),
             operations=self.around(state),
         )
 
@@ -75,6 +80,7 @@ class Stories:
         """Return the story of a failure in a run that began on the image of the `first` crash."""
         cause = self.cause(reduced, "then, in the next run,")
         cause.story[:0] = first
+        cause.needs_zeros |= _ZEROS in first
         if not reduced.state.lost:
             cause.advice = (
                 "no sync helps; let recovery repair what the first crash has left, "
@@ -91,6 +97,7 @@ class Stories:
             advice="the check accepts this image, but the program cannot go on with it",
             operations=self.around(state),
             before_first_output=not self._disk.output,
+            needs_zeros=needs_zeros(self._disk, state),
         )
 
     def after_error(self, reduced: Reduced, failed: int) -> CrashCause:
@@ -109,6 +116,9 @@ class Stories:
 
     def crash(self, state: CrashState, lead: str = "after") -> list[Line]:
         """Return a crash in a few lines."""
+        return self._losses(state, lead) + ([_ZEROS] if needs_zeros(self._disk, state) else [])
+
+    def _losses(self, state: CrashState, lead: str) -> list[Line]:
         last = state.point - 1
         if state.point == self._disk.recording.first_point:
             return [Line(f"{lead} a crash", "before the first operation")]

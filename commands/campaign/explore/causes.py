@@ -8,7 +8,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator
 import msgspec
 from msgspec.structs import replace
 
-from cluster.worlds.host.crash_images.losses import CrashState, image_of
+from cluster.worlds.host.crash_images.losses import CrashState, image_of, needs_zeros
 from commands.campaign.explore.checked_states import CheckedStates
 from commands.campaign.explore.crash_states import crash_points
 from commands.campaign.shrink.descent import descend
@@ -100,6 +100,8 @@ class _Finder:
     def _smaller(self, state: CrashState) -> Iterator[CrashState]:
         """Yield states that lose less: without some operations, or with one that was implied."""
         lost = state.lost
+        if state.zeroed:
+            yield replace(state, zeroed=())
         if state.part is not None:
             yield replace(state, part=None)
             return
@@ -119,7 +121,8 @@ class _Finder:
         return self._disk.unsynced()
 
     def _of_loss(self, state: CrashState) -> Reduced:
-        kinds = (tuple(dict.fromkeys(map(self._kind_of, state.lost))), state.part is not None)
+        lost = tuple(dict.fromkeys(map(self._kind_of, state.lost)))
+        kinds = (lost, state.part is not None, needs_zeros(self._disk, state))
         key = (kinds, state.point <= self._first_output)
         if key not in self._by_loss:
             self._by_loss[key] = self._cause_of(self._earliest(state), kinds)
@@ -129,6 +132,7 @@ class _Finder:
         if (
             state.lost[-1:] == (state.point - 1,)
             and not state.part
+            and not state.zeroed
             and state.point > self._points[0]
         ):
             # To lose the last operation is to crash before it.

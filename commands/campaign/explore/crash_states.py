@@ -11,6 +11,8 @@ from itertools import chain, combinations, islice, zip_longest
 from random import Random
 from typing import TypeVar
 
+from msgspec.structs import replace
+
 from cluster.power_loss import SECTOR_BYTES
 from cluster.worlds.host.crash_images.losses import CrashState
 from cluster.worlds.host.crash_images.replayed_disk import ReplayedDisk, made_by
@@ -58,16 +60,17 @@ def all_or_nothing(
 
 
 def partial_losses(disk: ReplayedDisk, points: Sequence[int]) -> Iterator[Candidate]:
-    """Yield torn writes and each single loss.
+    """Yield torn writes and each single loss, also with zeros in place of what is lost.
 
     Single losses come first where most is at stake: before a sync and after an output. What has
     outlasted both a sync and an output is lost only there; else a file that is never synced, such
     as an index that recovery rebuilds, would multiply all states.
     """
     for point in points:
-        yield from _torn(disk, point)
+        yield from _also_with_zeros(disk, _torn(disk, point))
         if _is_critical(disk.recording, point):
-            yield from _single_losses(disk, point)
+            yield from _also_with_zeros(disk, _single_losses(disk, point))
+            yield from _only_lengths_kept(disk, point)
     syncs = [at for at, one in enumerate(disk.operations) if one.kind in SYNCS]
     outputs = _after_outputs(disk.recording, disk.recording.start)
     for point in points:
@@ -90,9 +93,10 @@ def further_states(disk: ReplayedDisk, points: Sequence[int] | None = None) -> I
     for losses in (_whole_files, _parts, _sets):
         for point in critical:
             disk.seek(point)
-            yield from [("more", state) for state in losses(disk, point, disk.unsynced())]
+            more = [("more", state) for state in losses(disk, point, disk.unsynced())]
+            yield from _also_with_zeros(disk, more)
     for point in points:
-        yield from _single_losses(disk, point)
+        yield from _also_with_zeros(disk, _single_losses(disk, point))
 
 
 def second_states(disk: ReplayedDisk) -> Iterator[Candidate]:
@@ -131,7 +135,8 @@ def by_need_of_repair(
         at_rest = state.point == recording.start or (
             recording.operations[state.point - 1].kind == "output"
         )
-        ranks[0 if state.part else 3 if at_rest else 1 if kind == "single" else 2].append(state)
+        is_torn = state.part or state.zeroed
+        ranks[0 if is_torn else 3 if at_rest else 1 if kind == "single" else 2].append(state)
     turns = [
         in_turns(rank, lambda state: kind_of(max(state.lost, default=state.point - 1)))
         for rank in ranks
@@ -172,6 +177,25 @@ def _after_outputs(recording: Recording, since: int) -> list[int]:
 def _nothing_kept(disk: ReplayedDisk, point: int) -> list[Candidate]:
     disk.seek(point)
     return [("nothing", CrashState(point, tuple(lost))) for lost in [disk.unsynced()] if lost]
+
+
+def _only_lengths_kept(disk: ReplayedDisk, point: int) -> list[Candidate]:
+    """Return the state with all names and lengths, and zeros in place of all appends."""
+    disk.seek(point)
+    lost = tuple(sorted(disk.unsynced_growth())) if disk.zeros else ()
+    return [("zeros", CrashState(point, lost, zeroed=lost))] if lost else []
+
+
+def _also_with_zeros(disk: ReplayedDisk, candidates: list[Candidate]) -> list[Candidate]:
+    """Return the `candidates`, which are at the point of `disk`. Those that lose appends come again
+    with zeros in place of all of these, and of all but the last.
+    """
+    growth = disk.unsynced_growth() if disk.zeros and candidates else set()
+    again = []
+    for _, state in candidates:
+        appends = tuple(index for index in state.lost if index in growth)
+        again += [("zeros", replace(state, zeroed=one)) for one in (appends, appends[:-1]) if one]
+    return [*candidates, *again]
 
 
 def _torn(disk: ReplayedDisk, point: int) -> list[Candidate]:

@@ -152,6 +152,7 @@ def explore_images(
         parts=plan.parts,
         bound=bound,
         below=below,
+        zeros=scenario.zeros,
         progress=progress,
     )
 
@@ -163,6 +164,7 @@ def _boot_all(
     parts: Components,
     bound: int,
     below: Callable[[int], int],
+    zeros: bool,
     progress: Callable[[int, int, int], None],
 ) -> ImageCoverage:
     points: dict[str, int] = {}
@@ -171,7 +173,7 @@ def _boot_all(
     found = 0
     for done, capture in enumerate(captures, 1):
         points[capture.point] = points.get(capture.point, 0) + 1
-        counted, images = legal_images(capture.disk, bound, below)
+        counted, images = legal_images(capture.disk, bound, below, zeros=zeros)
         for image in images:
             seen = _boot(capture, image, parts)
             counts["boots"] += 1 + len(seen.again)

@@ -86,6 +86,8 @@ class OperationCrashes(msgspec.Struct, frozen=True, kw_only=True):
     """The crash states of a single node by kind ..."""
     causes: list[CrashCause] = []
     """... and the causes of its findings."""
+    zeros: bool = False
+    """Whether a power loss could keep the new length of a file without its new bytes."""
 
 
 class Bounds(msgspec.Struct, frozen=True, kw_only=True):
@@ -132,6 +134,7 @@ def explore_system(
     *,
     load: bool,
     name_rule: NameRule,
+    zeros: bool = True,
     progress: Callable[[int, int, int], None],
 ) -> OperationCrashes:
     """Explore one node of `system`; `folder` is a new folder for its files.
@@ -148,7 +151,9 @@ def explore_system(
         node = SingleNode(system, hosts.hosts["n1"], load=load)
         undo.callback((folder / "recording").unlink, missing_ok=True)
         recorded = loop.run(node.record(folder / "recording"))
-        disk = undo.enter_context(opened_disk(recorded.recording, ext4=name_rule == "ext4"))
+        disk = undo.enter_context(
+            opened_disk(recorded.recording, ext4=name_rule == "ext4", zeros=zeros)
+        )
         logs: dict[CrashState, str] = {}
 
         def check(states: Iterator[CrashState]) -> Iterator[tuple[CrashState, str]]:
@@ -225,6 +230,7 @@ class _Exploring:
             unknown=unknown,
             tried=dict(checked.tried),
             causes=self._causes(findings.parent, logs),
+            zeros=disk.zeros,
         )
 
     def _findings(self, folder: Path, logs: dict[CrashState, str]) -> list[CrashFinding]:

@@ -85,6 +85,7 @@ _SHOWN = (
     "promise",
     "promise_source",
     "disk_rule",
+    "zeros",
     "refused",
     "ignored",
     "may_not_repeat",

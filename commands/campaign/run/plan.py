@@ -139,7 +139,7 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
         test=test,
         node=node,
         parts=node_parts(scenario.bug, scenario.compat if entry.encryption else ""),
-        surroundings=_links(draw, options, KEK if entry.encryption else b""),
+        surroundings=_links(draw, options, KEK if entry.encryption else b"", zeros=scenario.zeros),
         needs=faults.needs.union(*[one.needs for one in random_packages(named, about)]),
         drawn={
             "nemesis": list(names),
@@ -299,7 +299,7 @@ def _node_config(
     )
 
 
-def _links(draw: Stream, options: Mapping[str, Any], kek: bytes) -> SimOptions:
+def _links(draw: Stream, options: Mapping[str, Any], kek: bytes, *, zeros: bool) -> SimOptions:
     delay_min_ms = 1 + draw.below(5)
     delay_max_ms = delay_min_ms + 1 + draw.below(10)
     delay_min_ms = options.get("delay_min_ms", delay_min_ms)
@@ -308,6 +308,7 @@ def _links(draw: Stream, options: Mapping[str, Any], kek: bytes) -> SimOptions:
         raise UserMistake(f"delay_min_ms {delay_min_ms} is above delay_max_ms {delay_max_ms}")
     return SimOptions(
         kek=kek,
+        zeros=zeros,
         link=LinkModel(
             delay_min_ns=delay_min_ms * _MS,
             delay_max_ns=delay_max_ms * _MS,

@@ -190,6 +190,7 @@ def judge_system(
         promise=plan.promise,
         promise_source=system.source,
         disk_rule=name_rule(plan.scenario),
+        zeros=plan.scenario.zeros,
         stepped_aside=list(plan.aside),
         first_start_ns=observed.first_start_ns,
         **services,
@@ -217,7 +218,9 @@ def _world(scenario: Scenario, system: System, path: Path, reach: SshAccess | No
     return SystemWorld(
         system,
         all_nodes(system, scenario.nodes),
-        hosts=make_hosts(scenario, system, path, reach, name_rule=rule, seed=scenario.seed),
+        hosts=make_hosts(
+            scenario, system, path, reach, name_rule=rule, zeros=scenario.zeros, seed=scenario.seed
+        ),
         folder=path,
         name=scenario.world,
         first_versions=first_versions(system, scenario),

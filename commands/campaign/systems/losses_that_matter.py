@@ -1,7 +1,8 @@
 """Which of the changes that power losses took a simulated failure needs.
 
 The seed runs again with everything kept. If it passes then, it runs with only half of the kinds of
-files and names lost, and so on. Each loss that is named has thus been seen to fail.
+files and names lost, and so on. Each loss that is named has thus been seen to fail. If power
+losses have left zeros, it also runs on disks that leave none.
 """
 
 from __future__ import annotations
@@ -9,7 +10,9 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Sequence
 
-from cluster.trace import Event, WorkLost
+from msgspec.structs import replace
+
+from cluster.trace import Event, WorkLost, ZerosLeft
 from cluster.worlds.host.power_disk.backing import Losable
 from commands.campaign.search.worker_process import is_stopped
 from commands.campaign.systems.simulation import simulate_system
@@ -22,6 +25,7 @@ from nemesis.episodes.crash_points import file_kind
 
 HALVINGS_MAX, TIME_MAX_S = 4, 60.0
 NONE_NEEDED = "none; it also fails if power losses keep everything"
+NEEDS_ZEROS = "it needs zeros in place of unsynced bytes, as ext4 leaves them (see --no-zeros)"
 _SHOWN = 3
 
 Rerun = Callable[[Sequence[Losable]], Sequence[Event] | None]
@@ -41,7 +45,8 @@ def losses_that_matter(scenario: Scenario, run: RunFolder, until: float) -> str:
     may_explain = any(found.get(UNSYNCED) for found in results.evidence) or any(
         isinstance(event, WorkLost) and event.names for event in trace
     )
-    if cause is None or not may_explain:
+    has_zeros = any(isinstance(event, ZerosLeft) for event in trace)
+    if cause is None or not (may_explain or has_zeros):
         return ""
     end_s = min(until, time.time() + TIME_MAX_S)
 
@@ -56,10 +61,19 @@ def losses_that_matter(scenario: Scenario, run: RunFolder, until: float) -> str:
             raise _Late  # it does not show that the losses matter
         return finished.trace if fails_for(cause, finished.results, finished.history) else None
 
+    def is_gone_without_zeros() -> bool:
+        interrupt()
+        finished = simulate_system(replace(scenario, zeros=False), interrupt=interrupt)
+        if finished.results.valid == "unknown":
+            raise _Late
+        return not fails_for(cause, finished.results, finished.history)
+
     try:
-        return needed_losses(trace, rerun)
+        losses = needed_losses(trace, rerun)
+        needs_zeros = has_zeros and losses != NONE_NEEDED and is_gone_without_zeros()
     except (_Late, HarnessError):
         return ""
+    return f"{losses}; {NEEDS_ZEROS}" if needs_zeros else losses
 
 
 def needed_losses(trace: Sequence[Event], rerun: Rerun) -> str:

@@ -131,6 +131,7 @@ def _simulate(
         nodes=all_nodes(system, scenario.nodes),
         seed=scenario.seed,
         name_rule=name_rule(scenario),
+        zeros=scenario.zeros,
         named=" ".join(named),
         project=str(Path(scenario.system).parent) if is_file(scenario.system) else "",
         **wanted,

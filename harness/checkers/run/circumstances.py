@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from cluster.node_names import is_majority
-from cluster.trace import Event, Fault, Stopped, WorkLost
+from cluster.trace import Event, Fault, Stopped, WorkLost, ZerosLeft
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.raft.replica_state import is_disk_fault, is_file_damage
 from harness.checkers.run.crash_facts import failed_stops
@@ -22,6 +22,8 @@ from harness.history.paired import NEVER, Paired, paired
 
 CIRCUMSTANCES, UNSYNCED = "circumstances", "unsynced"
 """The fields that a finding gets: words, and a list of files."""
+ZEROS = "zeros"
+"""A further one, if power losses before the finding have left zeros: in which files."""
 
 _KINDS_MAX = 3
 """More kinds of faults than these point at no cause."""
@@ -113,10 +115,12 @@ def _circumstances(
     ends = [one.get("called", -1) if isinstance(one, dict) else one for one in shown]
     named = [operations[end] for end in ends if end in operations]
     if not named:
-        return {UNSYNCED: files} if (files := _lost_by_node(found, run.trace)) else {}
+        zeros = _zeros(run.trace, found.get("time_ns", NEVER), found.get("node"))
+        return {UNSYNCED: files, **zeros} if (files := _lost_by_node(found, run.trace)) else zeros
     if len(named) == 1:  # of a queue, no operation shows the loss
         lost = found.get("invariant") == "lost"
-        return {UNSYNCED: _lost_by_majority(named[0].called_ns, NEVER, run) if lost else []}
+        files = _lost_by_majority(named[0].called_ns, NEVER, run) if lost else []
+        return {UNSYNCED: files, **_zeros(run.trace, NEVER if lost else named[0].returned_ns)}
     spans_ns = [(one.called_ns, max(one.called_ns, one.returned_ns)) for one in named]
     first, last = (named[place] for place in compared(found, spans_ns))
     since_ns, until_ns = first.called_ns, max(last.called_ns, last.returned_ns)
@@ -127,7 +131,21 @@ def _circumstances(
     # An element that comes back, or should not be there, was not taken by a power loss.
     is_loss = "element" not in found or (loss and not _comes_back(found["element"], run))
     files = _lost_by_majority(since_ns, until_ns, run) if is_loss else []
-    return {CIRCUMSTANCES: words, UNSYNCED: files}
+    return {CIRCUMSTANCES: words, UNSYNCED: files, **_zeros(run.trace, until_ns)}
+
+
+def _zeros(trace: Sequence[Event], until_ns: int, node: str | None = None) -> dict[str, Any]:
+    """Return the field `ZEROS` for one `node` or all, unless it is empty.
+
+    Every earlier power loss counts: zeros that one start overlooks can hide records from the next.
+    """
+    files = [
+        path
+        for one in trace
+        if isinstance(one, ZerosLeft) and one.at_ns <= until_ns and (not node or one.node == node)
+        for path in one.files
+    ]
+    return {ZEROS: [*dict.fromkeys(files)]} if files else {}
 
 
 def _comes_back(element: Any, run: Run) -> bool:

@@ -52,7 +52,7 @@ def after_kill(first: ReplayedDisk, point: int, second: ReplayedDisk) -> Replaye
         stacks=[*first.recording.stacks, *second.recording.stacks],
         resumed_at=len(killed),
     )
-    return ReplayedDisk(recording, read, ext4=first.ext4)
+    return ReplayedDisk(recording, read, ext4=first.ext4, zeros=first.zeros)
 
 
 def _same_files(

@@ -15,10 +15,10 @@ from cluster.worlds.host.recording.operations import Recording
 
 
 @contextmanager
-def opened_disk(recording: Recording, *, ext4: bool) -> Iterator[ReplayedDisk]:
+def opened_disk(recording: Recording, *, ext4: bool, zeros: bool = True) -> Iterator[ReplayedDisk]:
     """Yield the disk of `recording`, which reads its bytes as it needs them."""
     with open(recording.data, "rb", buffering=0) as data:
-        yield ReplayedDisk(recording, partial(os.pread, data.fileno()), ext4=ext4)
+        yield ReplayedDisk(recording, partial(os.pread, data.fileno()), ext4=ext4, zeros=zeros)
 
 
 def write_image(image: Image, folder: str) -> None:

@@ -3,11 +3,11 @@
 No operation is lost alone if the disk cannot do that:
 
 * A page is stored whole, so with a write the later writes to its pages are lost.
-* A file grows only as far as all appends have survived.
+* A file grows only as far as all appends have survived or are `zeroed`.
 * With a truncate, the later truncates of that file and its writes to new blocks are lost.
 * The journal of ext4 commits in order. With a change of a name or a truncate, all later ones of any
   file are lost, and all later writes to new blocks; overwrites can still survive. The same holds
-  from a rename or close on that has flushed a lost write.
+  from a rename or close on that has flushed a lost write, unless that is `zeroed`.
 
 Where no write or sync has failed, these are the outcomes of `Volume.power_loss`, with a commit of
 the journal and a writeback of each page at any earlier moment.
@@ -46,6 +46,8 @@ class CrashState(msgspec.Struct, frozen=True, gc=False):
     """If one write is lost: only these bytes of it."""
     power: bool = False
     """It matters by itself only after a failed sync: a kill leaves what that has dropped."""
+    zeroed: tuple[int, ...] = ()
+    """Those of the lost writes that leave zeros: the length that they gave their file survives."""
 
 
 class Image(msgspec.Struct):
@@ -79,7 +81,7 @@ def image_of(disk: ReplayedDisk, state: CrashState) -> Image:
     contents, folders = disk.contents, disk.folders
     if lost or state.power:
         changed = disk.bytes.files()
-        cut = _journal_cut(disk, lost) if disk.ext4 else _NEVER
+        cut = _journal_cut(disk, lost.difference(state.zeroed)) if disk.ext4 else _NEVER
         contents = contents | {
             file: left
             for file, (records, dropped) in changed.items()
@@ -97,6 +99,16 @@ def image_of(disk: ReplayedDisk, state: CrashState) -> Image:
             elif file in disk.targets:
                 image.links[prefix + name] = disk.targets[file]
     return image
+
+
+def needs_zeros(disk: ReplayedDisk, state: CrashState) -> bool:
+    """Return whether only a disk with `zeros` has this state."""
+    disk.seek(state.point)
+    writes = [index for index in state.lost if disk.operations[index].kind == "write"]
+    return any(
+        index in state.zeroed or index < disk.flushed.get(disk.operations[index].file, 0)
+        for index in writes
+    )
 
 
 def _journal_cut(disk: ReplayedDisk, lost: frozenset[int]) -> int:
@@ -132,6 +144,8 @@ class _Loss:
 
     def __init__(self, disk: ReplayedDisk, state: CrashState, cut: int, image: Image) -> None:
         self._disk, self._part, self._cut, self._image = disk, state.part, cut, image
+        self._zeroed = frozenset(state.zeroed)
+        self._has_zeros = False
         self._undo: list[Undo] = []
         self._old_pages: list[Span] = []
         """Pages that were not stored again after a lost write."""
@@ -193,6 +207,11 @@ class _Loss:
         first, end, _, old = record
         index, before = made_by(record), self._written
         self._written = max(before, end)
+        if is_lost and index in self._zeroed and index < self._cut and self._size == before:
+            self._image.undone[index] = None
+            self._size, self._has_zeros = self._written, True
+            self._lose(record)
+            return
         if is_lost or (index >= self._cut and first + len(old) < end):
             self._image.undone[index] = None
             if end <= before:
@@ -207,7 +226,8 @@ class _Loss:
             pieces = (piece for span in stale for piece, at in _split(record, span) if at)
             self._undo += [record] if whole else pieces
         if end > before and self._size == before:
-            self._size = min([end, *(max(a, before) for a, b in stale if b > before)])
+            gaps = [] if self._has_zeros else [max(a, before) for a, b in stale if b > before]
+            self._size = min([end, *gaps])
         elif end > before:
             self._image.undone[index] = None
 

@@ -52,11 +52,18 @@ class ReplayedDisk:
     """The disk after the first `point` operations. Files, folders and links are their numbers."""
 
     def __init__(
-        self, recording: Recording, read: Callable[[int, int], bytes], *, ext4: bool
+        self,
+        recording: Recording,
+        read: Callable[[int, int], bytes],
+        *,
+        ext4: bool,
+        zeros: bool = True,
     ) -> None:
         """`read(size, position)` returns bytes of the recording's data."""
         self.recording, self.operations, self.ext4 = recording, recording.operations, ext4
         self.read = read
+        self.zeros = zeros
+        """Whether the new length of a file can survive without its new bytes."""
         self._begin()
 
     def _begin(self) -> None:
@@ -69,10 +76,12 @@ class ReplayedDisk:
         self.modes: dict[int, int] = {}
         self.flushes: dict[int, list[int]] = {}
         """File -> the operations at which ext4 has begun to store it by itself."""
+        self.flushed: dict[int, int] = {}
+        """With `zeros` a commit takes them out of `flushes`, and leaves the last one here."""
         page_bytes = PAGE_BYTES if self.ext4 else 1
         self.bytes = UnsyncedBytes(records_max=UNSYNCED_MAX, page_bytes=page_bytes)
         self.names = UnsyncedNames()
-        self._syncs = Syncs(self.bytes, self.names, ext4=self.ext4)
+        self._syncs = Syncs(self.bytes, self.names, ext4=self.ext4, zeros=self.zeros)
         self._changed_by: dict[int, int] = {}
         """Number of a change of `names` -> its operation."""
         self._links: dict[int, int] = {}
@@ -94,6 +103,16 @@ class ReplayedDisk:
         """Return all operations that a power loss could still take, oldest first."""
         changes = [made_by(one) for records, _ in self.bytes.files().values() for one in records]
         return sorted({*changes, *self.unsynced_names()})
+
+    def unsynced_growth(self) -> set[int]:
+        """Return those of them that are appends, or writes that a flush has begun to store."""
+        return {
+            index
+            for file, (records, _) in self.bytes.files().items()
+            for record in records
+            if self.operations[index := made_by(record)].kind == "write"
+            and (record[1] > record[2] or index < self.flushes.get(file, [0])[-1])
+        }
 
     def printed(self, output: Operation) -> bytes:
         """Return the bytes of an output."""
@@ -209,6 +228,9 @@ class ReplayedDisk:
 
     def _store(self, sync: Sync) -> None:
         gone = self._syncs.end(sync)
+        if self.zeros and sync.transaction is not None:
+            self.flushed |= {file: flushes[-1] for file, flushes in self.flushes.items()}
+            self.flushes.clear()
         while gone:
             file = gone.pop().inode
             self._links[file] -= 1

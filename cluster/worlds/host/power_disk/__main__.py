@@ -32,6 +32,9 @@ def main() -> int:
             "or that of their directory"
         ),
     )
+    parser.add_argument(
+        "--no-zeros", action="store_true", help="never keep a new length without the new bytes"
+    )
     arguments = parser.parse_args()
     try:
         from cluster.worlds.host.power_disk.operations import serve  # noqa: PLC0415 - may be missing
@@ -55,7 +58,11 @@ def main() -> int:
         os.chown(backing.files, *arguments.owner)
     control = Control(arguments.control)
     volume = Volume(
-        backing, Recorder(), Device(), any_sync_stores_names=arguments.name_rule == "ext4"
+        backing,
+        Recorder(),
+        Device(),
+        any_sync_stores_names=arguments.name_rule == "ext4",
+        zeros=not arguments.no_zeros,
     )
     operations = WithAssertionFile(volume, lambda: control.begin(operations), arguments.source)
     try:

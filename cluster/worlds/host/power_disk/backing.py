@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Literal
 
 from cluster.power_loss import Below, Undo
-from cluster.worlds.host.power_disk.spans import any_sectors, in_order
+from cluster.worlds.host.power_disk.spans import any_sectors, in_order, leaves_zeros, with_zeros
 from cluster.worlds.host.power_disk.sparse_file import undo_in_place
 from cluster.worlds.host.power_disk.unsynced_bytes import UnsyncedBytes
 from cluster.worlds.host.power_disk.unsynced_names import Link, UnsyncedNames
@@ -70,29 +70,33 @@ class Backing:
         names: UnsyncedNames,
         below: Below | None,
         ordered: Mapping[int, Below] | None = None,
-    ) -> None:
+        *,
+        zeros: bool = False,
+    ) -> list[str]:
         """Undo un-synced work, except for a part drawn with `below` (None: undo all).
 
-        With `ordered`, `below` draws only names; these files tear `in_order`, and no others.
+        With `ordered`, `below` draws only names; these files tear `in_order`, and no others. With
+        `zeros`, half of those with new blocks tear `with_zeros`. Return the paths of the files that
+        have zeros because their length was stored without their bytes.
         """
         places = dict(_walk(str(self._kept), str(self._kept)))
         places |= {inode: self.at(path) for inode, path in self.paths().items()}
-        for inode, (undo, dropped) in content.files().items():
-            if inode not in places:
-                continue
-            lost: list[Undo] = [*dropped, *undo]
-            size = os.stat(places[inode]).st_size
-            if below and undo and ordered is None:
-                lost = any_sectors(undo, dropped, size, below)
-            elif ordered and inode in ordered and not dropped:
-                lost = in_order(undo, size, ordered[inode])
+        files, zeroed = content.files(), set()
+        sizes = {inode: os.stat(places[inode]).st_size for inode in files if inode in places}
+        for inode, lost in _drawn_losses(content, sizes, below, ordered, zeros=zeros).items():
             if self._may_lose("bytes", places[inode].removeprefix(f"{self.files}/")):
                 undo_in_place(places[inode], lost)
+                undo, dropped = files[inode]
+                since = 0 if inode in content.unwritten else (dropped or undo)[0][2]
+                if zeros and leaves_zeros(lost, since):
+                    zeroed.add(inode)
         content.lost_power()
         self._restore_names(places, names, below)
         names.lost_power()
         shutil.rmtree(self._kept)
         self._kept.mkdir(mode=0o700)
+        paths = self.paths() if zeroed else {}
+        return sorted(paths[inode] for inode in zeroed if inode in paths)
 
     def _may_lose(self, what: str, path: str) -> bool:
         return self._loses_only is None or any(
@@ -124,6 +128,33 @@ class Backing:
         finally:
             for descriptor in open_directories.values():
                 os.close(descriptor)
+
+
+def _drawn_losses(
+    content: UnsyncedBytes,
+    sizes: Mapping[int, int],
+    below: Below | None,
+    ordered: Mapping[int, Below] | None,
+    *,
+    zeros: bool,
+) -> dict[int, list[Undo]]:
+    """Return what to undo in each of the files with these `sizes`, see `Backing.roll_back`."""
+    files = content.files()
+    torn = {one: ordered[one] for one in sizes if ordered and one in ordered and not files[one][1]}
+    losses = {}
+    for inode, size in sizes.items():
+        undo, dropped = files[inode]
+        if below and undo and ordered is None:
+            losses[inode] = any_sectors(undo, dropped, size, below)
+        elif inode in torn:
+            losses[inode] = in_order(undo, size, torn[inode])
+        else:
+            losses[inode] = [*dropped, *undo]
+    # These draws come last, so that a seed tears the other files as it does without zeros.
+    for inode, draw in torn.items():
+        if zeros and content.needs_blocks(inode) and draw(2):
+            losses[inode] = with_zeros(files[inode][0], sizes[inode], draw)
+    return losses
 
 
 def _rename(old: str, old_directory: int | None, new: str, new_directory: int | None) -> None:

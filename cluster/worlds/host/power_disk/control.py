@@ -123,7 +123,7 @@ class Control:
                         volume.losses,
                         volume.written_back,
                         volume.recorder.newest,
-                        lost_work(*volume.lost),
+                        lost_work(*volume.lost, volume.zeroed),
                         volume.device.errors,
                     )
         return None

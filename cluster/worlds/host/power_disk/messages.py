@@ -78,18 +78,22 @@ class LostWork(msgspec.Struct, frozen=True):
     """What programs had not synced when the power was lost.
 
     `files` has (path, first byte, end) of each file, `names` the paths that were created, renamed
-    or removed.
+    or removed. The files `zeros` have kept a new length, with zeros in place of lost bytes.
     """
 
     files: list[tuple[str, int, int]] = []
     names: list[str] = []
+    zeros: list[str] = []
 
 
-def lost_work(files: list[tuple[str, int, int]], names: list[tuple[str, str]]) -> LostWork:
+def lost_work(
+    files: list[tuple[str, int, int]], names: list[tuple[str, str]], zeros: list[str]
+) -> LostWork:
     """Return what `Volume.unsynced` has listed, with names that JSON can encode."""
     return LostWork(
         [(legible(path), first, end) for path, first, end in files],
         [legible(f"{folder}/{name}".lstrip("/")) for folder, name in names],
+        [legible(path) for path in zeros],
     )
 
 

@@ -146,6 +146,7 @@ class PowerDisk:
     `owner` (user, group) owns the root of the mount, by default the current user; set it if nodes
     run as another user. `name_rule` says which sync makes file names durable: ``posix``, only an
     fsync of their directory; ``ext4``, also each sync that commits the journal (`journal`).
+    With `zeros` a file can keep its new length, and have zeros in place of what was not synced.
     Methods return when the daemon has carried them out, and raise WorldFailed if it does not
     answer.
     """
@@ -157,11 +158,13 @@ class PowerDisk:
         *,
         owner: tuple[int, int] | None = None,
         name_rule: NameRule = "posix",
+        zeros: bool = True,
     ) -> None:
         self.source = source.absolute()
         self.mount = mount.absolute()
         self._owner = owner
         self._name_rule = name_rule
+        self._zeros = zeros
         self._process: subprocess.Popen[str] | None = None
         self._private: Path | None = None
 
@@ -199,9 +202,9 @@ class PowerDisk:
         """Cut and restore the power.
 
         `seed` draws which un-synced sectors and names survive (None: none). With `in_order`, and
-        always under the rule ``ext4``, an append may be cut short but has no gap. Stop the programs
-        that have files open on the disk first: their handles become invalid. If a crash point has
-        cut the power already, it is only restored.
+        always under the rule ``ext4``, an append has a gap only on a disk with `zeros`. Stop the
+        programs that have files open on the disk first: their handles become invalid. If a crash
+        point has cut the power already, it is only restored.
         """
         self._request(PowerLoss(seed, in_order))
 
@@ -294,7 +297,7 @@ class PowerDisk:
     def _command(self, private: Path) -> list[str]:
         folders = ["--source", str(self.source), "--mount", str(self.mount)]
         owner = [] if self._owner is None else ["--owner", *map(str, self._owner)]
-        rule = ["--name-rule", self._name_rule]
+        rule = ["--name-rule", self._name_rule, *([] if self._zeros else ["--no-zeros"])]
         module = [sys.executable, "-P", "-m", "cluster.worlds.host.power_disk"]
         return [*module, *folders, "--control", str(private / "control"), *rule, *owner]
 

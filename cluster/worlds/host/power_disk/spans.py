@@ -1,14 +1,15 @@
 """What a sync or a power loss leaves of a file's un-synced writes, as ranges of bytes. Pure.
 
 The cost depends on what was written, not on the size of the file. A *tear* draws what survives a
-power loss: `any_sectors` is the worst case of `cluster.power_loss`, and `in_order` stays
-within what ext4 leaves.
+power loss: `any_sectors` is the worst case of `cluster.power_loss`, and `in_order` and
+`with_zeros` stay within what ext4 leaves.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
+from itertools import pairwise
 
 from cluster.power_loss import SECTOR_BYTES, Below, Undo, drawn_sectors
 
@@ -86,6 +87,49 @@ def in_order(undo: Sequence[Undo], size: int, below: Below) -> list[Undo]:
     length = max(before, min(gaps, default=size))
     spans = [(one * unit, (one + 1) * unit) for one in kept]
     return [(length, length, length, b""), *outside(undo, spans, length)]
+
+
+def with_zeros(undo: Sequence[Undo], size: int, below: Below) -> list[Undo]:
+    """Like `in_order`, if the length of the file has reached the disk before its bytes.
+
+    The length is one that the file has had, or ends at a page. Nothing else survives; or the oldest
+    writes do, and any pages of the next ones. What was appended and is lost reads as zeros.
+    """
+    before, length = undo[0][2], size
+    if size > before and not below(3):
+        ends = [end for _, end, _, _ in undo if before < end < size] + [size]
+        pages = range(before - before % PAGE_BYTES + PAGE_BYTES, size, PAGE_BYTES)
+        lengths = pages if pages and below(2) else ends
+        length = lengths[below(len(lengths))]
+    lost = [*undo]
+    if below(2):
+        moments = _between_writes(undo)
+        whole, partly = sorted(moments[below(len(moments))] for _ in range(2))
+        unit, sectors = _sectors(undo[whole:partly], size)
+        page = max(unit, PAGE_BYTES)
+        firsts = dict.fromkeys(one * unit // page * page for one in sectors)
+        kept = [(first, first + page) for first in firsts if below(2)]
+        lost = [*outside(undo[whole:partly], kept, length), *undo[partly:]]
+    return [(length, length, length, b""), *lost]
+
+
+def leaves_zeros(lost: Sequence[Undo], since: int) -> bool:
+    """Return whether undoing `lost` leaves zeros in place of a write, from the byte `since` on."""
+    length = lost[0][2]
+    return any(max(first + len(old), since) < min(end, length) for first, end, _, old in lost)
+
+
+def _between_writes(undo: Sequence[Undo]) -> list[int]:
+    """Return the places in `undo` at which a page can be stored.
+
+    A write across the end of the file has two records, and nothing comes between them.
+    """
+    inner = [
+        place
+        for place, ((_, end, _, replaced), (first, _, _, old)) in enumerate(pairwise(undo), 1)
+        if old or not replaced or first != end
+    ]
+    return [0, *inner, len(undo)]
 
 
 def _sectors(undo: Sequence[Undo], size: int) -> tuple[int, list[int]]:

@@ -1,7 +1,8 @@
 """What a sync stores: what was un-synced when it began, and nothing before it has ended.
 
 Pure; files and directories are inode numbers. Under the rules of ext4 a sync may also commit the
-`Journal`, and so store names, lengths, and the bytes that ext4 has flushed by itself.
+`Journal`, and so store names and lengths, also those of files that ext4 has flushed by itself.
+The commit waits for the bytes of these only on a disk without `zeros` (``dioread_lock``).
 """
 
 from __future__ import annotations
@@ -35,11 +36,14 @@ class Sync(msgspec.Struct):
 class Syncs:
     """The syncs of one disk. Each that begins needs `end` or `cancel`, or a power loss."""
 
-    def __init__(self, content: UnsyncedBytes, names: UnsyncedNames, *, ext4: bool) -> None:
+    def __init__(
+        self, content: UnsyncedBytes, names: UnsyncedNames, *, ext4: bool, zeros: bool
+    ) -> None:
         self.journal, self.timeline = Journal(), Timeline(content)
         self.emptied: set[int] = set()
         """Files that were truncated to nothing, and not closed since."""
         self._content, self._names, self._ext4 = content, names, ext4
+        self._store_flushed = content.store_growth if zeros else content.synced
         self._renamed: list[Step] = []
         self._closed: list[Step] = []
         """Both: flushes that wait for a commit."""
@@ -101,7 +105,7 @@ class Syncs:
     def renamed_over_another(self, file: int) -> bool:
         """Record this way to replace a file, after which ext4 flushes it (``auto_da_alloc``).
 
-        Return whether it does: then no later commit comes without what the file holds now.
+        Return whether it does: then no later commit comes without the length that it has now.
         """
         return self._flush(file, self._renamed)
 
@@ -126,12 +130,12 @@ class Syncs:
         self.emptied.clear()
 
     def _flush(self, file: int, flushes: list[Step]) -> bool:
-        """Let the next commit store what the file holds now, if that needs new blocks."""
+        """Let the next commit store the file as it is now, or its length, if it needs blocks."""
         if not self._ext4 or not self._content.needs_blocks(file):
             return False
         if flushes and not flushes[0].waits:
             flushes[:] = [step for step in flushes if step.waits]
-        flushes.append(self.timeline.later(file, partial(self._content.synced, file)))
+        flushes.append(self.timeline.later(file, partial(self._store_flushed, file)))
         return True
 
     def _commit_with(self, sync: Sync) -> Sync:

@@ -16,6 +16,8 @@ from cluster.worlds.host.power_disk.spans import Span, outside, stored_by_cut, w
 
 _RECORDS_MAX = 1 << 16
 _REPLACED_BYTES_MAX = 256 << 20
+APPENDS_APART = 64
+"""Enough for a power loss to fall between two appends, and few enough to cost nothing."""
 
 FileState = tuple[list[Undo], list[Undo], tuple[int, list[Undo]] | None]
 """All that `UnsyncedBytes` knows about one file."""
@@ -32,12 +34,17 @@ class UnsyncedBytes:
         records_max: int = _RECORDS_MAX,
         replaced_bytes_max: int = _REPLACED_BYTES_MAX,
         page_bytes: int = 1,
+        appends_apart: int = 0,
     ) -> None:
         """The limits apply to each file: the number of its records, and the bytes in them.
 
-        A sync stores whole pages of `page_bytes`.
+        A sync stores whole pages of `page_bytes`. Appends in a row become one record once a file
+        has more than `appends_apart` records.
         """
         self.written_back = 0
+        self.unwritten: set[int] = set()
+        """Files of which `store_growth` has stored the length, and no sync the bytes."""
+        self._appends_apart = appends_apart
         self._records_max = records_max
         self._replaced_bytes_max = replaced_bytes_max
         self._page_bytes = page_bytes
@@ -56,7 +63,7 @@ class UnsyncedBytes:
     def changing(self, file: int, undo: Undo) -> None:
         """Record a change of `file` before it is made; `undo` holds the current content."""
         if file in self._resized:
-            _append(self._resized[file][1], undo)
+            _append(self._resized[file][1], undo, self._appends_apart)
         self._add(file, [undo])
 
     def resizing(self, file: int, undo: Sequence[Undo], size: int) -> None:
@@ -75,6 +82,16 @@ class UnsyncedBytes:
             length, writes = self._resized.pop(file)
             if file not in self._dropped:
                 self._set(file, outside(writes, [], length))
+
+    def store_growth(self, file: int) -> None:
+        """Make the present length of `file` durable, but not its writes: they can leave zeros."""
+        if file in self._dropped:
+            return
+        self.store_lengths(file)
+        if records := self._files.get(file):
+            length = max(records[0][2], *(end for _, end, _, _ in records))
+            self._set(file, outside(records, [], length))
+            self.unwritten.add(file)
 
     def resized(self) -> list[int]:
         """Return the files with a truncate that is not durable."""
@@ -153,6 +170,7 @@ class UnsyncedBytes:
         self._replaced.clear()
         self._dropped.clear()
         self._resized.clear()
+        self.unwritten.clear()
 
     def files(self) -> dict[int, tuple[list[Undo], list[Undo]]]:
         """Return what un-synced writes replaced in each file, oldest first: those that an fsync may
@@ -169,7 +187,7 @@ class UnsyncedBytes:
     def _add(self, file: int, undo: Sequence[Undo]) -> None:
         records = self._files.setdefault(file, [])
         for one in undo:
-            _append(records, one)
+            _append(records, one, self._appends_apart)
         total = self._replaced[file] = self._replaced.get(file, 0) + sum(len(u[3]) for u in undo)
         if len(records) > self._records_max or total > self._replaced_bytes_max:
             self.written_back += 1
@@ -182,6 +200,7 @@ class UnsyncedBytes:
             self._files[file] = records
             self._replaced[file] = sum(len(old) for _, _, _, old in records)
         else:
+            self.unwritten.discard(file)
             self._files.pop(file, None)
             self._replaced.pop(file, None)
 
@@ -197,10 +216,10 @@ class UnsyncedBytes:
             self._dropped[file] = left
 
 
-def _append(records: list[Undo], undo: Undo) -> None:
-    """Add `undo` to `records`; appends in a row are one record."""
+def _append(records: list[Undo], undo: Undo, apart: int) -> None:
+    """Add `undo` to `records`; after the first `apart`, appends in a row are one record."""
     first, end, length, old = undo
-    if not old and first == length and records and records[-1][1] == length:
+    if not old and first == length and len(records) > apart and records[-1][1] == length:
         start, _, old_length, replaced = records[-1]
         records[-1] = (start, end, old_length, replaced)
     else:

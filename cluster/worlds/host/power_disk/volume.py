@@ -27,7 +27,7 @@ from cluster.worlds.host.power_disk.recorder import Recorder
 from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span
 from cluster.worlds.host.power_disk.sparse_file import KEEP_SIZE, PUNCH_HOLE, punch, undo_of
 from cluster.worlds.host.power_disk.syncs import Sync, Syncs
-from cluster.worlds.host.power_disk.unsynced_bytes import UnsyncedBytes
+from cluster.worlds.host.power_disk.unsynced_bytes import APPENDS_APART, UnsyncedBytes
 from cluster.worlds.host.power_disk.unsynced_names import Link, UnsyncedNames
 
 Owner = tuple[int, int] | None
@@ -62,11 +62,14 @@ class Volume:
         device: Device,
         *,
         any_sync_stores_names: bool = False,
+        zeros: bool = True,
     ) -> None:
         """`any_sync_stores_names`: as on ext4, by each sync that commits the journal.
 
-        Then a disk also stores whole pages, as ext4 does.
+        Then a disk also stores whole pages, as ext4 does. With `zeros` the new length of a file can
+        survive without its new bytes.
         """
+        self._zeros = zeros
         self._any_sync_stores_names = any_sync_stores_names
         self.recorder = recorder
         self.device = device
@@ -74,8 +77,13 @@ class Volume:
         self.losses = 0
         self.lost: tuple[list[tuple[str, int, int]], list[tuple[str, str]]] = ([], [])
         """What was not synced at the last power loss, see `unsynced`."""
+        self.zeroed: list[str] = []
+        """The files in which it has left zeros."""
         self._backing = backing
-        self._bytes = UnsyncedBytes(page_bytes=PAGE_BYTES if any_sync_stores_names else 1)
+        self._bytes = UnsyncedBytes(
+            page_bytes=PAGE_BYTES if any_sync_stores_names else 1,
+            appends_apart=APPENDS_APART if zeros else 0,
+        )
         self._names = UnsyncedNames()
         self._handles: dict[int, Handle] = {}
         self._opened = 0
@@ -84,7 +92,7 @@ class Volume:
         self._last_names: dict[str, Link] = {}
         self._removed_open: dict[Link, None] = {}
         """Links of open files whose removal is durable: the file is deleted with its last name."""
-        self._syncs = Syncs(self._bytes, self._names, ext4=any_sync_stores_names)
+        self._syncs = Syncs(self._bytes, self._names, ext4=any_sync_stores_names, zeros=zeros)
         self._journal = self._syncs.journal
         self._hidden: tuple[str, int] | None = None
         """Name and change number of the file that the previous operation has hidden."""
@@ -557,7 +565,9 @@ class Volume:
         self.losses += 1
         self.lost = self.unsynced()
         if below is None or not in_order:
-            self._backing.roll_back(self._bytes, self._names, below)
+            self.zeroed = self._backing.roll_back(
+                self._bytes, self._names, below, zeros=self._zeros
+            )
         else:
             self._tear_in_order(below)
         for handle in self._handles.values():
@@ -580,7 +590,9 @@ class Volume:
         else:
             self._bytes.store_lengths()
         names = None if self._any_sync_stores_names else below
-        self._backing.roll_back(self._bytes, self._names, names, dict.fromkeys(files, below))
+        self.zeroed = self._backing.roll_back(
+            self._bytes, self._names, names, dict.fromkeys(files, below), zeros=self._zeros
+        )
 
 
 def _require_empty(real: str, path: str) -> None:

@@ -60,6 +60,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     depth: int = 1
     errors: bool = False
     disk_rule: str = "ext4"
+    zeros: bool = True
 
 
 class Explorer:
@@ -73,7 +74,9 @@ class Explorer:
         self._place = new_place()
         (folder / "scratch").mkdir()
         ext4 = request.disk_rule == "ext4"
-        trials = Trials(request.steps, self._place, folder / "scratch", ext4=ext4)
+        trials = Trials(
+            request.steps, self._place, folder / "scratch", ext4=ext4, zeros=request.zeros
+        )
         self.workers = Workers(trials, len(os.sched_getaffinity(0)))
         self._progress: Progress = lambda *_: None
         self._result = Exploration(
@@ -97,7 +100,8 @@ class Explorer:
             self.workers.ask(Trials.require_copy)
         if self._request.depth > 1 and not first.unrecorded:
             self.workers.ask(Trials.require_second_run)
-        with opened_disk(first.recording, ext4=self._request.disk_rule == "ext4") as disk:
+        ext4 = self._request.disk_rule == "ext4"
+        with opened_disk(first.recording, ext4=ext4, zeros=self._request.zeros) as disk:
             self._checked = CheckedStates(disk, partial(self.workers.each, Trials.check))
             self._stories = Stories(disk, SourceLines().of)
             self._judge_the_steps(first)
@@ -299,6 +303,7 @@ class Explorer:
             tried=dict(self._checked.tried + self._tried),
             failures=self._failures,
             disk_rule=request.disk_rule,
+            zeros=request.zeros,
             steps={name: words_for(step) for name, step in steps.items() if step},
             command=request.command,
             wall_s=round(time.monotonic() - self._began_s, 2),

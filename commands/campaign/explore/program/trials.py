@@ -9,6 +9,7 @@ import subprocess
 import time
 from collections.abc import Hashable, Iterable, Iterator
 from contextlib import ExitStack, suppress
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -70,9 +71,12 @@ class Trial(msgspec.Struct):
 class Trials:
     """The tasks of one exploration. Recordings and new images go into the folder `scratch`."""
 
-    def __init__(self, steps: Steps, place: str, scratch: Path, *, ext4: bool) -> None:
+    def __init__(
+        self, steps: Steps, place: str, scratch: Path, *, ext4: bool, zeros: bool = True
+    ) -> None:
         self.workplace = Workplace(place)
-        self._steps, self._scratch, self._ext4 = steps, scratch, ext4
+        self._steps, self._scratch = steps, scratch
+        self._opened = partial(opened_disk, ext4=ext4, zeros=zeros)
         self._lines = SourceLines()
         self._open = ExitStack()
         self._kept = 0
@@ -108,7 +112,7 @@ class Trials:
             )
         _require("--run fails without any crash", ending)
         _require_substance(recording)
-        with opened_disk(recording, ext4=self._ext4) as disk:
+        with self._opened(recording) as disk:
             image = image_of(disk, CrashState(len(disk.operations)))
             unrecorded = differences(image, workplace.data, recording.uncertain)
             (imports := self._scratch / "imports").touch()
@@ -122,7 +126,7 @@ class Trials:
 
     def use(self, first: FirstRun) -> None:
         """Take the states of later tasks from this recording."""
-        self._disk = self._open.enter_context(opened_disk(first.recording, ext4=self._ext4))
+        self._disk = self._open.enter_context(self._opened(first.recording))
         self._limits = first.limits
         import_all(first.late_imports)
 
@@ -161,7 +165,7 @@ class Trials:
         end = CrashState(len(self._disk.operations))
         recording, ending = self._record(end)
         _require("--depth 2 starts --run again on its own files, and then it fails", ending)
-        with opened_disk(recording, ext4=self._ext4) as disk:
+        with self._opened(recording) as disk:
             ending = self._check(disk, CrashState(len(disk.operations)))
         _require("--depth 2 gives --check the output of two runs, and then it fails", ending)
 
@@ -176,7 +180,7 @@ class Trials:
                 self._store(self._disk, state, cause, ending)
             return Trial(1, {signature: cause})
         first_kind = stories.rough_kind_of(max(state.lost, default=state.point - 1))
-        with opened_disk(recording, ext4=self._ext4) as recorded:
+        with self._opened(recording) as recorded:
             disk = recorded if state.lost else after_kill(self._disk, state.point, recorded)
             trial, reduced = self._try(disk, second_states(disk), end_s)
             for one in reduced:
@@ -192,7 +196,7 @@ class Trials:
         failed = next((at for at, one in enumerate(recording.operations) if one.error), None)
         if failed is None:  # its threads have made fewer calls this time
             return Trial()
-        with opened_disk(recording, ext4=self._ext4) as disk:
+        with self._opened(recording) as disk:
             stories = Stories(disk, self._lines.of)
             trial, reduced = self._try(disk, states_after_error(disk, failed), end_s)
             trial.hung_at = recording.operations[failed].words if ending.code is None else ""
