@@ -194,9 +194,7 @@ _KINDS: dict[object, type[At | After | OnEvent | InOrder]] = {
     "order": InOrder,
 }
 
-_ALWAYS_DUMPED = frozenset(
-    {"name", "world", "nodes", "concurrency", "rate", "seed", "nemesis", "bug", "compat", "stimuli"}
-)
+_ALWAYS_DUMPED = ("name", "nemesis", "bug", "compat", "options", "stimuli", "faults")
 """`dump_scenario` of every release writes these keys, also where they are empty."""
 
 _AT = re.compile(r"(.*) - at `(\$[\w.\[\]]*)`", re.DOTALL)
@@ -214,14 +212,20 @@ def load_scenario(text: str, known: Known) -> Scenario:
     spelled = raw.get("concurrency")
     if isinstance(spelled, str) and isinstance(raw.get("nodes", 5), int):
         raw["concurrency"] = parse_concurrency(spelled, raw.get("nodes", 5))
-    if raw.keys() >= _ALWAYS_DUMPED:
-        raw.setdefault("zeros", False)  # it was stored by a release whose disks left none
+    if _is_dumped(raw):
+        raw.setdefault("zeros", False)  # the releases without this key left none
     scenario = _converted(raw)
     _refuse_dates("options", scenario.options)
     for number, fault in enumerate(scenario.faults):
         _refuse_dates(f"faults[{number}].value", fault.value)
     check_names(scenario, known)
     return scenario
+
+
+def _is_dumped(raw: Mapping[str, Any]) -> bool:
+    """Return whether Reprise wrote these keys, for a run or a regression test, and no person."""
+    values = [raw.get(key) for key in _ALWAYS_DUMPED]
+    return None not in values and not all(values)
 
 
 def check_values(scenario: Scenario) -> None:

@@ -9,6 +9,7 @@ from lossy_project import write_project
 import reprise
 from cluster.trace import WorkLost
 from commands.campaign.systems.losses_that_matter import (
+    NEEDS_ZEROS,
     NONE_NEEDED,
     losses_that_matter,
     needed_losses,
@@ -52,9 +53,30 @@ def test_a_lost_rename_is_named_and_an_innocent_file_is_not(tmp_path):
     losses = found.data["losses_that_matter"]
     assert losses.startswith("the change of the name")
     assert "innocent" not in losses
+    assert NEEDS_ZEROS not in losses
     assert losses in (found.folder / "report.html").read_text()
     failed = msgspec.toml.decode((found.folder / "scenario.toml").read_text(), type=Scenario)
     assert losses_that_matter(failed, RunFolder(found.folder), until=0) == "", "the budget is over"
+
+
+def test_a_failure_that_needs_zeros_says_so_and_is_gone_without_them(tmp_path):
+    """The server syncs the folder, but not the file that replaces its log."""
+    system = write_project(tmp_path)
+    source = REPLACED_LOG.replace("os.fsync(file.fileno())", 'open("log", "a").close()')
+    source = source.replace(".read()", '.read().strip("\\0")')
+    source += '        os.fsync(os.open(".", os.O_RDONLY))\n'
+    (tmp_path / "src/storage/log.py").write_text(source)
+    load = {"nemesis": ["power"], "time_limit_s": 2, "rate": 10, "concurrency": 1, "seed": 1}
+    store = tmp_path / "store"
+
+    found = reprise.search(
+        "set", system=str(system), world="sim", seeds=30, jobs=1, store=store, **load
+    )
+    without = reprise.run(scenario=found.folder / "scenario.toml", zeros=False, store=store)
+
+    assert found.data["losses_that_matter"].endswith(NEEDS_ZEROS)
+    assert "log" in found.data["evidence"][0]["zeros"]
+    assert (without.valid, without.data["zeros"]) == (True, False)
 
 
 def test_a_failure_that_needs_no_loss_says_so():

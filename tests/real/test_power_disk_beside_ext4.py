@@ -2,7 +2,8 @@
 same.
 
 Each case begins with durable files, renames ``old`` to ``new``, and makes its calls. Where the two
-differ, docs/power-loss.md lists a limit.
+differ, docs/power-loss.md lists a limit. The cases wait for each writeback, so the mounted disk is
+one without zeros; `test_cuts_of_ext4` does not wait.
 """
 
 from __future__ import annotations
@@ -295,7 +296,7 @@ def disk(request, require, started, tmp_path_factory):
     if ours not in disks:
         folder = tmp_path_factory.mktemp(request.param)
         disks[ours] = closing.enter_context(
-            PowerDisk(folder / "source", folder / "mount", name_rule="ext4")
+            PowerDisk(folder / "source", folder / "mount", name_rule="ext4", zeros=False)
             if ours
             else LoopDisk(folder / "mount", "ext4")
         )
@@ -355,12 +356,12 @@ def test_a_truncate_stores_its_last_page_if_that_has_a_block(disk, synced, appen
     assert left_of_an_append(disk, synced, appended, cut_at) == left
 
 
-def test_zeros_in_place_of_a_short_append_are_a_stated_limit(disk):
+def test_a_disk_without_zeros_differs_in_a_short_append(disk):
     """A commit of ext4 stores the new length of a file that grows within its last block."""
     left = left_of_an_append(disk, PAGE - 40, 40)
 
     assert left == (bytes(40) if isinstance(disk, LoopDisk) else b"")
-    assert "within its last page" in LIMITS.read_text().partition("## Limits")[2]
+    assert "within its last page" in LIMITS.read_text().partition("--no-zeros")[2]
 
 
 def appended_during_a_sync(disk, path: Path) -> tuple[int, int, int]:

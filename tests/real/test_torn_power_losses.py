@@ -46,12 +46,17 @@ def _needs(require) -> None:
 
 @pytest.mark.parametrize("rule", ["ext4", "posix"])
 def test_an_append_is_lost_or_cut_short_but_has_no_gap(tmp_path: Path, rule: str) -> None:
-    """Both happen, under either rule for names."""
-    left = asyncio.run(tails(tmp_path, seed=0, name_rule=rule))
+    """Both happen, under either rule for names, on a disk without zeros."""
+    left = asyncio.run(tails(tmp_path, seed=0, name_rule=rule, zeros=False))
 
     assert all(APPENDED.startswith(tail) for tail in left)
     assert b"" in left
     assert any(0 < len(tail) < len(APPENDED) for tail in left)
+
+
+def test_by_default_an_append_can_also_leave_zeros(tmp_path: Path) -> None:
+    """The file has its new length then."""
+    assert bytes(len(APPENDED)) in asyncio.run(tails(tmp_path, seed=0))
 
 
 def test_the_seed_decides_how_a_power_loss_tears(tmp_path: Path) -> None:

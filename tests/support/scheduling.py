@@ -7,7 +7,7 @@ from xdist.scheduler import LoadFileScheduling
 GROUPS = {
     "containers": r"(real|contract|proofs)/.*(docker|container|killed_harness\.py)",
     "hosts": r"(real|contract|proofs)/.*ssh",
-    "loop disks": r"real/test_power_disk_(and_kernel|beside_ext4)",
+    "loop disks": r"real/test_(power_disk_(and_kernel|beside_ext4)|cuts_of_ext4)",
 }
 """Group -> pattern of the ids of its tests.
 

@@ -53,17 +53,17 @@ class Script:
     def print(self, line):
         return self.add("output", data=f"{line}\n".encode())
 
-    def disk(self, *, ext4=True) -> ReplayedDisk:
+    def disk(self, *, ext4=True, zeros=True) -> ReplayedDisk:
         recording = Recording(
             operations=self.operations, start=self._start, data="", stacks=[Stack()]
         )
         return ReplayedDisk(
-            recording, lambda size, at: bytes(self._data[at : at + size]), ext4=ext4
+            recording, lambda size, at: bytes(self._data[at : at + size]), ext4=ext4, zeros=zeros
         )
 
-    def without(self, *lost, ext4=True, part=None) -> dict[str, bytes]:
+    def without(self, *lost, ext4=True, part=None, zeroed=()) -> dict[str, bytes]:
         """The files after a power loss at the end that takes these operations."""
-        state = CrashState(len(self.operations), lost, part, power=True)
+        state = CrashState(len(self.operations), lost, part, power=True, zeroed=zeroed)
         return files_of(image_of(self.disk(ext4=ext4), state))
 
 

@@ -34,7 +34,7 @@ _SHUT_DOWN = 0x8004587D
 _WITHOUT_LOG = struct.pack("=I", 2)
 """Drop everything that is only in memory, the log included."""
 _MAKE: dict[FileSystem, list[str]] = {
-    "ext4": ["mkfs.ext4", "-q", "-F"],
+    "ext4": ["mkfs.ext4", "-q", "-F", "-b", "4096"],  # as on a disk; a small image would get 1024
     "xfs": ["mkfs.xfs", "-q", "-f"],
 }
 _PACKAGES: dict[FileSystem, str] = {"ext4": "e2fsprogs", "xfs": "xfsprogs"}

@@ -17,7 +17,7 @@ from cluster.power_loss import SECTOR_BYTES
 from cluster.worlds.host.crash_images.losses import CrashState
 from cluster.worlds.host.crash_images.replayed_disk import ReplayedDisk, made_by
 from cluster.worlds.host.power_disk.spans import PAGE_BYTES
-from cluster.worlds.host.recording.operations import SYNCS, UNSEEN, Recording
+from cluster.worlds.host.recording.operations import SYNCS, UNSEEN, Operation, Recording
 
 Candidate = tuple[str, CrashState]
 """A key of `STATE_KINDS`, and a state of that kind."""
@@ -90,7 +90,7 @@ def further_states(disk: ReplayedDisk, points: Sequence[int] | None = None) -> I
     """
     points = crash_points(disk.recording) if points is None else points
     critical = [point for point in points if _is_critical(disk.recording, point)]
-    for losses in (_whole_files, _parts, _sets):
+    for losses in (_whole_files, _parts, _sets, _new_blocks):
         for point in critical:
             disk.seek(point)
             more = [("more", state) for state in losses(disk, point, disk.unsynced())]
@@ -188,14 +188,25 @@ def _only_lengths_kept(disk: ReplayedDisk, point: int) -> list[Candidate]:
 
 def _also_with_zeros(disk: ReplayedDisk, candidates: list[Candidate]) -> list[Candidate]:
     """Return the `candidates`, which are at the point of `disk`. Those that lose appends come again
-    with zeros in place of all of these, and of all but the last.
+    with zeros in place of all of these, of all but the last, and only to the end of a page.
     """
     growth = disk.unsynced_growth() if disk.zeros and candidates else set()
     again = []
     for _, state in candidates:
         appends = tuple(index for index in state.lost if index in growth)
         again += [("zeros", replace(state, zeroed=one)) for one in (appends, appends[:-1]) if one]
+        if (
+            appends
+            and (state.part is None or appends[1:])
+            and _leaves_its_page(disk.operations[appends[-1]])
+        ):
+            again.append(("zeros", replace(state, zeroed=appends, within_page=True)))
     return [*candidates, *again]
+
+
+def _leaves_its_page(write: Operation) -> bool:
+    """Return whether a write begins inside a page, and goes on in the next."""
+    return 0 < -write.offset % PAGE_BYTES < write.length
 
 
 def _torn(disk: ReplayedDisk, point: int) -> list[Candidate]:
@@ -260,6 +271,19 @@ def _parts(disk: ReplayedDisk, point: int, unsynced: list[int]) -> Iterator[Cras
             starts, end = [write.offset, *pages], write.offset + write.length
             spans = [(write.offset, edges[0]), *zip(starts, [*pages, end], strict=True)]
             yield from (CrashState(point, (index,), span) for span in spans[:_PARTS_MAX])
+
+
+def _new_blocks(disk: ReplayedDisk, point: int, _: list[int]) -> Iterator[CrashState]:
+    """Yield the loss of all that was appended to a file beyond its last page.
+
+    ext4 often leaves zeros just there: that page needs no commit to be stored, but new blocks do.
+    """
+    for file, (records, _dropped) in disk.bytes.files().items() if disk.zeros else ():
+        size = records[0][2] if records else 0
+        edge = size + -size % PAGE_BYTES
+        beyond = dict.fromkeys(made_by(record) for record in records if record[1] > edge)
+        if beyond and size < edge and file not in disk.bytes.resized():
+            yield CrashState(point, tuple(beyond), (edge, disk.contents[file].size))
 
 
 def _sets(_: ReplayedDisk, point: int, unsynced: list[int]) -> Iterator[CrashState]:

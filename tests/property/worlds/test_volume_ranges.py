@@ -72,9 +72,11 @@ class Model:
             self.durable[:] = self.committed
 
 
-def after_power_loss(steps, seed: int | None) -> tuple[Model, bytes]:
+def after_power_loss(steps, seed: int | None, *, zeros: bool = True) -> tuple[Model, bytes]:
     with tempfile.TemporaryDirectory() as folder:
-        volume = Volume(Backing(Path(folder)), Recorder(), Device(), any_sync_stores_names=True)
+        volume = Volume(
+            Backing(Path(folder)), Recorder(), Device(), any_sync_stores_names=True, zeros=zeros
+        )
         handle, model = volume.create("f", os.O_RDWR, 0o644, None), Model()
         volume.fsync_directory("")
         for number, (what, first, length) in enumerate(steps, 1):
@@ -95,8 +97,8 @@ def test_a_power_loss_leaves_what_was_synced_or_committed(steps):
 @pytest.mark.slow
 @given(STEPS, st.integers(0, 1000))
 def test_a_torn_file_has_old_and_new_sectors_and_no_gap_in_what_was_appended(steps, seed):
-    """Or nothing has survived at all."""
-    model, left = after_power_loss(steps, seed)
+    """Or nothing has survived at all. The disk is one without zeros."""
+    model, left = after_power_loss(steps, seed, zeros=False)
     old = bytes(model.committed)
     if left == model.durable:
         return
@@ -106,3 +108,23 @@ def test_a_torn_file_has_old_and_new_sectors_and_no_gap_in_what_was_appended(ste
     for at in range(0, len(old), SECTOR):
         sector = slice(at, min(len(old), at + SECTOR))
         assert left[sector] in (old[sector], model.seen[sector])
+
+
+@pytest.mark.slow
+@given(STEPS, st.integers(0, 1000))
+def test_zeros_never_take_the_place_of_what_was_synced(steps, seed):
+    """Each byte is the stored one, or that of a later write or hole at its place."""
+    model, left = after_power_loss(steps, seed)
+    if left == model.durable:
+        return
+    old = model.committed.ljust(len(left), b"\0")
+
+    assert len(model.committed) <= len(left) <= len(model.seen)
+    for at, byte in enumerate(left):
+        if byte not in (old[at], model.seen[at]):
+            later = enumerate(steps[old[at] :], old[at] + 1)
+            assert byte in [
+                number if what == "write" else 0
+                for number, (what, first, length) in later
+                if what in ("write", "punch") and first <= at < first + length
+            ]

@@ -177,7 +177,7 @@ def test_equal_states_are_checked_once():
 
     states.try_all(basic_states(states.disk), lambda: True)
 
-    assert states.tried == {"kill": 3}
+    assert states.tried == {"kill": 3, "zeros": 1}
 
 
 def test_a_file_that_is_never_synced_does_not_square_the_states():
@@ -217,3 +217,10 @@ def test_torn_images_are_run_again_first():
 
     assert order[0].part is not None
     assert end in [state.point for state in order[-2:]]
+
+
+def test_a_cause_that_needs_zeros_says_so():
+    """Every append is synced, but recovery trusts the length of the log."""
+    found = causes(appends(sync=True), lambda files, _: b"\0" not in files["log"])
+
+    assert [(kind, story[1:]) for kind, story, _ in found] == [(NOT_ATOMIC, ["zeros in its place"])]

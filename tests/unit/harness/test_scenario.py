@@ -219,3 +219,13 @@ def test_an_option_that_toml_cannot_hold_is_refused() -> None:
     """TOML has no null."""
     with pytest.raises(ScenarioError, match=r"NoneType.*not TOML serializable"):
         dump_scenario(Scenario(workload="register", options={"a": None}))
+
+
+def test_a_scenario_that_was_stored_without_the_key_zeros_has_none():
+    """One that a person wrote gets the default, and each dump has the key."""
+    written = load_scenario('workload = "crash-replay"', KNOWN)
+    stored = dump_scenario(written)
+
+    assert written.zeros
+    assert load_scenario(stored, KNOWN).zeros
+    assert not load_scenario(stored.replace("zeros = true\n", ""), KNOWN).zeros

@@ -226,3 +226,20 @@ def test_a_full_disk_refuses_an_append_to_a_synced_file():
 
     with pytest.raises(DiskFull):
         file.write(3, b"new")
+
+
+def test_a_power_loss_can_keep_the_length_of_an_append_without_its_bytes():
+    """The zeros reach to a length that the file has had, and spare what was synced."""
+    disk = SimDisk()
+    file = disk.open("log", create=True)
+    file.write(0, b"old")
+    file.fsync()
+    disk.fsync_dir("")
+    file.write(3, b"new")
+    left = set()
+    for seed in range(10):
+        copy = disk.image()
+        copy.power_loss(None, random.Random(seed).randrange)
+        left.add(copy.open("log").read(0, 9))
+
+    assert left == {b"old", b"old" + bytes(3)}

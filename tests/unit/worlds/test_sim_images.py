@@ -84,12 +84,13 @@ def test_a_renamed_file_without_fsync_may_be_empty():
 
 
 def test_the_last_write_is_torn_at_a_byte():
-    """Beyond whole sectors, the end of an appended write arrives in part."""
+    """Beyond whole sectors, the end of an appended write arrives in part, or only its length."""
     disk = SimDisk()
     durable_file(disk, "a", b"").write(0, b"12345678")
 
     assert sorted(image["a"] for image in images_of(disk)) == [
         b"",
+        bytes(8),
         b"1",
         b"1234",
         b"1234567",

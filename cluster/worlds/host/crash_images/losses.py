@@ -43,11 +43,13 @@ class CrashState(msgspec.Struct, frozen=True, gc=False):
     lost: tuple[int, ...] = ()
     """Indexes of operations, oldest first."""
     part: Span | None = None
-    """If one write is lost: only these bytes of it."""
+    """If only writes to one file are lost: only these bytes of them."""
     power: bool = False
     """It matters by itself only after a failed sync: a kill leaves what that has dropped."""
     zeroed: tuple[int, ...] = ()
     """Those of the lost writes that leave zeros: the length that they gave their file survives."""
+    within_page: bool = False
+    """Whether the last of these has let its file grow only to the end of the last page."""
 
 
 class Image(msgspec.Struct):
@@ -145,6 +147,7 @@ class _Loss:
     def __init__(self, disk: ReplayedDisk, state: CrashState, cut: int, image: Image) -> None:
         self._disk, self._part, self._cut, self._image = disk, state.part, cut, image
         self._zeroed = frozenset(state.zeroed)
+        self._within_page = state.zeroed[-1:] if state.within_page else ()
         self._has_zeros = False
         self._undo: list[Undo] = []
         self._old_pages: list[Span] = []
@@ -210,6 +213,8 @@ class _Loss:
         if is_lost and index in self._zeroed and index < self._cut and self._size == before:
             self._image.undone[index] = None
             self._size, self._has_zeros = self._written, True
+            if index in self._within_page:
+                self._size = min(self._size, before + -before % PAGE_BYTES)
             self._lose(record)
             return
         if is_lost or (index >= self._cut and first + len(old) < end):

@@ -97,7 +97,7 @@ def with_zeros(undo: Sequence[Undo], size: int, below: Below) -> list[Undo]:
     """
     before, length = undo[0][2], size
     if size > before and not below(3):
-        ends = [end for _, end, _, _ in undo if before < end < size] + [size]
+        ends = [before, *(end for _, end, _, _ in undo if before < end < size)]
         pages = range(before - before % PAGE_BYTES + PAGE_BYTES, size, PAGE_BYTES)
         lengths = pages if pages and below(2) else ends
         length = lengths[below(len(lengths))]

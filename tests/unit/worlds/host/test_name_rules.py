@@ -16,8 +16,10 @@ from cluster.worlds.host.power_disk.recorder import Recorder
 from cluster.worlds.host.power_disk.volume import Volume
 
 
-def volume_in(folder: Path, *, ext4: bool) -> Volume:
-    return Volume(Backing(folder / "source"), Recorder(), Device(), any_sync_stores_names=ext4)
+def volume_in(folder: Path, *, ext4: bool, zeros: bool = True) -> Volume:
+    return Volume(
+        Backing(folder / "source"), Recorder(), Device(), any_sync_stores_names=ext4, zeros=zeros
+    )
 
 
 def put(volume: Volume, path: str, data: bytes, *, sync: bool) -> None:
@@ -52,11 +54,14 @@ def test_a_synced_file_keeps_its_name_on_ext4_only(
     assert content(volume) == left
 
 
-def test_ext4_never_leaves_an_empty_file_after_a_replacing_rename(tmp_path: Path) -> None:
-    """The new content is written before the rename is stored; without a sync of anything the old
-    file comes back.
+@pytest.mark.parametrize(("zeros", "left"), [(True, bytes(3)), (False, b"new")])
+def test_ext4_never_leaves_an_empty_file_after_a_replacing_rename(
+    tmp_path: Path, *, zeros: bool, left: bytes
+) -> None:
+    """The new length is stored with the rename, and on a disk without zeros the content too.
+    Without a sync of anything the old file comes back.
     """
-    volume = volume_in(tmp_path, ext4=True)
+    volume = volume_in(tmp_path, ext4=True, zeros=zeros)
     put(volume, "conf", b"old", sync=True)
     put(volume, "new", b"new", sync=False)
     volume.rename("new", "conf")
@@ -64,7 +69,8 @@ def test_ext4_never_leaves_an_empty_file_after_a_replacing_rename(tmp_path: Path
     put(volume, "newer", b"newer", sync=False)
     volume.rename("newer", "conf")
 
-    assert content(volume) == {"conf": b"new", "other": b""}
+    assert content(volume) == {"conf": left, "other": b""}
+    assert volume.zeroed == (["conf"] if zeros else [])
 
 
 @pytest.mark.parametrize("ext4", [True, False])
@@ -85,7 +91,7 @@ def test_settling_makes_everything_durable_but_what_a_failed_sync_lost(
 
 
 def test_a_torn_power_loss_on_ext4_keeps_all_names_or_none(tmp_path: Path) -> None:
-    """The journal is committed whole, and a file that has replaced another is never torn."""
+    """The journal is committed whole, and a file that has replaced another is never short."""
     found = []
     for seed in range(20):
         volume = volume_in(tmp_path / str(seed), ext4=True)
@@ -96,4 +102,8 @@ def test_a_torn_power_loss_on_ext4_keeps_all_names_or_none(tmp_path: Path) -> No
         volume.power_loss(random.Random(seed).randrange)
         found.append(tuple(sorted(content(volume).items())))
 
-    assert set(found) == {(("conf", b"old"),), (("conf", b"new"), ("other", b""))}
+    assert set(found) == {
+        (("conf", b"old"),),
+        (("conf", b"new"), ("other", b"")),
+        (("conf", bytes(3)), ("other", b"")),
+    }
