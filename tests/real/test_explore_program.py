@@ -132,16 +132,19 @@ def test_a_compiled_program_gets_its_lines_and_does_not_buffer(tmp_path):
     assert found["causes"][0]["symptom"] == "exit code 3"
 
 
-@pytest.mark.parametrize(("rule", "code"), [("ext4", 0), ("posix", 1)])
+@pytest.mark.parametrize(
+    ("rule", "code"), [("ext4", 1), ("ext4 --no-zeros", 0), ("posix --no-zeros", 1)]
+)
 def test_child_processes_count_and_so_does_the_rule_of_the_disk(tmp_path, rule, code):
-    """A script replaces a file by a rename without a sync, which only ext4 forgives."""
+    """A script replaces a file by a rename without a sync, which only ext4 without zeros forgives."""
     run = "cd {data}; echo begun; echo new > next; mv next config; mkdir done"
-    more = ("--prepare", "echo old > {data}/config", "-o", f"names={rule}")
+    more = ("--prepare", "echo old > {data}/config", "-o", *f"names={rule}".split())
 
     found = explored(tmp_path, run, "grep -q . {data}/config", *more)
 
     assert found["code"] == code
     assert not code or found["causes"][0]["story"][0]["source"] == ["in mv next"]
+    assert [one["needs_zeros"] for one in found["causes"]] == [rule == "ext4"] * code
 
 
 def test_the_folder_itself_stays_and_keeps_its_mode(tmp_path):
@@ -261,7 +264,7 @@ def log_program(*, repairs=True, retries=False, size=5000):
 
     def run(data):
         log = os.open(data / "log", os.O_RDWR | os.O_APPEND)
-        whole = (data / "log").read_bytes().rfind(b"\n") + 1
+        whole = (data / "log").read_bytes().partition(b"\0")[0].rfind(b"\n") + 1
         if repairs:
             os.ftruncate(log, whole)
         for number in range(whole, whole + 2):
@@ -275,7 +278,7 @@ def log_program(*, repairs=True, retries=False, size=5000):
             print(number)  # noqa: T201
 
     def check(data, output):
-        lines = (data / "log").read_bytes().split(b"\n")[:-1]
+        lines = (data / "log").read_bytes().partition(b"\0")[0].split(b"\n")[:-1]
         assert all(len(line) == size for line in lines), "a line is damaged"
         assert {*output.split()} <= {line.decode().strip() for line in lines}, "a line is lost"
 

@@ -32,7 +32,7 @@ while True:
             if then == "yes":
                 os.fsync(log.fileno())
             log.seek(0)
-            connection.sendall(" ".join(["ok", *log.read().split()]).encode())
+            connection.sendall(" ".join(["ok", *log.read().replace("\\0", " ").split()]).encode())
         except OSError:
             pass
 """

@@ -51,7 +51,8 @@ def test_a_failure_is_reproduced_from_its_folder(
     its own.
     """
     settings = {"nemesis": ["power"], "time_limit_s": 3.0, "options": {"appendfsync": "no"}}
-    found = reprise.run("set", system="redis", store=tmp_path, **settings)
+    # After zeros in its log Redis does not start, and no last read would show the loss.
+    found = reprise.run("set", system="redis", store=tmp_path, zeros=False, **settings)
     assert found.valid is False
     assert found.data["facts"]["elements_lost"] > 0
 

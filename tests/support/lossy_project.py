@@ -74,8 +74,8 @@ class Log:
     def __init__(self, folder):
         self._file = os.open(f"{folder}/log", os.O_RDWR | os.O_CREAT | os.O_APPEND)
         os.fsync(os.open(folder, os.O_RDONLY))
-        content = os.read(self._file, 1 << 20)
-        whole = content[: content.rfind(b"\\n") + 1].partition(b"\\0")[0]
+        content = os.read(self._file, 1 << 20).partition(b"\\0")[0]
+        whole = content[: content.rfind(b"\\n") + 1]
         os.ftruncate(self._file, len(whole))
         self.elements = whole.decode().split()
 

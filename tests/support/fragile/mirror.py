@@ -7,7 +7,7 @@ import sys
 
 log = open("log", "a+")
 log.seek(0)
-elements, sealed = set(log.read().split()), True
+elements, sealed = set(log.read().replace("\0", " ").split()), True
 listener = socket.create_server((sys.argv[1], 7000), backlog=100)
 while True:
     with listener.accept()[0] as connection:
