@@ -54,6 +54,8 @@ cp -a "$made/pg" "$1/pg"
 Of three databases one is left, because recovery fsyncs every file.
 """
 _REMOVE_EMPTY = 'if [ -e "$0" ] && ! [ -s "$0" ]; then rm "$0"; fi; exec "$@"'
+_REMOVE_BLANK = 'if [ -e "$0" ] && ! grep -q "[0-9]" "$0"; then rm "$0"; fi; exec "$@"'
+"""Also removes a file that has only zeros."""
 DATABASE = "template1"
 """The database that is left."""
 
@@ -100,7 +102,8 @@ class PostgreSQL(Shipped):
         """
         if self.options.get("empty_lock_file") == "keep":
             return ()
-        return ["sh", "-c", _REMOVE_EMPTY, f"{node.data}/pg/postmaster.pid"]
+        script = _REMOVE_BLANK if self.meets_zeros else _REMOVE_EMPTY
+        return ["sh", "-c", script, f"{node.data}/pg/postmaster.pid"]
 
     async def ready(self, node: Node) -> None:
         async with aclosing(Client(node, database=DATABASE)) as client:

@@ -21,6 +21,9 @@ class Shipped(System):
     not promise.
     """
 
+    meets_zeros = True
+    """Whether the power losses of this run can leave zeros in its files."""
+
     unpromised: ClassVar[str] = ""
     """When the promise does not hold with any options: ``at a power loss``."""
     unsafe: ClassVar[Mapping[str, tuple[Any, ...]]] = {}

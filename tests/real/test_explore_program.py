@@ -289,8 +289,9 @@ def test_a_second_crash_finds_what_recovery_has_not_repaired(explore):
     """One crash shows nothing."""
     assert explore(*log_program(repairs=False))["valid"] is True
     found = explore(*log_program(repairs=False), depth=2)
-    [cause] = found["causes"]
+    cause, of_zeros = sorted(found["causes"], key=lambda one: one["needs_zeros"])
 
+    assert (cause["needs_zeros"], of_zeros["needs_zeros"]) == (False, True)
     assert cause["story"][0]["label"] == "after a power loss that tears"
     assert "next run" in cause["story"][2]["label"]
     repaired = explore(*log_program(), depth=2)

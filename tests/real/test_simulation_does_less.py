@@ -113,6 +113,7 @@ def test_a_search_runs_only_a_failure_twice(
     monkeypatch.setattr(simulation, "simulate", counted)
     words = ["search", "set", "--system", "redis", "-o", f"appendfsync={appendfsync}", *BRIEF]
     words += ["--nemesis", "episodes", "--seed", "0", "--seeds", str(len(seeds or range(30)))]
+    words += ["--no-zeros"]  # Redis does not start on them
 
     assert main([*words, "--self-check=0", "--json", "--verbose", f"--store={tmp_path}"]) == code
     out, error = capsys.readouterr()

@@ -240,12 +240,12 @@ class NodeProcesses(WallTimeline):
 
     async def _record_lost_work(self, slot: NodeSlot) -> None:
         lost = await slot.host.lost_work()
+        node, incarnation = slot.node.name, len(slot.incarnations)
         if lost.files or lost.names:
-            node, incarnation = slot.node.name, len(slot.incarnations)
             files, names = tuple(lost.files), tuple(lost.names)
             self._record(WorkLost(node=node, incarnation=incarnation, files=files, names=names))
-            if lost.zeros:
-                self._record(ZerosLeft(node=node, incarnation=incarnation, files=tuple(lost.zeros)))
+        if lost.zeros:
+            self._record(ZerosLeft(node=node, incarnation=incarnation, files=tuple(lost.zeros)))
 
     async def pause(self, node: str) -> None:
         """See `World`."""

@@ -9,6 +9,7 @@ from typing import Annotated, Any
 import msgspec
 
 from cluster.systems.services import all_nodes, client_nodes
+from cluster.systems.shipped import Shipped
 from cluster.systems.system import System
 from cluster.worlds.host.power_disk.power_disk import NameRule
 from cluster.worlds.tape import Tape
@@ -142,6 +143,8 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
     system = with_options(kind, own)
     for name in TIMES.keys() & rest.keys():
         setattr(system, name, rest[name])
+    if isinstance(system, Shipped):
+        system.meets_zeros = scenario.zeros
     set_versions(system, scenario)
     return system
 

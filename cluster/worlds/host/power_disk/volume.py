@@ -78,7 +78,9 @@ class Volume:
         self.lost: tuple[list[tuple[str, int, int]], list[tuple[str, str]]] = ([], [])
         """What was not synced at the last power loss, see `unsynced`."""
         self.zeroed: list[str] = []
-        """The files in which it has left zeros."""
+        """The files in which it has left zeros, or the one before if nothing came between."""
+        self._last_loss = 0
+        """The number of its record."""
         self._backing = backing
         self._bytes = UnsyncedBytes(
             page_bytes=PAGE_BYTES if any_sync_stores_names else 1,
@@ -564,12 +566,15 @@ class Volume:
     def _lose_power(self, below: Below | None, *, in_order: bool = False) -> None:
         self.losses += 1
         self.lost = self.unsynced()
+        zeroed_before = self.zeroed if self.recorder.newest == self._last_loss + 1 else []
+        self._last_loss = self.recorder.newest
         if below is None or not in_order:
             self.zeroed = self._backing.roll_back(
                 self._bytes, self._names, below, zeros=self._zeros
             )
         else:
             self._tear_in_order(below)
+        self.zeroed += zeroed_before
         for handle in self._handles.values():
             os.close(handle.descriptor)
         self._handles.clear()

@@ -70,6 +70,7 @@ def test_ext4_never_leaves_an_empty_file_after_a_replacing_rename(
     volume.rename("newer", "conf")
 
     assert content(volume) == {"conf": left, "other": b""}
+    volume.power_loss(None)  # a node that has crashed at a sync may lose its power once more
     assert volume.zeroed == (["conf"] if zeros else [])
 
 
