@@ -81,6 +81,7 @@ EDGES = {
         "a descriptor of a folder, for a name that is short"
     ),
     "cluster/worlds/host/power_disk/sparse_file.py": "real files",
+    "cluster/worlds/host/power_disk/handle.py": "real files",
     "cluster/worlds/host/power_disk/volume.py": (
         "real files, and the numbers of errors and flags in os"
     ),

@@ -136,7 +136,7 @@ def test_a_compiled_program_gets_its_lines_and_does_not_buffer(tmp_path):
     ("rule", "code"), [("ext4", 1), ("ext4 --no-zeros", 0), ("posix --no-zeros", 1)]
 )
 def test_child_processes_count_and_so_does_the_rule_of_the_disk(tmp_path, rule, code):
-    """A script replaces a file by a rename without a sync, which only ext4 without zeros forgives."""
+    """A script renames an unsynced file over another, which only ext4 without zeros forgives."""
     run = "cd {data}; echo begun; echo new > next; mv next config; mkdir done"
     more = ("--prepare", "echo old > {data}/config", "-o", *f"names={rule}".split())
 

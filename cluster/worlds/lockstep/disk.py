@@ -19,11 +19,12 @@ from cluster.ledger import LedgerRecord, legible
 from cluster.worlds.host.power_disk.backing import Backing, Losable
 from cluster.worlds.host.power_disk.crash_gate import CrashGate
 from cluster.worlds.host.power_disk.device import Device, DeviceFault
+from cluster.worlds.host.power_disk.handle import Handle
 from cluster.worlds.host.power_disk.messages import StatusReply, Strike, lost_work
 from cluster.worlds.host.power_disk.recorder import Recorder
 from cluster.worlds.host.power_disk.spans import Span
 from cluster.worlds.host.power_disk.syncs import Sync
-from cluster.worlds.host.power_disk.volume import Handle, Volume
+from cluster.worlds.host.power_disk.volume import Volume
 from cluster.worlds.lockstep.closes import Closes
 from cluster.worlds.lockstep.fixed_world import HIDDEN, RUN, memory_folder
 from cluster.worlds.lockstep.guests import Node, Thread

@@ -23,6 +23,7 @@ from functools import partial
 from cluster.power_loss import Below
 from cluster.worlds.host.power_disk.backing import Backing
 from cluster.worlds.host.power_disk.device import Device
+from cluster.worlds.host.power_disk.handle import Handle
 from cluster.worlds.host.power_disk.recorder import Recorder
 from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span
 from cluster.worlds.host.power_disk.sparse_file import KEEP_SIZE, PUNCH_HOLE, punch, undo_of
@@ -34,22 +35,6 @@ Owner = tuple[int, int] | None
 """User and group of a new file; None: those of the daemon."""
 
 _ZERO_RANGE = 0x10
-
-
-class Handle:
-    """An open file. `inode` is 0 once the removal of the file is durable."""
-
-    __slots__ = ("descriptor", "flags", "inode")
-
-    def __init__(self, descriptor: int, flags: int) -> None:
-        self.descriptor = descriptor
-        self.inode = os.fstat(descriptor).st_ino
-        self.flags = flags
-
-    @property
-    def synchronous(self) -> bool:
-        """Whether each write is a sync (O_SYNC, O_DSYNC)."""
-        return bool(self.flags & os.O_DSYNC)
 
 
 class Volume:

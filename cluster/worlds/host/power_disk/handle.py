@@ -1,0 +1,21 @@
+"""`Handle`: a file that is open on a `Volume`."""
+
+from __future__ import annotations
+
+import os
+
+
+class Handle:
+    """An open file. `inode` is 0 once the removal of the file is durable."""
+
+    __slots__ = ("descriptor", "flags", "inode")
+
+    def __init__(self, descriptor: int, flags: int) -> None:
+        self.descriptor = descriptor
+        self.inode = os.fstat(descriptor).st_ino
+        self.flags = flags
+
+    @property
+    def synchronous(self) -> bool:
+        """Whether each write is a sync (O_SYNC, O_DSYNC)."""
+        return bool(self.flags & os.O_DSYNC)
