@@ -8,13 +8,20 @@ scenario is free of this failure without the bug (else the failure would not be 
 at the median at most ten operations and three faults.
 
     python benchmarks/shrinking.py [--budget SECONDS] [--jobs N] [--bug ID]... [--json]
+    python benchmarks/shrinking.py --server stale-read|stale-list|lost-write [--seed N]
+
+With --server it shrinks a simulated failure of PySyncObj, a Python server on three nodes: that of
+the first seed from N on that fails with at least 400 operations. Target: at most 30, final reads
+included, within the budget.
 """
 
 from __future__ import annotations
 
 import argparse
 import json
+import os
 import statistics
+import subprocess
 import sys
 import tempfile
 from pathlib import Path
@@ -35,6 +42,14 @@ from harness.scenario import load_scenario
 from harness.store import Store, open_run
 
 OPERATIONS_TARGET, FAULTS_TARGET = 10, 3
+
+SERVER_FAILURES = {
+    "stale-read": "register -o reads=local --nemesis episodes --time-limit 2",
+    "stale-list": "append -o reads=local --nemesis partition --time-limit 6",
+    "lost-write": "set --nemesis power --time-limit 8",
+}
+SERVER_OPERATIONS_MIN, SERVER_OPERATIONS_TARGET = 400, 30
+SERVER_SEEDS_MAX = 10
 
 
 def measure(bug: str, budget_s: float, jobs: int) -> dict[str, Any]:
@@ -87,6 +102,38 @@ def measure(bug: str, budget_s: float, jobs: int) -> dict[str, Any]:
     }
 
 
+def measure_server(failure: str, first_seed: int, budget_s: float, jobs: int) -> dict[str, Any]:
+    """Find one of the `SERVER_FAILURES` and shrink it, with the commands that a user types."""
+    words = f"{SERVER_FAILURES[failure]} --system pysyncobj --world sim --nodes 3 --rate 100"
+    with tempfile.TemporaryDirectory(prefix="reprise-shrinking-") as store:
+        for seed in range(first_seed, first_seed + SERVER_SEEDS_MAX):
+            found = _reprise("run", *words.split(), "--seed", seed, "--store", store)
+            history = open_run(Path(found["run"])).read_history().operations
+            operations = sum(one.type == "invoke" for one in history)
+            if found["valid"] is False and operations >= SERVER_OPERATIONS_MIN:
+                break
+        else:
+            sys.exit(f"none of {SERVER_SEEDS_MAX} seeds fails with enough operations")
+        before_s = _children_cpu_s()
+        summary = _reprise("shrink", found["run"], "--budget", f"{budget_s}s", "--jobs", jobs)
+    names = ("cause", "before", "operations", "faults", "nodes", "complete", "tried", "wall_s")
+    row = {"failure": failure, "seed": seed, **{name: summary[name] for name in names}}
+    return {**row, "cpu_s": round(_children_cpu_s() - before_s, 1)}
+
+
+def _reprise(*words: object) -> dict[str, Any]:
+    command = [sys.executable, "-m", "commands.cli", *map(str, words), "--json", "--quiet"]
+    done = subprocess.run(command, cwd=sys.path[0], stdout=subprocess.PIPE, text=True, check=False)
+    if done.returncode not in (0, 1, 2):
+        sys.exit(f"reprise {words[0]} ended with exit code {done.returncode}: {done.stdout}")
+    return json.loads(done.stdout.splitlines()[-1])
+
+
+def _children_cpu_s() -> float:
+    times = os.times()
+    return times.children_user + times.children_system
+
+
 def _silence(_tried: int, _words: str) -> None:
     """Say nothing while it runs."""
 
@@ -137,7 +184,13 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, default=2)
     parser.add_argument("--bug", action="append", choices=sorted(CATALOGUE))
     parser.add_argument("--json", action="store_true")
+    parser.add_argument("--server", choices=[*SERVER_FAILURES])
+    parser.add_argument("--seed", type=int, default=1, help="the first seed for --server")
     arguments = parser.parse_args()
+    if arguments.server:
+        row = measure_server(arguments.server, arguments.seed, arguments.budget, arguments.jobs)
+        print(json.dumps(row, indent=None if arguments.json else 2))
+        return 0 if row["operations"] <= SERVER_OPERATIONS_TARGET else 1
     rows = []
     for bug in arguments.bug or [bug.id for bug in CATALOGUE.values() if bug.scenario is not None]:
         rows.append(measure(bug, arguments.budget, arguments.jobs))

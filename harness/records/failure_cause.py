@@ -66,6 +66,12 @@ def main_cause(results: Mapping[str, Any]) -> Cause | None:
     return next(iter(causes_of(results)), None)
 
 
+def findings_of(cause: Cause, results: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return the findings that have `cause`, of a run that fails for it."""
+    evidence = RunResult.of(results).checkers[cause.checker].evidence
+    return [one for one in evidence if "invariant" in one and _cause(cause.checker, one) == cause]
+
+
 def fails_for(cause: Cause, results: Mapping[str, Any], history: Sequence[Operation]) -> bool:
     """Return whether a run with these results and this history fails for `cause`, and its checker
     may conclude so.

@@ -16,6 +16,7 @@ import msgspec
 from cluster.reference.node.crash_points import ALL_POINTS, FAILURE_POINTS
 from cluster.worlds.world import DiskOperation
 from harness.errors import UserMistake
+from harness.list_shrinking import shorter_lists
 from nemesis.fault_arguments import check_word
 from nemesis.partition import GRUDGES
 from nemesis.targets import service_words
@@ -159,9 +160,4 @@ def with_fewer_steps(value: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
     if it is no episode. Any part of an episode is an episode, because each ends by restoring all
     nodes.
     """
-    steps = value.get("steps", ())
-    size = len(steps) // 2
-    while size:
-        for end in range(len(steps), 0, -size):
-            yield {**value, "steps": [*steps[: max(0, end - size)], *steps[end:]]}
-        size //= 2
+    return ({**value, "steps": steps} for steps in shorter_lists(value.get("steps", ())) if steps)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Hashable, Iterable, Iterator
+from itertools import takewhile
 
 import msgspec
 from msgspec.structs import replace
@@ -12,6 +13,7 @@ from cluster.worlds.host.crash_images.losses import CrashState, image_of, needs_
 from commands.campaign.explore.checked_states import CheckedStates
 from commands.campaign.explore.crash_states import crash_points
 from commands.campaign.shrink.descent import descend
+from harness.list_shrinking import shorter_lists
 
 _IMPLIED_MAX = 16
 """How many of the operations that are lost with another are tried in its place."""
@@ -95,7 +97,7 @@ class _Finder:
             return none_needed
         singles = (replace(state, lost=(index,), part=None) for index in reversed(state.lost))
         state = next(filter(self._checked.known, singles), state)
-        return descend(state, self._smaller, self._first_failing, lambda _: None)
+        return descend(state, self._smaller, self._first_failing)
 
     def _smaller(self, state: CrashState) -> Iterator[CrashState]:
         """Yield states that lose less: without some operations, or with one that was implied."""
@@ -105,11 +107,8 @@ class _Finder:
         if state.part is not None:
             yield replace(state, part=None)
             return
-        size = len(lost) // 2
-        while size and self._go_on():
-            for first in range(0, len(lost), size):
-                yield replace(state, lost=lost[:first] + lost[first + size :])
-            size //= 2
+        for fewer in takewhile(lambda fewer: fewer and self._go_on(), shorter_lists(lost)):
+            yield replace(state, lost=tuple(fewer))
         if len(lost) == 1:
             unsynced = set(self._unsynced(state))
             undone = [one for one in image_of(self._disk, state).undone if one in unsynced]

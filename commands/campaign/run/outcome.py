@@ -44,8 +44,6 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True):
     cpu_parts: dict[str, float] = {}
     """The processor time of the other processes of a simulation, by what it was used for."""
     used: Used = Used()
-    threads: int = 0
-    """How many client threads it had."""
 
     def __post_init__(self) -> None:
         """Accept `results` as a plain dict too."""
@@ -107,7 +105,6 @@ def judge_run(
         history=journal.operations,
         trace=trace,
         draws=draws,
-        threads=plan.test.concurrency,
     )
 
 

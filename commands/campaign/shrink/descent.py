@@ -32,15 +32,10 @@ def descend(
     failing: Failing,
     smaller: Callable[[Failing], Iterable[Candidate]],
     first_failing: Callable[[Iterable[Candidate]], Failing | None],
-    found: Callable[[Failing], None],
 ) -> Failing:
-    """Go from `failing` to the first of its `smaller` versions that fails too, until there is none.
-
-    `found` gets each step, so that an exception of `first_failing` loses nothing.
-    """
+    """Go from `failing` to the first of its `smaller` versions that fails, until none does."""
     while (step := first_failing(smaller(failing))) is not None:
         failing = step
-        found(failing)
     return failing
 
 

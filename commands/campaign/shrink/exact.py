@@ -19,6 +19,7 @@ from commands.campaign.run.simulation import simulate
 from commands.campaign.shrink.closest_passing_run import find_closest_passing_run
 from commands.campaign.shrink.closing import closed
 from commands.campaign.shrink.descent import CannotShrink, how_it_ends
+from commands.campaign.shrink.first_guesses import Clue, clue_of, guesses
 from commands.campaign.shrink.known_answers import KnownResults, code_version
 from commands.campaign.shrink.minimiser import minimise
 from commands.campaign.shrink.passes import with_seeds
@@ -59,7 +60,9 @@ def shrink(
     began_s = time.monotonic()
     cause = failure_of(run, "shrink", CannotShrink)
     plan = recorded_plan(run, load_scenario(run.read_scenario(), known))
-    schedule = schedule_of(plan, run.read_history().operations)
+    history = run.read_history().operations
+    schedule = schedule_of(plan, history)
+    clue = clue_of(cause, run.read_results(), history)
     folder = ShrunkFolder(run)
     answers = KnownResults(folder.answers, f"{cause} {scenario_of(schedule)} {code_version()}")
     size, seeded = schedule.size, needs_bug(scenario_of(schedule))
@@ -73,11 +76,11 @@ def shrink(
         jobs=jobs,
         bugs_own=seeded,
         over=lambda: over(1 - PROOF_SHARE),
-        progress=lambda tried: progress(tried, _words(found[-1].size if found else size)),
+        progress=lambda tried: progress(tried, size_words(found[-1].size if found else size)),
     )
     found: list[RecordedSchedule] = []
     try:
-        ended = how_it_ends(partial(_reduce, schedule, trials, found.append), found)
+        ended = how_it_ends(partial(_reduce, schedule, clue, trials, found.append), found)
     finally:
         trials.close()
         answers.close()
@@ -103,12 +106,15 @@ def shrink(
 
 
 def _reduce(
-    schedule: RecordedSchedule, trials: Trials, found: Callable[[RecordedSchedule], None]
+    schedule: RecordedSchedule,
+    clue: Clue,
+    trials: Trials,
+    found: Callable[[RecordedSchedule], None],
 ) -> None:
     """Reduce `schedule`; call `found` with every schedule that fails alike. Raises CannotShrink if
     there is none.
     """
-    failing = trials.first([schedule]) or trials.first(with_seeds(schedule, FIRST_SEEDS))
+    failing = trials.first(with_seeds(schedule, FIRST_SEEDS))
     if failing is None:
         raise CannotShrink(
             "with its schedule written down, "
@@ -117,6 +123,8 @@ def _reduce(
             "reprise replay shows it again"
         )
     found(failing)
+    if guess := trials.first(guesses(failing, clue)):
+        found(failing := guess)
     minimise(failing, trials.first, found)
 
 
@@ -132,7 +140,8 @@ def _replays(finished: Finished, over: Callable[[], bool]) -> tuple[int, int]:
     return done, identical
 
 
-def _words(size: tuple[int, int, int]) -> str:
+def size_words(size: tuple[int, int, int]) -> str:
+    """Return the numbers of faults, operations and nodes as text."""
     faults, operations, nodes = size
     return f"operations {operations}, faults {faults}, nodes {nodes}"
 
@@ -154,7 +163,7 @@ def describe_shrunk(summary: Mapping[str, Any]) -> str:
         f"  {sizes}; {end}",
         f"  {summary['identical']} of {summary['replays']} replays identical byte for byte",
         *(
-            [f"  {summary['failed']} of {summary['runs']} further seeds failed too"]
+            [f"  {summary['failed']} of {summary['runs']} seeds failed"]
             if summary.get("runs")
             else []
         ),

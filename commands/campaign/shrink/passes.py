@@ -16,7 +16,9 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule
+from commands.campaign.shrink.recorded_schedule import RecordedSchedule, moment_s
+from commands.campaign.shrink.smaller_scenarios import with_fewer_nodes
+from harness.list_shrinking import without
 from harness.scenario import At, FaultEntry
 from nemesis.episodes.steps import with_fewer_steps
 from workloads.exact import ExactStep
@@ -93,11 +95,11 @@ def _without_window(schedule: RecordedSchedule, gone: slice) -> RecordedSchedule
 
 
 def _without_faults(schedule: RecordedSchedule, gone: slice) -> RecordedSchedule:
-    return replace(schedule, faults=_without(schedule.faults, gone))
+    return replace(schedule, faults=tuple(without(schedule.faults, gone)))
 
 
 def _without_steps(schedule: RecordedSchedule, gone: slice) -> RecordedSchedule:
-    return replace(schedule, steps=_without(schedule.steps, gone))
+    return replace(schedule, steps=tuple(without(schedule.steps, gone)))
 
 
 WINDOWS = Sweep(lambda schedule: len(schedule.steps) + len(schedule.faults), _without_window)
@@ -105,15 +107,17 @@ FAULTS = Sweep(lambda schedule: len(schedule.faults), _without_faults)
 STEPS = Sweep(lambda schedule: len(schedule.steps), _without_steps)
 
 
-def fewer_nodes(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
-    """Use fewer nodes; faults that affected only removed nodes are removed as well."""
+def fewer_nodes(
+    schedule: RecordedSchedule, sizes: Sequence[int] = ()
+) -> Iterator[RecordedSchedule]:
+    """Use one of the `sizes` of a system, or fewer nodes of the reference cluster, spares first."""
     scenario = schedule.scenario
-    if scenario.options.get("spares"):
-        yield _of_nodes(schedule, scenario.nodes, spares=0)
-        return
-    for nodes in (1, 2, 3, 4):
-        if nodes < scenario.nodes:
-            yield _of_nodes(schedule, nodes, spares=0)
+    options = {**scenario.options}
+    spares = 0 if sizes else options.pop("spares", 0)
+    whole = replace(scenario, nodes=scenario.nodes + spares, faults=[*schedule.faults])
+    for one in with_fewer_nodes(whole, [scenario.nodes] if spares else sizes or (1, 2, 3, 4)):
+        smaller = replace(scenario, nodes=one.nodes, options=options)
+        yield replace(schedule, scenario=smaller, faults=tuple(one.faults))
 
 
 def fewer_clients(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
@@ -173,7 +177,7 @@ def less_time(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
         {
             0.0,
             *[step.at_s for step in schedule.steps if not step.last],
-            *map(_at_s, schedule.faults),
+            *map(moment_s, schedule.faults),
         }
     )
     gaps = list(pairwise(moments))
@@ -189,14 +193,21 @@ def less_time(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
                 break
 
 
+def from_time(schedule: RecordedSchedule, start_s: float, lead_s: float) -> RecordedSchedule:
+    """Return what comes from `start_s` on, with `lead_s` of operations before it."""
+    less_s = max(0.0, start_s - lead_s)
+    steps = tuple(step for step in schedule.steps if step.last or step.at_s >= less_s)
+    faults = tuple(fault for fault in schedule.faults if moment_s(fault) >= start_s)
+    moments = [*(step.at_s for step in steps), *map(moment_s, faults)]
+    earlier = {moment: round(moment - less_s, 9) for moment in moments}
+    return _moved(replace(schedule, steps=steps, faults=faults), earlier)
+
+
 def rounder(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
     """Round times: all of them, then one by one."""
-    moments = sorted({*[step.at_s for step in schedule.steps], *map(_at_s, schedule.faults)})
+    moments = sorted({*[step.at_s for step in schedule.steps], *map(moment_s, schedule.faults)})
     for digits in DIGITS:
-        yield _if_changed(
-            schedule,
-            _moved(schedule, {moment: round(moment, digits) for moment in moments}, last=True),
-        )
+        yield _moved(schedule, {moment: round(moment, digits) for moment in moments}, last=True)
     for moment in moments:
         for digits in DIGITS:
             if round(moment, digits) == moment:
@@ -232,12 +243,12 @@ def singles_left_out(schedule: RecordedSchedule) -> Iterator[tuple[str, Recorded
     left out.
     """
     for position, fault in enumerate(schedule.faults):
-        without = _without_faults(schedule, slice(position, position + 1))
-        yield f"the fault {fault.f} at {_at_s(fault):g} s", without
+        rest = _without_faults(schedule, slice(position, position + 1))
+        yield f"the fault {fault.f} at {moment_s(fault):g} s", rest
     for position, step in enumerate(schedule.steps):
         when = "after the healing" if step.last else f"at {step.at_s:g} s"
-        without = _without_steps(schedule, slice(position, position + 1))
-        yield f"the operation {step.f} {when}", without
+        rest = _without_steps(schedule, slice(position, position + 1))
+        yield f"the operation {step.f} {when}", rest
 
 
 def with_seeds(schedule: RecordedSchedule, seeds: int) -> Iterator[RecordedSchedule]:
@@ -247,24 +258,15 @@ def with_seeds(schedule: RecordedSchedule, seeds: int) -> Iterator[RecordedSched
         yield _with_seed(schedule, seed)
 
 
-def _without(items: tuple[One, ...], left_out: slice) -> tuple[One, ...]:
-    return items[: left_out.start] + items[left_out.stop :]
-
-
 def _put(items: tuple[One, ...], position: int, item: One) -> tuple[One, ...]:
     return (*items[:position], item, *items[position + 1 :])
-
-
-def _at_s(fault: FaultEntry) -> float:
-    assert isinstance(fault.when, At), "a schedule has moments only"
-    return fault.when.time_s
 
 
 def _order(part: ExactStep | FaultEntry) -> tuple[bool, float]:
     """Return the position of a step or fault in the schedule; last steps come after everything
     else.
     """
-    return (part.last, part.at_s) if isinstance(part, ExactStep) else (False, _at_s(part))
+    return (part.last, part.at_s) if isinstance(part, ExactStep) else (False, moment_s(part))
 
 
 def _squeezed(moments: Sequence[float], gap_s: float) -> dict[float, float]:
@@ -287,17 +289,12 @@ def _moved(
         for step in schedule.steps
     ]
     faults = [
-        replace(fault, when=At(time_s=moved.get(_at_s(fault), _at_s(fault))))
+        replace(fault, when=At(time_s=moved.get(moment_s(fault), moment_s(fault))))
         for fault in schedule.faults
     ]
     return replace(
         schedule, steps=tuple(sorted(steps, key=_order)), faults=tuple(sorted(faults, key=_order))
     )
-
-
-def _if_changed(schedule: RecordedSchedule, changed: RecordedSchedule) -> RecordedSchedule:
-    """Return `changed`, or `schedule` itself if they are equal; the minimiser does not try that."""
-    return schedule if changed == schedule else changed
 
 
 def _with_clients(schedule: RecordedSchedule, clients: Mapping[int, int]) -> RecordedSchedule:
@@ -309,23 +306,3 @@ def _with_clients(schedule: RecordedSchedule, clients: Mapping[int, int]) -> Rec
 
 def _with_seed(schedule: RecordedSchedule, seed: int) -> RecordedSchedule:
     return replace(schedule, scenario=replace(schedule.scenario, seed=seed))
-
-
-def _of_nodes(schedule: RecordedSchedule, nodes: int, *, spares: int) -> RecordedSchedule:
-    remaining = {f"n{number}" for number in range(1, nodes + spares + 1)}
-    options = {name: value for name, value in schedule.scenario.options.items() if name != "spares"}
-    faults = []
-    for fault in schedule.faults:
-        targets = [target for target in fault.targets if not _is_removed(target, remaining)]
-        value = dict(fault.value)
-        if "order" in value:
-            value["order"] = [node for node in value["order"] if node in remaining]
-        if targets or not fault.targets:
-            faults.append(replace(fault, targets=targets, value=value))
-    scenario = replace(schedule.scenario, nodes=nodes, options=options)
-    return replace(schedule, scenario=scenario, faults=tuple(faults))
-
-
-def _is_removed(target: str, remaining: set[str]) -> bool:
-    """Return whether a target names a removed node; words such as ``leader`` do not."""
-    return target[:1] == "n" and target[1:].isdigit() and target not in remaining

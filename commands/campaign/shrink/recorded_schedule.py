@@ -88,10 +88,11 @@ def load_of(history: Sequence[Operation], threads: int) -> list[ExactStep]:
 def scenario_of(schedule: RecordedSchedule) -> Scenario:
     """Return the scenario that carries out a schedule."""
     load_s = [step.at_s for step in schedule.steps if not step.last]
-    faults_s = [_moment_s(fault) for fault in schedule.faults]
+    faults_s = [moment_s(fault) for fault in schedule.faults]
+    limit_s = float(int(max([0.0, *load_s, *faults_s]) + _AFTER_LAST_S) + 1)
     return msgspec.structs.replace(
         schedule.scenario,
-        time_limit_s=float(int(max([0.0, *load_s, *faults_s]) + _AFTER_LAST_S) + 1),
+        time_limit_s=limit_s if are_timed(schedule.faults) else schedule.scenario.time_limit_s,
         options={
             **schedule.scenario.options,
             EXACT: [msgspec.to_builtins(step) for step in schedule.steps],
@@ -166,6 +167,11 @@ def _fault(operation: Operation) -> FaultEntry:
     return FaultEntry(f=operation.f, when=moment, targets=list(targets), value=value)
 
 
-def _moment_s(fault: FaultEntry) -> float:
-    assert isinstance(fault.when, At), "faults of a schedule have times"
-    return fault.when.time_s
+def moment_s(fault: FaultEntry) -> float:
+    """Return the time of a fault; 0 if it waits for an event, which may come at any time."""
+    return fault.when.time_s if isinstance(fault.when, At) else 0.0
+
+
+def are_timed(faults: Sequence[FaultEntry]) -> bool:
+    """Return whether none of `faults` waits for an event."""
+    return all(isinstance(fault.when, At) for fault in faults)

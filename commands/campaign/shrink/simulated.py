@@ -1,10 +1,9 @@
 """Shrink a failing run of a simulated system. One run decides about a candidate, because it repeats
 exactly.
 
-The faults are written down with their times (`recorded_faults`), and then left out
-(`smaller_scenarios`). Each change moves all later system calls, so a candidate is tried with
-several seeds when nothing fails with the first. At last the operations are written down too, and
-left out one by one. An interrupted job continues at the next call.
+Faults and operations are written down with their times, cut to what the finding names
+(`first_guesses`) and reduced (`minimiser`). As long as no such list fails, the load stays random
+(`smaller_scenarios`). An interrupted job continues at the next call.
 """
 
 from __future__ import annotations
@@ -15,22 +14,35 @@ from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from itertools import islice
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.plan import EXACT
-from commands.campaign.shrink.descent import CannotShrink, OutOfTime, descend, how_it_ends
-from commands.campaign.shrink.recorded_schedule import load_of
-from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
-from commands.campaign.shrink.smaller_scenarios import (
-    smaller_scenarios,
-    tighter_scenarios,
-    with_fewer_nodes,
+from commands.campaign.shrink.descent import CannotShrink, OutOfTime, how_it_ends
+from commands.campaign.shrink.exact import size_words
+from commands.campaign.shrink.first_guesses import (
+    clue_of,
+    cut_scenario,
+    fewer_keys,
+    guesses_of_system,
 )
+from commands.campaign.shrink.minimiser import repeat_passes
+from commands.campaign.shrink.passes import (
+    FAULTS,
+    STEPS,
+    Pass,
+    Sweep,
+    fewer_nodes,
+    plainer_faults,
+    shorter_values,
+)
+from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
+from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
+from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from commands.campaign.systems.catalogue import load_system
 from commands.campaign.systems.further_seeds import further_seeds
+from commands.campaign.systems.recorded_faults import written_down
 from commands.campaign.systems.repeats import Failure
 from commands.campaign.systems.simulation import simulate_system
 from harness.errors import RunFailed, RunStuck, UserMistake
@@ -39,47 +51,43 @@ from harness.records.failure_cause import fails_for
 from harness.records.shrunk import FailureRate, Shrunk
 from harness.scenario import Scenario, dump_scenario
 
-FIRST_SEEDS = 8
-"""With so many seeds the written faults are tried; if none fails, the run keeps its
-random faults.
-"""
 SEEDS = (1, 3)
 """Seeds for each candidate, round by round."""
 REPLAYS = 2
 RATE_SEEDS = 10
-"""Further seeds with which the result is run, to measure how often it fails."""
+"""Seeds with which the result is run, its own included, to measure how often it fails."""
 RATE_SHARE = 0.15
 """Fraction of the budget that is kept for them."""
-LOAD_MIN_S = 0.5
-LISTED_MAX = 200
-"""With more operations it would take too long to try each."""
-SIDE_BY_SIDE_S = 2.0
-"""Runs that take longer are made several at a time."""
+AT_ONCE_MAX = 4
+"""Candidates that run side by side. Later ones are larger, and the slowest sets the pace."""
+
+Candidate = TypeVar("Candidate", bound=Scenario | RecordedSchedule)
 
 
 class _Trials:
-    """Runs candidates, each at most once."""
+    """Runs candidates, each at most once. `best` has the last run that was taken."""
 
     def __init__(
-        self, failure: Failure, jobs: int, end_s: float, tried: Callable[[], None]
+        self, failure: Failure, jobs: int, end_s: float, progress: Callable[[int, str], None]
     ) -> None:
         self.known: set[str] = set()
+        self.best: list[Finished] = []
+        self.size = _size(failure.scenario, failure.run.read_history().operations)
         self.end_s = end_s
-        self._cause, self._jobs, self._tried = failure.cause, jobs, tried
+        self._cause, self._jobs, self._progress = failure.cause, jobs, progress
         self._pool = ThreadPoolExecutor(jobs)
-        self._run_s = 0.0
 
-    def first(self, candidates: Iterable[Scenario]) -> Finished | None:
-        """Return the run of the first candidate that fails alike. Raises OutOfTime."""
-        new = (one for one in candidates if dump_scenario(one) not in self.known)
-        while batch := [*islice(new, self._jobs if self._run_s > SIDE_BY_SIDE_S else 1)]:
-            began_s = time.monotonic()
-            runs = [*self._pool.map(self._run, batch)] if len(batch) > 1 else [self._run(batch[0])]
-            self._run_s = time.monotonic() - began_s
-            self.known.update(map(dump_scenario, batch))
-            self._tried()
-            if failing := next(filter(None, runs), None):
-                return failing
+    def first(self, candidates: Iterable[Candidate]) -> Candidate | None:
+        """Return the first candidate that fails alike. Raises OutOfTime."""
+        new = filter(self._is_new, candidates)
+        while batch := [*islice(new, min(self._jobs, AT_ONCE_MAX))]:
+            runs = [*self._pool.map(self._run, batch)]
+            self._progress(len(self.known), size_words(self.size))
+            for candidate, run in zip(batch, runs, strict=True):
+                if run is not None:
+                    self.best[:] = [run]
+                    self.size = _size(run.scenario, run.history)
+                    return candidate
         return None
 
     def close(self) -> None:
@@ -87,10 +95,15 @@ class _Trials:
         self.end_s = 0
         self._pool.shutdown()
 
-    def _run(self, scenario: Scenario) -> Finished | None:
+    def _is_new(self, candidate: Candidate) -> bool:
+        before = len(self.known)
+        self.known.add(dump_scenario(_scenario(candidate)))
+        return len(self.known) > before
+
+    def _run(self, candidate: Candidate) -> Finished | None:
         self._interrupt()
         try:
-            finished = simulate_system(scenario, interrupt=self._interrupt)
+            finished = simulate_system(_scenario(candidate), interrupt=self._interrupt)
         except (RunFailed, RunStuck, UserMistake):
             return None
         return finished if fails_for(self._cause, finished.results, finished.history) else None
@@ -114,17 +127,11 @@ def shrink_simulated(
     `starts` are the scenario of the run, and that of an earlier result if there is one. Raises
     CannotShrink.
     """
-    began_s, best = time.monotonic(), list[Finished]()
-    before = _size(failure.scenario, failure.run.read_history().operations)
-
-    def tried() -> None:
-        size = _size(best[-1].scenario, best[-1].history) if best else before
-        progress(len(trials.known), "{1} operations, {0} faults".format(*size))
-
-    trials = _Trials(failure, jobs, began_s + (1 - RATE_SHARE) * budget_s, tried)
+    began_s = time.monotonic()
+    trials = _Trials(failure, jobs, began_s + (1 - RATE_SHARE) * budget_s, progress)
+    best, before = trials.best, trials.size
     try:
-        firsts = [*starts[1:], *_with_seeds([failure.scenario], FIRST_SEEDS), starts[0]]
-        ended = how_it_ends(partial(_reduce, firsts, trials, best.append), best)
+        ended = how_it_ends(partial(_reduce, failure, starts, trials), best)
     finally:
         trials.close()
     folder = ShrunkFolder(failure.run)
@@ -133,9 +140,9 @@ def shrink_simulated(
     runs += [simulate_system(best[-1].scenario) for _ in range(REPLAYS - 1) if ended == "complete"]
     end_s = 0 if ended == "interrupted" else began_s + budget_s
     result = runs[0].scenario
-    seeds = range(result.seed + 1, result.seed + 1 + RATE_SEEDS)
+    seeds = range(result.seed + 1, result.seed + RATE_SEEDS)
     further = further_seeds(result, failure.cause, seeds=seeds, jobs=jobs, end_s=end_s)
-    alike = [outcome == "alike" for _, outcome in further]
+    alike = [True, *(outcome == "alike" for _, outcome in further)]
     rate = FailureRate(sum(alike), len(alike))
     shrunk = Shrunk(
         run=str(failure.run.path),
@@ -154,65 +161,58 @@ def shrink_simulated(
     return {**summary_of(shrunk, folder), **measured, "interrupted": ended == "interrupted"}
 
 
-def _reduce(firsts: list[Scenario], trials: _Trials, found: Callable[[Finished], None]) -> None:
-    """Reduce the first of `firsts` that fails alike; `found` gets every run that does. Raises
-    CannotShrink if there is none.
-    """
-    failing = trials.first(firsts)
-    if failing is None:
-        raise CannotShrink("the run does not fail alike any more; reprise replay says what differs")
-    found(failing)
-    if EXACT not in failing.scenario.options:
-        for seeds in SEEDS:
-            failing = descend(failing, partial(_candidates, seeds), trials.first, found)
-        steps = msgspec.to_builtins(load_of(failing.history, failing.threads))
-        listed = _with_seeds([_with_steps(failing.scenario, steps)], FIRST_SEEDS)
-        if len(steps) > LISTED_MAX or (failing := trials.first(listed)) is None:
+def _reduce(failure: Failure, starts: list[Scenario], trials: _Trials) -> None:
+    """Try ever smaller versions of `failure`. Raises CannotShrink if not even its run fails."""
+    kind = load_system(failure.scenario.system)
+    sizes = [*kind.sizes, kind.nodes]
+    history = failure.run.read_history().operations
+    first_clue = clue_of(failure.cause, failure.run.read_results(), history)
+
+    def guesses() -> Iterator[RecordedSchedule]:
+        if not trials.best:
+            return guesses_of_system(failure.scenario, history, first_clue)
+        [run] = trials.best
+        scenario = written_down(run.scenario, run.results.plan, run.history, run.trace)
+        clue = clue_of(failure.cause, run.results, run.history)
+        return guesses_of_system(scenario, run.history, clue)
+
+    def better_guesses(old: RecordedSchedule) -> Iterator[RecordedSchedule]:
+        for new in guesses():
+            if new.size < old.size and _outline(new) not in outlines:
+                outlines.add(_outline(new))
+                yield new
+
+    trials.first(starts[1:])
+    trials.known.clear()  # the last guess is the earlier result itself
+    while (schedule := trials.first(guessed := [*guesses()])) is None:
+        if not trials.best:
+            cut = cut_scenario(failure.scenario, first_clue)
+            if not trials.first([*_with_seeds([cut, failure.scenario]), starts[0]]):
+                raise CannotShrink(
+                    "the run does not fail alike any more; reprise replay says what differs"
+                )
+        elif not trials.first(_with_seeds([*smaller_scenarios(trials.best[0].scenario)])):
             return
-    _leave_out_operations(failing, trials, found)
+    outlines = {*map(_outline, guessed[: guessed.index(schedule)])}
+    passes: list[Pass | Sweep] = [better_guesses, FAULTS, STEPS, fewer_keys]
+    passes += [partial(fewer_nodes, sizes=sizes), shorter_values, plainer_faults]
+    for seeds in SEEDS:
+        schedule = repeat_passes(schedule, passes, trials.first, seeds)
 
 
-def _leave_out_operations(
-    failing: Finished, trials: _Trials, found: Callable[[Finished], None]
-) -> None:
-    """Leave out halves, quarters ... single ones of the listed operations, the oldest first."""
-    size = len(failing.scenario.options[EXACT])
-    while size:
-        start = 0
-        while start < len(steps := failing.scenario.options[EXACT]):
-            fewer = _with_steps(failing.scenario, [*steps[:start], *steps[start + size :]])
-            if (smaller := trials.first([fewer])) is None:
-                start += size
-            else:
-                found(failing := smaller)
-        size = (size + 1) // 2 if size > 1 else 0
+def _outline(guess: RecordedSchedule) -> str:
+    """Return a guess without its times, which differ a little from run to run."""
+    return repr((len(guess.faults), [(one.client, one.f, one.value) for one in guess.steps]))
 
 
-def _with_steps(scenario: Scenario, steps: list[Any]) -> Scenario:
-    return msgspec.structs.replace(scenario, options={**scenario.options, EXACT: steps})
-
-
-def _candidates(seeds: int, failing: Finished) -> Iterator[Scenario]:
-    return _with_seeds(_smaller(failing.scenario), seeds)
-
-
-def _smaller(scenario: Scenario) -> Iterator[Scenario]:
-    """Yield smaller versions; one without exact faults can also end earlier."""
-    if not scenario.faults and scenario.time_limit_s / 2 >= LOAD_MIN_S:
-        for share in (0.5, 0.75):
-            yield msgspec.structs.replace(
-                scenario, time_limit_s=round(share * scenario.time_limit_s, 3)
-            )
-    kind = load_system(scenario.system)
-    yield from with_fewer_nodes(scenario, [*kind.sizes, kind.nodes])
-    yield from smaller_scenarios(scenario)
-    yield from tighter_scenarios(scenario)
-
-
-def _with_seeds(scenarios: Iterable[Scenario], seeds: int) -> Iterator[Scenario]:
-    for scenario in scenarios:
-        for more in range(seeds):
+def _with_seeds(scenarios: list[Scenario]) -> Iterator[Scenario]:
+    for more in range(SEEDS[-1]):
+        for scenario in scenarios:
             yield msgspec.structs.replace(scenario, seed=scenario.seed + more)
+
+
+def _scenario(candidate: Scenario | RecordedSchedule) -> Scenario:
+    return candidate if isinstance(candidate, Scenario) else scenario_of(candidate)
 
 
 def _size(scenario: Scenario, history: Iterable[Any]) -> tuple[int, int, int]:

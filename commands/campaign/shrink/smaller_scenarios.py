@@ -1,19 +1,21 @@
 """Smaller versions of a scenario with exact faults: fewer workloads and faults, less time, fewer
 nodes, clients and operations. Nothing is run here.
 
-The largest reductions come first, and those that make later runs shorter. Source for leaving out
-ranges: delta debugging (Zeller & Hildebrandt 2002).
+The largest reductions come first, and those that make later runs shorter.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
 from typing import Any
 
 import msgspec
 
 from commands.campaign.run.shared_plan import node_names
+from commands.campaign.shrink.recorded_schedule import are_timed, moment_s
 from commands.campaign.systems.joint_scenarios import with_fewer_workloads
+from harness.list_shrinking import shorter_lists
 from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
 from nemesis.episodes.steps import with_fewer_steps
 
@@ -42,7 +44,7 @@ def smaller_scenarios(scenario: Scenario) -> Iterator[Scenario]:
     for shorter in (_squeezed(trimmed), trimmed):
         if shorter.time_limit_s < SHORTER * scenario.time_limit_s:
             yield shorter
-    yield from _with_fewer_faults(scenario)
+    yield from (with_faults(scenario, fewer) for fewer in shorter_lists(scenario.faults))
     for place, fault in enumerate(scenario.faults):
         for value in with_fewer_steps(fault.value):
             faults = [*scenario.faults]
@@ -54,15 +56,6 @@ def smaller_scenarios(scenario: Scenario) -> Iterator[Scenario]:
     for share in (10, 3):
         if scenario.rate / share >= RATE_MIN_HZ:
             yield msgspec.structs.replace(scenario, rate=round(scenario.rate / share, 1))
-
-
-def tighter_scenarios(scenario: Scenario) -> Iterator[Scenario]:
-    """Yield versions whose margins are too small for runs in real time."""
-    trimmed = _trimmed(scenario, scenario.faults, tail_s=TAIL_S / 10)
-    if trimmed.time_limit_s < SHORTER * scenario.time_limit_s:
-        yield trimmed
-    if scenario.concurrency > 1:
-        yield msgspec.structs.replace(scenario, concurrency=scenario.concurrency // 2)
 
 
 def with_fewer_nodes(scenario: Scenario, sizes: Iterable[int]) -> Iterator[Scenario]:
@@ -80,8 +73,7 @@ def with_fewer_nodes(scenario: Scenario, sizes: Iterable[int]) -> Iterator[Scena
             for fault in scenario.faults
             if not fault.targets or _without(fault.targets, gone)
         ]
-        nemesis = [NO_NEMESIS] if scenario.faults and not faults else scenario.nemesis
-        yield msgspec.structs.replace(scenario, nodes=size, faults=faults, nemesis=nemesis)
+        yield msgspec.structs.replace(with_faults(scenario, faults), nodes=size)
 
 
 def _without(value: Any, nodes: Sequence[str]) -> Any:
@@ -98,58 +90,41 @@ def _at_leader(fault: FaultEntry) -> FaultEntry:
 
 
 def _halves(scenario: Scenario) -> Iterator[Scenario]:
-    """Keep one half of the faults, and the load around it."""
+    """Keep one half of the faults, or one of three, and the load around it."""
     faults = scenario.faults
-    middle = (len(faults) + 1) // 2
-    if len(faults) > 1:
-        yield _trimmed(scenario, faults[:middle])
-        yield _trimmed(scenario, faults[middle:])
+    few = [[one] for one in faults] if len(faults) == 3 else islice(shorter_lists(faults), 2)
+    return (_trimmed(scenario, kept) for kept in few if kept)
 
 
-def _with_fewer_faults(scenario: Scenario) -> Iterator[Scenario]:
-    """Leave out parts of the faults, and keep the load."""
-    faults = scenario.faults
-    count = len(faults)
-    if count == 1:
-        yield msgspec.structs.replace(scenario, faults=[], nemesis=[NO_NEMESIS])
-    if count < 2:
-        return
-    size = count // 4
-    while size >= 1:
-        for start in range(0, count, size):
-            rest = [*faults[:start], *faults[start + size :]]
-            yield msgspec.structs.replace(scenario, faults=rest)
-        size //= 2
+def with_faults(scenario: Scenario, faults: Sequence[FaultEntry]) -> Scenario:
+    """Return the scenario with these faults in place of its own; none does not mean random ones."""
+    nemesis = [NO_NEMESIS] if scenario.faults and not faults else scenario.nemesis
+    return msgspec.structs.replace(scenario, faults=list(faults), nemesis=nemesis)
 
 
-def _trimmed(scenario: Scenario, faults: Sequence[FaultEntry], tail_s: float = TAIL_S) -> Scenario:
+def _trimmed(scenario: Scenario, faults: Sequence[FaultEntry]) -> Scenario:
     """Return the scenario with these faults only, and with little load before and after them."""
-    if not faults or not all(isinstance(fault.when, At) for fault in faults):
-        return msgspec.structs.replace(scenario, faults=list(faults))
-    earlier_s = max(0.0, min(map(_at_s, faults)) - LEAD_S)
-    end_s = max(_at_s(fault) + _lasts_s(fault) for fault in faults) + tail_s
-    moved = [_moved(fault, _at_s(fault) - earlier_s) for fault in faults]
+    if not faults or not are_timed(faults):
+        return with_faults(scenario, faults)
+    earlier_s = max(0.0, min(map(moment_s, faults)) - LEAD_S)
+    end_s = max(moment_s(fault) + _lasts_s(fault) for fault in faults) + TAIL_S
+    moved = [_moved(fault, moment_s(fault) - earlier_s) for fault in faults]
     limit_s = round(min(scenario.time_limit_s, end_s) - earlier_s, 3)
     return msgspec.structs.replace(scenario, faults=moved, time_limit_s=limit_s)
 
 
 def _squeezed(scenario: Scenario) -> Scenario:
     """Return the scenario with half the time between its faults."""
-    if len(scenario.faults) < 2 or not all(isinstance(one.when, At) for one in scenario.faults):
+    if len(scenario.faults) < 2 or not are_timed(scenario.faults):
         return scenario
-    first_s, last_s = _at_s(scenario.faults[0]), _at_s(scenario.faults[-1])
-    moved = [_moved(one, first_s + (_at_s(one) - first_s) / 2) for one in scenario.faults]
+    first_s, last_s = moment_s(scenario.faults[0]), moment_s(scenario.faults[-1])
+    moved = [_moved(one, first_s + (moment_s(one) - first_s) / 2) for one in scenario.faults]
     limit_s = round(scenario.time_limit_s - (last_s - first_s) / 2, 3)
     return msgspec.structs.replace(scenario, faults=moved, time_limit_s=limit_s)
 
 
 def _moved(fault: FaultEntry, at_s: float) -> FaultEntry:
     return msgspec.structs.replace(fault, when=At(time_s=round(at_s, 3)))
-
-
-def _at_s(fault: FaultEntry) -> float:
-    assert isinstance(fault.when, At), "checked before"
-    return fault.when.time_s
 
 
 def _lasts_s(fault: FaultEntry) -> float:

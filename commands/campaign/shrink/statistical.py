@@ -19,7 +19,8 @@ from typing import Any
 import msgspec
 
 from cluster.command_name import CALLED
-from commands.campaign.shrink.descent import descend
+from commands.campaign.shrink.descent import OutOfTime, descend
+from commands.campaign.shrink.first_guesses import clue_of, cut_scenario
 from commands.campaign.shrink.regression_test import write_test
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from commands.campaign.systems.repeats import Failure, Repeater, Trial
@@ -40,10 +41,6 @@ START_S = 3.0
 """How much longer than its load a run takes, until one was measured."""
 
 Progress = Callable[[int, str], None]
-
-
-class _BudgetUsed(Exception):
-    """What is left of the budget is for the proof of the result."""
 
 
 def is_proved(failed: int, runs: int) -> bool:
@@ -105,16 +102,18 @@ class _Shrinking:
         runs_s = [self.run_s(scenario) for scenario in self.left_out]
         return self.used_s + sum(runs_s) + (IN_A_ROW + PROOF) * max(runs_s)
 
-    def shrink(self, folder: RunFolder) -> tuple[Scenario, int, int] | None:
+    def shrink(self, folder: RunFolder, guess: Scenario) -> tuple[Scenario, int, int] | None:
         """Return the smallest scenario that `is_proved`, its failures and runs; one of the failed
         runs is kept in `folder`. If there is none, and no earlier result in `folder`, return the
-        last one that failed at all.
+        last one that failed at all. `guess` is tried first.
         """
         earlier = folder.results.exists()
+        if not earlier and guess != self.found[0]:
+            self._first([guess])
         result = None
         runs_min = PROOF_MIN  # there is time for one proof
         while True:
-            scenario = descend(self.found[-1], smaller_scenarios, self._first, self.found.append)
+            scenario = descend(self.found[-1], smaller_scenarios, self._first)
             runs = min(PROOF, int((self._budget_s - self.used_s) / self.run_s(scenario)))
             runs = max(runs, runs_min)
             if not self._is_result(scenario) or runs < PROOF_MIN:
@@ -129,7 +128,7 @@ class _Shrinking:
             runs_min = 0
 
     def _first(self, candidates: Iterable[Scenario]) -> Scenario | None:
-        """Return the first candidate that fails reliably, of those for which there is time."""
+        """Take the first candidate that fails reliably, of those for which there is time."""
         self.left_out = []
         for candidate in candidates:
             if candidate in self._refused:
@@ -137,21 +136,22 @@ class _Shrinking:
             try:
                 self._reserve(IN_A_ROW, candidate)
                 if fails_reliably(partial(self._fails, candidate)):
+                    self.found.append(candidate)
                     return candidate
-            except _BudgetUsed:
+            except OutOfTime:
                 self.left_out.append(candidate)
             else:
                 self._refused.append(candidate)
         return None
 
     def _reserve(self, runs: int, candidate: Scenario) -> None:
-        """Raise _BudgetUsed unless there is time for `runs` of `candidate`, and for the proof of
+        """Raise OutOfTime unless there is time for `runs` of `candidate`, and for the proof of
         the result.
         """
         result = self.found[-1] if self._is_result(self.found[-1]) else candidate
         needed_s = runs * self.run_s(candidate) + PROOF_MIN * self.run_s(result)
         if self.used_s + needed_s > self._budget_s:
-            raise _BudgetUsed
+            raise OutOfTime
 
     def _fails(self, scenario: Scenario) -> bool:
         self._reserve(1, scenario)
@@ -207,9 +207,10 @@ def shrink_system(
     found = [failure.scenario]
     if folder.results.exists():
         found.append(failure.copy.in_place(load_scenario(folder.read_scenario(), known), folder))
+    clue = clue_of(failure.cause, failure.run.read_results(), failure.run.read_history().operations)
     with closing(Repeater(failure)) as repeats:
         shrinking = _Shrinking(repeats.run, found, budget_s, progress, clock)
-        result = shrinking.shrink(folder)
+        result = shrinking.shrink(folder, cut_scenario(failure.scenario, clue))
     if result is None:
         raise UserMistake(
             _why_nothing(shrinking, folder if folder.results.exists() else failure.run)

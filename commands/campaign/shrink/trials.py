@@ -8,9 +8,11 @@ Other processes are started only when runs take long enough to benefit.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future, ProcessPoolExecutor
+from collections.abc import Callable, Generator, Iterable
+from concurrent.futures import ProcessPoolExecutor
 from concurrent.futures.process import BrokenProcessPool
+from contextlib import closing
+from functools import partial
 from itertools import islice
 
 import msgspec
@@ -32,6 +34,9 @@ POOL_AFTER_S = 10.0
 """Seconds spent on runs before other processes are started: starting them takes seconds, and most
 jobs finish earlier.
 """
+
+_BATCH = 4
+"""Candidates that each process gets at a time."""
 
 
 def fails_alike(scenario: Scenario, cause: Cause) -> bool:
@@ -60,10 +65,6 @@ def needs_bug(scenario: Scenario, cause: Cause | None = None) -> bool:  # noqa: 
     without.
     """
     return bool(scenario.bug or scenario.compat) and verdict_without_bug(scenario) is not False
-
-
-def _alike(scenario: Scenario, cause: Cause, *, bugs_own: bool) -> bool:
-    return fails_alike(scenario, cause) and (not bugs_own or needs_bug(scenario))
 
 
 class Trials:
@@ -100,11 +101,17 @@ class Trials:
         a worker died.
         """
         source = iter(candidates)
-        return (
-            self._first_in_pool(source)
-            if self._pool_pays()
-            else self._first_in_this_process(source)
-        )
+        while batch := [*islice(source, _BATCH * self._jobs if self._pool_pays() else 1)]:
+            scenarios = [scenario_of(schedule) for schedule in batch]
+            new = [one for one in scenarios if self._answers.of(one) is None]
+            with closing(self._results(new)) as results:
+                for schedule, scenario in zip(batch, scenarios, strict=True):
+                    if scenario in new:
+                        alike, took_s = next(results)
+                        self._note(scenario, alike=alike, took_s=took_s)
+                    if self._answers.of(scenario):
+                        return schedule
+        return None
 
     def close(self) -> None:
         """Stop the workers."""
@@ -112,53 +119,19 @@ class Trials:
             self._pool.shutdown(wait=True, cancel_futures=True)
             self._pool = None
 
-    def _first_in_this_process(self, source: Iterator[RecordedSchedule]) -> RecordedSchedule | None:
-        for schedule in source:
-            scenario = scenario_of(schedule)
-            alike = self._answers.of(scenario)
-            if alike is None:
-                began_s = time.monotonic()
-                alike = _alike(scenario, self._cause, bugs_own=self._bugs_own)
-                self._note(scenario, alike=alike, took_s=time.monotonic() - began_s)
-            if alike:
-                return schedule
-            if self._pool_pays():
-                return self._first_in_pool(source)
-        return None
-
     def _pool_pays(self) -> bool:
         return self._jobs > 1 and self._run_s >= POOL_PAYS_S and self._spent_s >= POOL_AFTER_S
 
-    def _first_in_pool(self, source: Iterator[RecordedSchedule]) -> RecordedSchedule | None:
-        pool = self._pool = self._pool or worker_pool(self._jobs)
-        started: list[tuple[RecordedSchedule, Scenario, Future[tuple[bool, float]] | bool]] = []
+    def _results(self, scenarios: list[Scenario]) -> Generator[tuple[bool, float]]:
+        run = partial(_timed, cause=self._cause, bugs_own=self._bugs_own)
+        if len(scenarios) == 1:
+            yield run(scenarios[0])
+            return
+        self._pool = self._pool or worker_pool(self._jobs)
         try:
-            while True:
-                for schedule in islice(source, 2 * self._jobs - len(started)):
-                    scenario = scenario_of(schedule)
-                    known = self._answers.of(scenario)
-                    answer = (
-                        pool.submit(_timed, scenario, self._cause, bugs_own=self._bugs_own)
-                        if known is None
-                        else known
-                    )
-                    started.append((schedule, scenario, answer))
-                if not started:
-                    return None
-                schedule, scenario, result = started.pop(0)
-                if isinstance(result, bool):
-                    alike = result
-                else:
-                    alike, took_s = result.result()
-                    self._note(scenario, alike=alike, took_s=took_s)
-                if alike:
-                    return schedule
+            yield from self._pool.map(run, scenarios)
         except BrokenProcessPool as error:
             raise RunFailed("a worker process died while it ran a candidate") from error
-        finally:
-            for _, _, result in started:
-                if not isinstance(result, bool):
-                    result.cancel()
 
     def _note(self, scenario: Scenario, *, alike: bool, took_s: float) -> None:
         self._answers.note(scenario, alike=alike)
@@ -172,4 +145,5 @@ class Trials:
 
 def _timed(scenario: Scenario, cause: Cause, *, bugs_own: bool) -> tuple[bool, float]:
     began_s = time.monotonic()
-    return _alike(scenario, cause, bugs_own=bugs_own), time.monotonic() - began_s
+    alike = fails_alike(scenario, cause) and (not bugs_own or needs_bug(scenario))
+    return alike, time.monotonic() - began_s

@@ -15,25 +15,23 @@ from msgspec.structs import replace
 from cluster.trace import Event, WorkLost, ZerosLeft
 from cluster.worlds.host.power_disk.backing import Losable
 from commands.campaign.search.worker_process import is_stopped
+from commands.campaign.shrink.descent import OutOfTime
 from commands.campaign.systems.simulation import simulate_system
 from harness.checkers.run.circumstances import UNSYNCED
 from harness.errors import HarnessError
+from harness.list_shrinking import shrink_list
 from harness.records.failure_cause import fails_for, main_cause
 from harness.scenario import Scenario
 from harness.store import RunFolder
 from nemesis.episodes.crash_points import file_kind
 
-HALVINGS_MAX, TIME_MAX_S = 4, 60.0
+RERUNS_MAX, TIME_MAX_S = 8, 60.0
 NONE_NEEDED = "none; it also fails if power losses keep everything"
 NEEDS_ZEROS = "it needs zeros in place of unsynced bytes, as ext4 leaves them (see --no-zeros)"
 _SHOWN = 3
 
 Rerun = Callable[[Sequence[Losable]], Sequence[Event] | None]
 """Runs the seed with only these losses; returns its trace if it fails alike."""
-
-
-class _Late(Exception):
-    """The time for further runs is over."""
 
 
 def losses_that_matter(scenario: Scenario, run: RunFolder, until: float) -> str:
@@ -52,26 +50,26 @@ def losses_that_matter(scenario: Scenario, run: RunFolder, until: float) -> str:
 
     def interrupt() -> None:
         if time.time() > end_s or is_stopped():
-            raise _Late
+            raise OutOfTime
 
     def rerun(losable: Sequence[Losable]) -> Sequence[Event] | None:
         interrupt()
         finished = simulate_system(scenario, interrupt=interrupt, loses_only=tuple(losable))
         if finished.results.valid == "unknown" and not losable:
-            raise _Late  # it does not show that the losses matter
+            raise OutOfTime  # it does not show that the losses matter
         return finished.trace if fails_for(cause, finished.results, finished.history) else None
 
     def is_gone_without_zeros() -> bool:
         interrupt()
         finished = simulate_system(replace(scenario, zeros=False), interrupt=interrupt)
         if finished.results.valid == "unknown":
-            raise _Late
+            raise OutOfTime
         return not fails_for(cause, finished.results, finished.history)
 
     try:
         losses = needed_losses(trace, rerun)
         needs_zeros = has_zeros and losses != NONE_NEEDED and is_gone_without_zeros()
-    except (_Late, HarnessError):
+    except (OutOfTime, HarnessError):
         return ""
     return f"{losses}; {NEEDS_ZEROS}" if needs_zeros else losses
 
@@ -81,14 +79,15 @@ def needed_losses(trace: Sequence[Event], rerun: Rerun) -> str:
     if rerun([]) is not None:
         return NONE_NEEDED
     kinds = [*dict.fromkeys(kind for kind, _ in _losses(trace))]
-    for _ in range(HALVINGS_MAX):
-        if len(kinds) < 2:
-            break
-        halves = kinds[: len(kinds) // 2], kinds[len(kinds) // 2 :]
-        failing = ((half, again) for half in halves if (again := rerun(half)) is not None)
-        if (smaller := next(failing, None)) is None:
-            break
-        kinds, trace = smaller
+    traces: dict[tuple[Losable, ...], Sequence[Event] | None] = {}
+
+    def fails(some: list[Losable]) -> bool:
+        if some and tuple(some) not in traces and len(traces) < RERUNS_MAX:
+            traces[tuple(some)] = rerun(some)
+        return traces.get(tuple(some)) is not None
+
+    kinds = shrink_list(kinds, fails)
+    trace = traces.get(tuple(kinds)) or trace
     lost = [*dict.fromkeys(words for kind, words in _losses(trace) if kind in kinds)]
     more = f", and {len(lost) - _SHOWN} more" if lost[_SHOWN:] else ""
     return f"{', '.join(lost[:_SHOWN])}{more}; with everything kept, this failure is gone"

@@ -38,6 +38,7 @@ from harness.checkers.linearizable.segments import (
     join_histories,
     segment,
 )
+from harness.list_shrinking import shrink_parts
 
 _JIT_MODELS = ("register", "cas-register", "mutex")
 """Models whose segments just-in-time linearization can check from all states at once."""
@@ -211,24 +212,23 @@ def _minimised(calls: Calls, closed: Callable[[Column], Column], test: Test) -> 
     """Remove rows as long as the rest has no linearization; `with_needed_writes` adds the rows that
     must stay with them.
     """
-    kept = np.arange(len(calls))
-    part_size = len(kept)
     work = 0
-    removed_any = False
-    while work < _WORK_MAX and (part_size > 1 or removed_any):
-        part_size = (part_size + 1) // 2
-        begin, removed_any = 0, False
-        while begin < len(kept) and work < _WORK_MAX:
-            fewer = closed(np.delete(kept, np.s_[begin : begin + part_size]))
-            not_linearizable = False
+
+    def leave_out(kept: Column, ranges: list[slice]) -> tuple[slice, Column] | None:
+        nonlocal work
+        for gone in ranges:
+            if work >= _WORK_MAX:
+                break
+            # The ranges count from the last row, so that the oldest rows go first.
+            fewer = closed(np.delete(kept, np.s_[len(kept) - gone.stop : len(kept) - gone.start]))
             if len(fewer) < len(kept):
                 not_linearizable, steps = test(calls.select(fewer))
                 work += steps + len(fewer)
-            if not_linearizable:
-                kept, removed_any = fewer, True
-            else:
-                begin += part_size
-    return kept
+                if not_linearizable:
+                    return gone, fewer
+        return None
+
+    return shrink_parts(np.arange(len(calls)), len, leave_out)
 
 
 def _not_linearizable(calls: Calls, model: str, budget: Budget) -> tuple[bool, int]:

@@ -193,6 +193,29 @@ def test_shrinking_leaves_the_fault_that_matters(failed_run: RunFolder, system: 
     assert 'system = "redis"' in scenario
 
 
+@pytest.mark.parametrize("kept", [[0], [1], [2], [0, 1], [0, 2], [1, 2]])
+def test_each_of_three_faults_is_tried_alone_and_left_out_alone(kept: list[int]) -> None:
+    """Whichever of them a failure needs, one step leads there."""
+    names = ["kill", "pause", "power-loss"]
+
+    tried = [[fault.f for fault in one.faults] for one in smaller_scenarios(scenario_with(*names))]
+
+    assert [names[place] for place in kept] in tried
+
+
+def test_the_first_repeat_ends_soon_after_the_finding(failed_run: RunFolder, system: Any) -> None:
+    """Later faults cannot have caused it."""
+    found = results(fails=True)
+    found["checkers"]["set"]["evidence"] = [{**LOST, "time_ns": 2_500_000_000}]
+    failed_run.write_results(found)
+    runs = system(lambda _scenario: True)
+
+    shrunk(failed_run)
+
+    assert [fault.f for fault in runs[0].faults] == ["kill", "power-loss"]
+    assert runs[0].time_limit_s == 3.6
+
+
 def test_a_partition_is_aimed_at_the_leader_first() -> None:
     """Who leads differs from run to run, and many failures need a leader that is cut off."""
     cut = {"grudge": "halves", "around_leader": False, "order": ["n1"]}

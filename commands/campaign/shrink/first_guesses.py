@@ -1,0 +1,108 @@
+"""What a finding says that its failure needs: its workload, keys and clients, and nothing after
+its last operation. Shrinking tries these guesses first, the boldest first. Nothing is run here.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from commands.campaign.run.plan import EXACT
+from commands.campaign.shrink.passes import from_time
+from commands.campaign.shrink.recorded_schedule import (
+    RecordedSchedule,
+    are_timed,
+    load_of,
+    moment_s,
+)
+from commands.campaign.shrink.smaller_scenarios import LEAD_S, TAIL_S, with_faults
+from commands.campaign.systems.joint_scenarios import with_workloads
+from harness.checkers.run.joint import WORKLOAD
+from harness.generator import SECOND_NS
+from harness.history.joint import part_of, workload_of
+from harness.history.operation import Operation
+from harness.history.threads import threads_of
+from harness.records.failure_cause import Cause, findings_of
+from harness.run_result import RunResult
+from harness.scenario import NO_NEMESIS, Scenario
+from nemesis.episodes.fixed_waits import at_recorded_times
+from reports.finding_operations import named_operations
+from workloads.exact import ExactStep
+from workloads.smaller_loads import keys_of, loads_around, on_first_keys
+
+_MARGIN_S = 0.1
+"""How long a run goes on after its finding."""
+
+
+class Clue(msgspec.Struct, frozen=True):
+    """The invocations that a finding names, when it is over, and its workload in a joint run."""
+
+    named: list[Operation]
+    end_s: float
+    workload: str
+
+
+def clue_of(cause: Cause, results: RunResult, history: Sequence[Operation]) -> Clue:
+    """Return what the earliest finding with `cause` knows."""
+    clues = []
+    for found in findings_of(cause, results):
+        named = named_operations(found, history)
+        end_ns = max((one.ended.time_ns for one in named), default=found.get("time_ns") or 0)
+        end_s = end_ns / SECOND_NS + _MARGIN_S if end_ns > 0 else math.inf
+        clues.append(Clue([one.invoked for one in named], end_s, found.get(WORKLOAD, "")))
+    return min(clues, key=lambda clue: clue.end_s)
+
+
+def cut_scenario(scenario: Scenario, clue: Clue) -> Scenario:
+    """Return `scenario` with only the workload of the finding, and nothing after it."""
+    cut = with_faults(scenario, [one for one in scenario.faults if moment_s(one) < clue.end_s])
+    cut = replace(cut, time_limit_s=min(cut.time_limit_s, round(clue.end_s + TAIL_S, 3)))
+    return with_workloads(cut, [clue.workload]) if clue.workload else cut
+
+
+def guesses(schedule: RecordedSchedule, clue: Clue) -> Iterator[RecordedSchedule]:
+    """Yield `schedule` up to the finding: from the fault before it, then from the start."""
+    steps = [step for step in schedule.steps if not step.last and step.at_s < clue.end_s]
+    last = [step for step in schedule.steps if step.last]
+    faults = tuple(fault for fault in schedule.faults if moment_s(fault) < clue.end_s)
+    loads = loads_around(clue.named, steps)
+    cut = [replace(schedule, steps=(*load, *last), faults=faults) for load in loads]
+    first_s = min((one.time_ns / SECOND_NS for one in clue.named), default=clue.end_s)
+    start_s = max((at_s for at_s in map(moment_s, faults) if at_s <= first_s), default=first_s)
+    if LEAD_S < start_s < clue.end_s and are_timed(faults):
+        yield from (from_time(one, start_s, LEAD_S) for one in cut)
+    yield from cut
+
+
+def guesses_of_system(
+    scenario: Scenario, history: Sequence[Operation], clue: Clue
+) -> Iterator[RecordedSchedule]:
+    """Yield the `guesses` for the run of a system, and at last its whole schedule."""
+    bare = replace(scenario, faults=[], nemesis=[NO_NEMESIS])
+    threads = threads_of(history)
+    steps = load_of(history, threads)
+    listed = msgspec.convert(scenario.options.get(EXACT, steps), tuple[ExactStep, ...])
+    whole = RecordedSchedule(scenario=bare, steps=listed, faults=tuple(scenario.faults))
+    if clue.workload:
+        own = {one.process % threads for one in history if workload_of(one.f) == clue.workload}
+        steps = load_of(part_of(history, clue.workload, places=False), threads)
+        steps = [replace(one, client=one.client - min(own)) for one in steps if one.client in own]
+        bare = with_workloads(bare, [clue.workload])
+    faults = at_recorded_times(scenario.faults, history, clue.end_s)
+    for guess in guesses(RecordedSchedule(scenario=bare, steps=tuple(steps), faults=faults), clue):
+        if steps and any(one.time_ns > steps[-1].at_ns for one in clue.named):  # a final read
+            yield from fewer_keys(guess)
+        yield guess
+    yield whole
+
+
+def fewer_keys(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
+    """Let the final reads of a system ask for just the keys of the listed operations."""
+    scenario = schedule.scenario
+    if scenario.workload in ("append", "register"):
+        options = {**scenario.options, "keys": len(keys_of(schedule.steps)) or 1}
+        steps = on_first_keys(schedule.steps)
+        yield replace(schedule, scenario=replace(scenario, options=options), steps=steps)
