@@ -19,7 +19,7 @@ from pathlib import Path
 import pytest
 
 import reprise
-from commands.campaign.explore.program import trials, workers
+from commands.campaign.explore.program import trials, workers, workplace
 from harness.errors import UserMistake
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -476,6 +476,25 @@ def test_an_interruption_leaves_no_process_and_no_folder(tmp_path, number):
         time.sleep(0.02)
     assert process.returncode == (130 if number == signal.SIGINT else -number)
     assert ("it was interrupted" in printed) == (number == signal.SIGINT)
+
+
+def test_a_worker_that_is_ended_while_it_starts_a_step_kills_that_step(tmp_path, monkeypatch):
+    """The signal comes when the step runs, and before the worker has noted its process."""
+    place, start = workplace.Workplace(str(tmp_path)), workplace.Commands.start
+
+    def start_and_be_ended(commands):
+        pid = start(commands)
+        signal.raise_signal(signal.SIGTERM)
+        return pid
+
+    monkeypatch.setattr(workplace.Commands, "start", start_and_be_ended)
+    before = signal.signal(signal.SIGTERM, lambda *_: place.close())
+    try:
+        ending = place.carry_out("sleep 600", 10)
+    finally:
+        signal.signal(signal.SIGTERM, before)
+
+    assert ending.code == -signal.SIGKILL
 
 
 USERS_TEST = """

@@ -69,6 +69,7 @@ class Commands:
             self._environment,
             file_actions=self._actions,
             setsid=True,
+            setsigmask=(),
             setsigdef=(*_RESET, *_IGNORED_BY_PYTHON),
         )
         return self._pid

@@ -120,7 +120,12 @@ class Workplace:
                 else Forks(step, self.place, log, is_check=output is not None)
             )
         starter = self._starters[key]
-        self._child = starter.start()
+        # SIGTERM ends the worker, which can only kill a step whose process it has noted.
+        before = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+        try:
+            self._child = starter.start()
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, before)
         ended = starter.has_ended(limit_s)
         self.kill_step(only_children=ended)
         code, self._child = starter.exit_code(), 0
