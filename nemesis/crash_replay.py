@@ -131,6 +131,10 @@ class CrashReplayNemesis(ListedNemesis):
                 continue
             exits.append(code)
             exits += await self._restart(world, node, order, again=value["again"])
+            # A target that was down already got the order with this start. A simulated one keeps
+            # it, because stored runs must replay byte for byte.
+            if world.name != "sim":
+                await world.disarm(node)
         return targets[0], exits
 
     async def _crash_installing(
