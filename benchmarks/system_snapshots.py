@@ -38,7 +38,7 @@ from cluster.systems.system import Fail, Node, System  # noqa: E402 - as above
 from cluster.worlds.isolated.hosts import IsolatedHosts  # noqa: E402 - as above
 from cluster.worlds.system.calls import CallThread, call  # noqa: E402 - as above
 from cluster.worlds.system.world import SystemWorld  # noqa: E402 - as above
-from commands.campaign.systems.catalogue import load_system  # noqa: E402 - as above
+from commands.campaign.project.systems import load_system  # noqa: E402 - as above
 
 LATER = 10
 """Elements that are added after the snapshot."""

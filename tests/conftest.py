@@ -128,7 +128,7 @@ def thorough() -> bool:
 def _no_files_in_the_catalogues() -> Iterator[None]:
     """Forget workloads and nemeses that a test has added from a file."""
     yield
-    extensions = sys.modules.get("commands.campaign.extensions")
+    extensions = sys.modules.get("commands.campaign.project.extensions")
     if extensions is not None:
         for table in (extensions.NEMESES, extensions.WORKLOADS, extensions.ON_SYSTEMS):
             for name in filter(extensions.is_file, list(table)):

@@ -12,7 +12,7 @@ import pytest
 
 import reprise
 from cluster.systems.catalogue import SHIPPED
-from commands.campaign.systems.catalogue import load_system
+from commands.campaign.project.systems import load_system
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

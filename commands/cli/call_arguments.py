@@ -23,7 +23,7 @@ def command_values(command: str, request: Path) -> dict[str, Any]:
 
     What its options cannot say goes into a scenario file beside the request. Raises UserMistake.
     """
-    from commands.campaign.extensions import add_project
+    from commands.campaign.project.extensions import add_project
 
     given, folders = json.loads(request.read_text())
     add_project(folders)
@@ -52,9 +52,9 @@ def checked_scenario(
     **settings: Any,
 ) -> Scenario:
     """Return the scenario that the arguments of `run` describe. Raises UserMistake."""
-    from commands.campaign.extensions import register
+    from commands.campaign.project.extensions import register
+    from commands.campaign.project.systems import full_name
     from commands.campaign.subjects.catalogue import subject_of
-    from commands.campaign.systems.catalogue import full_name
     from harness.toml_writer import dumps
 
     _check_types(workload=workload, system=system, options=settings.get("options", {}))
@@ -101,9 +101,9 @@ def _scenario_keys(
     among them. Files that it names are looked for beside it; those of a text in `folder`. Raises
     UserMistake.
     """
-    from commands.campaign.extensions import files_in, register
     from commands.campaign.project.copies import stored_in_place
-    from commands.campaign.systems.catalogue import absolute_paths
+    from commands.campaign.project.extensions import files_in, register
+    from commands.campaign.project.systems import absolute_paths
     from commands.campaign.systems.execution import found_system
     from harness.toml_reader import parse_toml, read_toml_text
 

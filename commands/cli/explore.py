@@ -263,7 +263,7 @@ def crashes(
     keep its run.
     """
     from commands.campaign.explore.crash_pairs import explore_crashes
-    from commands.campaign.run.jobs import run_seed
+    from commands.campaign.subjects.single_run import run_seed
     from reports.loading import write_report
 
     check_store(store)

@@ -20,9 +20,9 @@ from cluster.worlds.world import DiskCrash, DiskOperation
 from commands.campaign.explore.cluster_crashes import explore_cluster
 from commands.campaign.explore.operation_crashes import Bounds, OperationCrashes, explore_system
 from commands.campaign.explore.single_node import WRITES
+from commands.campaign.project.systems import load_system, name_of, with_options
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.systems.catalogue import load_system, name_of, with_options
 from commands.campaign.systems.known_client import client_class
 from commands.campaign.systems.plan import NAME_RULE
 from commands.cli.crash_causes import cause_lines

@@ -15,11 +15,11 @@ from harness.scenario import Scenario
 
 def prepare_worlds(*scenarios: Scenario, reach: SshAccess | None = None) -> None:
     """Make the worlds of `scenarios` ready; see `ensure_isolation` and
-    `commands.campaign.run.jobs.prepare`.
+    `commands.campaign.subjects.single_run.prepare`.
     """
-    from commands.campaign.run.jobs import prepare
+    from commands.campaign.project.systems import is_python_file
     from commands.campaign.subjects.catalogue import subject_of
-    from commands.campaign.systems.catalogue import is_python_file
+    from commands.campaign.subjects.single_run import prepare
 
     if any(subject_of(one.system).needs_namespaces(one.world) for one in scenarios):
         ensure_isolation()

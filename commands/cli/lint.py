@@ -34,13 +34,13 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
     This drops replies of the database on purpose. The client must then neither report a failure
     nor send the request again: both make the history wrong.
     """
-    from commands.campaign.run.evidence import temporary_run
-    from commands.campaign.systems.catalogue import (
+    from commands.campaign.project.systems import (
         is_python_file,
         load_system,
         name_of,
         with_options,
     )
+    from commands.campaign.run.evidence import temporary_run
     from commands.cli.isolation import ensure_isolation
     from commands.cli.output import print_result
 

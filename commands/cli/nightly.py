@@ -188,10 +188,10 @@ def _run_entry(step: Step, seed: int, store: Path, folder: Path, scheduler: str)
     """Run `step` in a process within its budget and return the outcome. The process never outlives
     this call.
     """
-    from commands.campaign.extensions import registered_files
+    from commands.campaign.project.extensions import registered_files
+    from commands.campaign.project.systems import is_python_file
     from commands.campaign.run.process_note import ProcessNote
     from commands.campaign.search.budget import slack_of
-    from commands.campaign.systems.catalogue import is_python_file
     from commands.cli.nightly_entry import ERROR_FILE, run_entry
 
     began_s = time.monotonic()

@@ -24,18 +24,19 @@ from pathlib import Path
 import click
 import msgspec
 
-from commands.campaign.extensions import reload
 from commands.campaign.nightly.search_progress import search_progress
 from commands.campaign.project.copies import choose_copy
+from commands.campaign.project.extensions import reload
+from commands.campaign.repeating.interface import Job
 from commands.campaign.run.guarantees import with_all_guarantees
-from commands.campaign.run.jobs import prepare, run_seed, run_seeds
 from commands.campaign.run.places import ignore
 from commands.campaign.run.process_note import inherited_note, writing_note
+from commands.campaign.run.worker_process import end_with_parent
 from commands.campaign.search.dask_pool import LOCAL
+from commands.campaign.search.job import run_seeds
 from commands.campaign.search.many_seeds import PLAIN, SearchMode, SearchState
-from commands.campaign.search.worker_process import end_with_parent
 from commands.campaign.subjects.catalogue import subject_of, subject_of_run
-from commands.campaign.subjects.repeating import Job
+from commands.campaign.subjects.single_run import prepare, run_seed
 from commands.cli.isolation import ensure_isolation
 from commands.cli.options import known_in
 from commands.cli.output import account_lines, cause_lines

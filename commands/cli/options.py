@@ -138,7 +138,7 @@ def _scenario_in(path: Path, names: Known, system: str | None) -> Scenario:
 
 def request_from(values: Mapping[str, Any]) -> Request:
     """Return the parsed options as a checked request. Raise UserMistake for an unknown name."""
-    from commands.campaign.extensions import register
+    from commands.campaign.project.extensions import register
     from harness.scenario import Scenario, check_names, parse_concurrency
 
     folder = values["scenario"].parent if values["scenario"] else None
@@ -208,7 +208,7 @@ def _changes(values: Mapping[str, Any], base: Scenario) -> dict[str, Any]:
     if values.get("no_zeros"):
         changes["zeros"] = False
     if values.get("system") is not None:
-        from commands.campaign.systems.catalogue import full_name
+        from commands.campaign.project.systems import full_name
 
         changes["system"] = full_name(values["system"])
 

@@ -38,8 +38,8 @@ def run(
     `time_limit_s`, `seed`, `nemesis`, `options`, `world` ... Raises a `HarnessError` for anything
     unknown, and if the system does not start.
     """
-    from commands.campaign.run.jobs import prepare, run_seed
     from commands.campaign.subjects.catalogue import subject_of
+    from commands.campaign.subjects.single_run import prepare, run_seed
     from reports.loading import write_report
 
     given = {

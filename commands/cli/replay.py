@@ -93,8 +93,8 @@ def command(
             raise UserMistake(f"{run} is a crash state, which is only checked: give no options")
         return replay_cause(folder, json=json, quiet=quiet)
     from commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
+    from commands.campaign.repeating.interface import Look
     from commands.campaign.subjects.catalogue import subject_of_run
-    from commands.campaign.subjects.repeating import Look
     from commands.cli.output import print_notice
     from commands.cli.stored_run import carry_out, conclude_reproduction, job_for
     from harness.store import Store, open_run

@@ -133,7 +133,8 @@ def _in_one_world(scenario: Scenario, request: Request, store: Store, start_time
     """Run `scenario` and return its summary: one run, or many seeds in simulation if no seed was
     given.
     """
-    from commands.campaign.run.jobs import run_seed, run_seeds
+    from commands.campaign.search.job import run_seeds
+    from commands.campaign.subjects.single_run import run_seed
 
     what = f"{scenario.workload} on {request.subject.describe_nodes(scenario)}"
     is_quick = scenario.simulated and request.subject.quick_seeds

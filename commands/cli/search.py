@@ -119,8 +119,8 @@ def command(
 
     Failures are grouped by cause, and the first run of each cause is kept.
     """
-    from commands.campaign.run.jobs import run_seeds
     from commands.campaign.run.places import ignore
+    from commands.campaign.search.job import run_seeds
     from commands.campaign.search.joint_workloads import Trials
     from commands.campaign.search.many_seeds import SearchState
     from commands.campaign.systems.supported_workloads import ProbeTooSlow
@@ -212,7 +212,7 @@ def _conclude(summary: Summary, request: Request) -> int:
 @contextmanager
 def _accounting_for_a_failed_start(request: Request) -> Iterator[None]:
     """Print what a search has come to before the error that its nodes did not start."""
-    from commands.campaign.run.jobs import DidNotStart
+    from commands.campaign.search.job import DidNotStart
 
     try:
         yield

@@ -12,7 +12,7 @@ from typing import Any, Final
 import click
 
 from commands.campaign.project.copies import ProgramCopy, choose_copy
-from commands.campaign.subjects.repeating import Conclusion, Job
+from commands.campaign.repeating.interface import Conclusion, Job
 from commands.cli.debugger_wait import wait_for_user
 from commands.cli.exit_codes import Exit
 from commands.cli.isolation import prepare_worlds

@@ -150,7 +150,7 @@ def given_up(attempts: int) -> Outcome | None:
 
 
 def run_line(summary: dict[str, Any], latencies_ns: Sequence[int] = ()) -> RunLine:
-    """Return the line for the summary of a run or a search (`commands.campaign.run.jobs`).
+    """Return the line for the summary of a run or a search (`commands.campaign.search.job`).
 
     `latencies_ns` are those of its successful operations, in ascending order.
     """

@@ -3,8 +3,8 @@
 import pytest
 
 from cluster.reference.bugs.catalogue import get
-from commands.campaign.run.jobs import run_seed
 from commands.campaign.search.bug_score import scenario_of
+from commands.campaign.subjects.single_run import run_seed
 from harness.store import Store
 
 pytestmark = pytest.mark.slow

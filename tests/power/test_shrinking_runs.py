@@ -21,12 +21,12 @@ import msgspec
 import pytest
 
 from cluster.worlds.tape import Tape
-from commands.campaign.run.jobs import run_seed
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate
 from commands.campaign.shrink.exact import shrink
 from commands.campaign.shrink.recorded_schedule import scenario_of, schedule_of
 from commands.campaign.shrink.result_folder import ShrunkFolder
+from commands.campaign.subjects.single_run import run_seed
 from commands.cli import main
 from commands.cli.options import known
 from harness.records.failure_cause import causes_of, main_cause

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.run.jobs import run_seed
+from commands.campaign.subjects.single_run import run_seed
 from commands.cli import main
 from harness.scenario import At, FaultEntry, Scenario
 from harness.store import Store

@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 from plaintext import KEYS, files_of, late_values, readable
 
-from commands.campaign.run.jobs import store_finished
 from commands.campaign.run.real_nodes import execute
+from commands.campaign.run.storing import store_finished
 from commands.cli.keys import command
 from harness.scenario import Scenario
 from harness.store import Store

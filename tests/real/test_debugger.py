@@ -20,7 +20,7 @@ import pytest
 from lockstep_lab import ending_of, start
 
 from cluster.worlds.lockstep.hosts import SUPERVISOR
-from commands.campaign.systems.debuggers import stopped_processes
+from commands.campaign.repeating.debuggers import stopped_processes
 from commands.cli import main
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]

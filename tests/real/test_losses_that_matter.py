@@ -8,7 +8,7 @@ from lossy_project import write_project
 
 import reprise
 from cluster.trace import WorkLost
-from commands.campaign.systems.losses_that_matter import (
+from commands.campaign.shrink.losses_that_matter import (
     NEEDS_ZEROS,
     NONE_NEEDED,
     losses_that_matter,

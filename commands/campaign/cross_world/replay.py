@@ -19,11 +19,11 @@ from cluster.reference.old_fields import OldFields
 from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.cross_world.similarity import main_events, similarity_of
 from commands.campaign.project.copies import ProgramCopy, choose_copy
-from commands.campaign.run.jobs import prepare, run_seed
 from commands.campaign.run.places import Say
 from commands.campaign.search.attempt import Attempt, finish
 from commands.campaign.shrink.descent import OutOfTime
 from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.subjects.single_run import prepare, run_seed
 from harness.errors import RunStuck, UserMistake
 from harness.records.failure_cause import Cause, causes_of, fails_for, main_cause
 from harness.run_result import Summary

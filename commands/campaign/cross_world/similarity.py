@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from difflib import SequenceMatcher
 
 from cluster.trace import Event, Halted, HitPoint, Installed, RoleChanged, SnapshotTaken, Stopped
-from commands.campaign.shrink.recorded_schedule import nemesis_invocations
+from harness.history.faults import nemesis_invocations
 from harness.history.operation import NEMESIS, Operation
 
 _PREPARED = "transfer"

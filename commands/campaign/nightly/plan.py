@@ -28,9 +28,9 @@ from typing import Annotated, Any
 
 import msgspec
 
-from commands.campaign.extensions import files_in, register
+from commands.campaign.project.extensions import files_in, register
+from commands.campaign.project.systems import absolute_paths
 from commands.campaign.subjects.catalogue import scenario_from_file, subject_of
-from commands.campaign.systems.catalogue import absolute_paths
 from commands.campaign.systems.execution import found_system
 from harness.errors import UserMistake, allowed_names
 from harness.records.night_plan import Expected, NightPlan, Step

@@ -16,10 +16,10 @@ from typing import Any, Final, Literal
 import msgspec
 
 from cluster.systems.option_paths import without_folder
-from commands.campaign.extensions import add_project, project_folders, register_stored
+from commands.campaign.project.extensions import add_project, project_folders, register_stored
 from commands.campaign.project.files import hash_of, is_readable
 from commands.campaign.project.modes import restore_modes
-from commands.campaign.systems.catalogue import absolute_paths, is_file, load_system
+from commands.campaign.project.systems import absolute_paths, is_file, load_system
 from harness.errors import UserMistake
 from harness.records.project import COPIES, Project, has_project, read_project
 from harness.scenario import FIRST_RULES, WORKLOAD_RULES, Scenario

@@ -13,11 +13,11 @@ from typing import Final
 
 import msgspec
 
-from commands.campaign.extensions import extension_files
+from commands.campaign.project.extensions import extension_files
 from commands.campaign.project.files import hash_of, is_readable
 from commands.campaign.project.modes import restore_modes
 from commands.campaign.project.references import References
-from commands.campaign.systems.catalogue import is_file
+from commands.campaign.project.systems import is_file
 from harness.records.project import COPIES, Project, has_project, read_project, write_project
 from harness.scenario import Scenario
 from harness.store import RunFolder

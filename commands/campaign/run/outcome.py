@@ -11,7 +11,7 @@ import msgspec
 from cluster.ledger import LedgerPart
 from cluster.trace import Event
 from cluster.worlds.world import World
-from commands.campaign.extensions import keep_files
+from commands.campaign.project.extensions import keep_files
 from commands.campaign.project.keeping import Used, keep_project
 from commands.campaign.run.shared_plan import Planned
 from commands.campaign.run.stages import CHECKERS, report_stage

@@ -32,10 +32,10 @@ from cluster.worlds.ssh.system_hosts import RemoteHosts
 from cluster.worlds.ssh.world import SshOptions, SshWorld
 from cluster.worlds.system.hosts import SystemHosts
 from commands.campaign.run.cleanup import clean_up_killed_runs
+from commands.campaign.run.images import files_of, image_source
 from commands.campaign.run.plan import Plan
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.world_errors import world_errors
-from commands.campaign.systems.images import files_of, image_source
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 

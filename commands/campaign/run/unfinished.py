@@ -7,10 +7,10 @@ from contextlib import suppress
 
 from cluster.command_name import REPRISE
 from cluster.systems.catalogue import registered_systems
+from commands.campaign.project.systems import is_file, load_system, name_of
 from commands.campaign.run.cutting_off import cut_words
 from commands.campaign.run.outcome import Finished, store_run
 from commands.campaign.run.shared_plan import node_names
-from commands.campaign.systems.catalogue import is_file, load_system, name_of
 from harness.checkers.checker import Run
 from harness.checkers.run.cut_off import Unfinished, pending_operations
 from harness.errors import HarnessError

@@ -22,10 +22,10 @@ import msgspec
 
 from cluster.reference.bugs.bug import Bug, BugScenario
 from cluster.reference.bugs.catalogue import get
+from commands.campaign.run.worker_process import Workers, worker_pool
 from commands.campaign.search.attempt import Attempt, finish
 from commands.campaign.search.many_seeds import MIXED, fresh_attempt
 from commands.campaign.search.parallel_runs import OutOfTime
-from commands.campaign.search.worker_process import Workers, worker_pool
 from harness.errors import RunFailed
 from harness.scenario import Scenario
 

@@ -22,8 +22,8 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any, Final, TypeVar
 
-from commands.campaign.extensions import registered_files, reload
 from commands.campaign.extras import require
+from commands.campaign.project.extensions import registered_files, reload
 from harness.code_version import environment
 from harness.errors import RunFailed, UserMistake
 

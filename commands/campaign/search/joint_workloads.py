@@ -20,12 +20,12 @@ from typing import Final
 import msgspec
 
 from cluster.systems.catalogue import SHIPPED
-from commands.campaign.run.jobs import run_seeds
 from commands.campaign.run.places import Say, ignore
+from commands.campaign.search.job import run_seeds
 from commands.campaign.search.many_seeds import SearchMode, SearchState
 from commands.campaign.search.run_brief import TRIAL, RunBrief
+from commands.campaign.seeds.kinds_of_run import as_trial
 from commands.campaign.systems.joint_scenarios import joint_of, with_workloads
-from commands.campaign.systems.kinds_of_run import as_trial
 from commands.campaign.systems.supported_workloads import Probe
 from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.run.joint import WORKLOAD

@@ -5,7 +5,7 @@ Run number n has the scenario's seed plus n. A run whose verdict is unknown prov
 counted, and the search goes on. `commands.campaign.search.accounts` has the runs beside the seeds.
 
 A *wide* search also draws the settings that nobody chose
-(`commands.campaign.search.swarm_config`); a *steered* one repeats and varies runs that reached rare
+(`commands.campaign.seeds.swarm_config`); a *steered* one repeats and varies runs that reached rare
 situations (`commands.campaign.search.steering`), and its attempts depend on its first seed only.
 """
 
@@ -24,6 +24,7 @@ import msgspec
 from cluster.reference.old_fields import OldFields
 from cluster.worlds.tape import Tape
 from commands.campaign.run.places import ignore
+from commands.campaign.run.worker_process import Workers, noted_interrupts
 from commands.campaign.search.accounts import is_stuck, kind_of
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import budget_from
@@ -38,7 +39,6 @@ from commands.campaign.search.run_brief import (
 )
 from commands.campaign.search.simulated_runs import SimulatedRuns
 from commands.campaign.search.steering import Steering
-from commands.campaign.search.worker_process import Workers, noted_interrupts
 from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.checker import Valid
 from harness.checkers.run.episode_facts import LAST_EPISODE
@@ -59,7 +59,7 @@ class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True)
     """How a search chooses and checks its runs.
 
     `chosen` are the fields of the scenario that the user set; a `wide` search draws the others.
-    With `profiles` each seed draws one of `commands.campaign.search.profiles`, unless the scenario
+    With `profiles` each seed draws one of `commands.campaign.seeds.profiles`, unless the scenario
     names its faults. `self_check` is the fraction of runs that are carried out twice. Seeds take
     turns at the `workloads`, if there are any, in place of the scenario's. With `first_look` the
     subject may make the first run a shorter one.

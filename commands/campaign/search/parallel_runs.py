@@ -27,6 +27,7 @@ from commands.campaign.run.outcome import Finished
 from commands.campaign.run.stages import CHECKERS, START, Stage, StageTimes, listening
 from commands.campaign.run.storing import store_finished
 from commands.campaign.run.unfinished import store_unfinished
+from commands.campaign.run.worker_process import Workers, end_pool, is_stopped, worker_pool
 from commands.campaign.search.attempt import Attempt, finish
 from commands.campaign.search.budget import NO_BUDGET, Budget
 from commands.campaign.search.determinism_check import check_determinism
@@ -39,7 +40,6 @@ from commands.campaign.search.run_brief import (
     with_second_try,
 )
 from commands.campaign.search.steering import LAG, PLAN_STREAMS
-from commands.campaign.search.worker_process import Workers, end_pool, is_stopped, worker_pool
 from commands.campaign.subjects.catalogue import subject_of
 from harness.errors import RunFailed, SystemFailed
 from harness.records.coverage import cells_of

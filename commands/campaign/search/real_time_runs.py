@@ -16,6 +16,7 @@ from typing import Any, Final
 import msgspec
 
 from commands.campaign.run.cutting_off import cutting_off
+from commands.campaign.run.worker_process import Workers
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import Budget
 from commands.campaign.search.parallel_runs import stored_unfinished
@@ -28,7 +29,6 @@ from commands.campaign.search.run_brief import (
     with_second_try,
 )
 from commands.campaign.search.seed_hosts import SeedHosts, seed_hosts
-from commands.campaign.search.worker_process import Workers
 from harness.checkers.run.episode_facts import LAST_EPISODE
 from harness.errors import RunFailed
 from harness.generator import SECOND_NS

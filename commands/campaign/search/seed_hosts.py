@@ -26,16 +26,16 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol
 
 from cluster.worlds.host.archives import unpack
-from commands.campaign.extensions import registered_files, reload
+from commands.campaign.project.extensions import registered_files, reload
+from commands.campaign.project.systems import is_python_file
 from commands.campaign.run.cutting_off import cut_now
 from commands.campaign.run.evidence import ERROR_FILE
 from commands.campaign.run.process_note import ProcessNote, writing_note
+from commands.campaign.run.worker_process import Workers
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import Budget
 from commands.campaign.search.parallel_runs import WorkerDied
 from commands.campaign.search.run_brief import AttemptResult, unchecked
-from commands.campaign.search.worker_process import Workers
-from commands.campaign.systems.catalogue import is_python_file
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import RunFolder, Store
@@ -49,7 +49,7 @@ IDLE_LOOKS: Final = 4
 END_S: Final = 20.0
 """How long a run whose search is gone may take to undo its faults."""
 
-_PRELOADED: Final = ("commands.campaign.run.jobs", "harness.checkers.linearizable.compiled")
+_PRELOADED: Final = ("commands.campaign.search.job", "harness.checkers.linearizable.compiled")
 """What every seed would import; the second module loads numpy."""
 _CUT: Final = signal.SIGUSR1
 """Cuts a run off, see `commands.campaign.run.cutting_off`."""

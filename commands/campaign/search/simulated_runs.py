@@ -19,12 +19,12 @@ from pathlib import Path
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.guarantees import GUARANTEES
 from commands.campaign.run.storing import command_of, store_finished
+from commands.campaign.run.worker_process import Workers
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import FIRST_RUN_S, NO_BUDGET, Budget
 from commands.campaign.search.determinism_check import is_checked
 from commands.campaign.search.parallel_runs import has_time_again, run_attempts, stored_unfinished
 from commands.campaign.search.run_brief import NOT_STARTED, REPLACED, AttemptResult, RunBrief
-from commands.campaign.search.worker_process import Workers
 from commands.campaign.subjects.catalogue import subject_of
 from harness.errors import RunFailed
 from harness.scenario import Scenario

@@ -14,6 +14,7 @@ import msgspec
 
 from commands.campaign.run.plan import CLOSING, EXACT, Plan
 from harness.generator import SECOND_NS
+from harness.history.faults import healing_position, nemesis_invocations
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
 from nemesis.catalogue import OPERATIONS
@@ -32,9 +33,6 @@ _OF_RANDOM_FAULTS = ("nemesis", "nemesis_interval_s", EXACT, CLOSING)
 """Drawn values that are not options of a schedule: it has exact faults and lists its operations
 itself.
 """
-
-_HEALING = "resume"
-"""The operation with which the healing of every run begins (`commands.campaign.run.plan`)."""
 
 
 class RecordedSchedule(msgspec.Struct, frozen=True, kw_only=True):
@@ -118,26 +116,6 @@ def _fixed_scenario(plan: Plan) -> Scenario:
             **({"spares": spares} if spares else {}),
         },
     )
-
-
-def healing_position(history: Sequence[Operation]) -> int:
-    """Return the position in the history where the healing begins, its length if there is none.
-
-    An exact fault with the same name has a value, because it lists its targets.
-    """
-    healing = [
-        position
-        for position in nemesis_invocations(history)
-        if history[position].f == _HEALING and not history[position].value
-    ]
-    return healing[-1] if healing else len(history)
-
-
-def nemesis_invocations(history: Sequence[Operation]) -> list[int]:
-    """Return the positions of the nemesis's invocations; each of its other events is
-    a completion.
-    """
-    return [position for position, event in enumerate(history) if event.process == NEMESIS][::2]
 
 
 def _invoked(history: Sequence[Operation]) -> list[Operation]:

@@ -8,9 +8,9 @@ from typing import Final
 
 import msgspec
 
-from commands.campaign.extensions import is_file as is_extension
 from commands.campaign.project.copies import relative_paths
-from commands.campaign.systems.catalogue import is_file
+from commands.campaign.project.extensions import is_file as is_extension
+from commands.campaign.project.systems import is_file
 from harness.records.failure_cause import Cause
 from harness.records.project import Project, read_project
 from harness.records.shrunk import TEST_FILE, FailureRate

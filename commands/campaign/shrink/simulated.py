@@ -18,6 +18,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from commands.campaign.project.systems import load_system
 from commands.campaign.run.outcome import Finished
 from commands.campaign.shrink.descent import CannotShrink, OutOfTime, how_it_ends
 from commands.campaign.shrink.exact import size_words
@@ -27,6 +28,7 @@ from commands.campaign.shrink.first_guesses import (
     fewer_keys,
     guesses_of_system,
 )
+from commands.campaign.shrink.further_seeds import further_seeds
 from commands.campaign.shrink.minimiser import repeat_passes
 from commands.campaign.shrink.passes import (
     FAULTS,
@@ -40,8 +42,6 @@ from commands.campaign.shrink.passes import (
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
 from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
-from commands.campaign.systems.catalogue import load_system
-from commands.campaign.systems.further_seeds import further_seeds
 from commands.campaign.systems.recorded_faults import written_down
 from commands.campaign.systems.repeats import Failure
 from commands.campaign.systems.simulation import simulate_system

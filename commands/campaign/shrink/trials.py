@@ -18,7 +18,7 @@ from itertools import islice
 import msgspec
 
 from commands.campaign.run.simulation import simulate
-from commands.campaign.search.worker_process import worker_pool
+from commands.campaign.run.worker_process import worker_pool
 from commands.campaign.shrink.descent import OutOfTime
 from commands.campaign.shrink.known_answers import KnownResults
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of

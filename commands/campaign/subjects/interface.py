@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from cluster.worlds.ssh.addresses import SshAccess
+from commands.campaign.repeating.interface import Repeating
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import Needs, Say
-from commands.campaign.subjects.repeating import Repeating
 from commands.campaign.subjects.searching import Searching
 from harness.scenario import Scenario
 from harness.store import RunFolder

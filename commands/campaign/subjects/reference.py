@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.tape import Tape
+from commands.campaign.repeating.reference import ReferenceRepeating
 from commands.campaign.run.guarantees import standing_alone, with_gaps
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import PLACES, Needs, Say, prepared_image
@@ -18,7 +19,6 @@ from commands.campaign.run.real_nodes import execute
 from commands.campaign.run.requirements import check_requirements
 from commands.campaign.run.simulation import simulate
 from commands.campaign.subjects.interface import Subject
-from commands.campaign.subjects.reference_repeating import ReferenceRepeating
 from commands.campaign.subjects.reference_searching import ReferenceSearching
 from harness.scenario import Scenario
 from harness.store import RunFolder, check_folder_name, folder_name

@@ -12,8 +12,8 @@ from commands.campaign.run.plan import EXACT
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.simulation import simulate
 from commands.campaign.run.world_abilities import named_nemeses
-from commands.campaign.search.profiles import draw_profile
-from commands.campaign.search.swarm_config import draw_configuration
+from commands.campaign.seeds.profiles import draw_profile
+from commands.campaign.seeds.swarm_config import draw_configuration
 from commands.campaign.subjects.searching import Searching
 from harness.scenario import PROFILE, Scenario
 from workloads.catalogue import WORKLOADS

@@ -10,19 +10,19 @@ from typing import Any, Final
 
 from cluster.systems.placeholders import NAMES
 from cluster.worlds.ssh.addresses import SshAccess
+from commands.campaign.project.systems import absolute_paths, load_system
+from commands.campaign.repeating.system import SystemRepeating
+from commands.campaign.run.images import image_source
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.places import Needs, Say, prepared_image
 from commands.campaign.subjects.interface import Subject
-from commands.campaign.subjects.system_repeating import SystemRepeating
 from commands.campaign.subjects.system_searching import SystemSearching
-from commands.campaign.systems.catalogue import absolute_paths, load_system
 from commands.campaign.systems.execution import (
     check_system,
     execute_system,
     unknown_placeholders,
 )
 from commands.campaign.systems.faults import system_faults
-from commands.campaign.systems.images import image_source
 from commands.campaign.systems.plan import system_with_options
 from harness.errors import UserMistake
 from harness.scenario import Scenario

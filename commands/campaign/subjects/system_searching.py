@@ -9,11 +9,11 @@ from typing import Any
 
 from cluster.systems.system import System
 from cluster.worlds.tape import Tape
+from commands.campaign.project.systems import load_system, with_options
 from commands.campaign.run.outcome import Finished
+from commands.campaign.seeds.kinds_of_run import draw_kind, first_look
 from commands.campaign.subjects.searching import Searching
-from commands.campaign.systems.catalogue import load_system, with_options
 from commands.campaign.systems.faults import faults_left_out, in_turn
-from commands.campaign.systems.kinds_of_run import draw_kind, first_look
 from commands.campaign.systems.supported_workloads import Probe, supported_workloads
 from commands.campaign.systems.versions import set_versions
 from commands.campaign.systems.went_through import draws_episodes, left_out, went_through
@@ -87,7 +87,7 @@ class SystemSearching(Searching):
         return self.simulate(scenario, recorded=recorded, interrupt=interrupt, folder=folder)
 
     def losses_that_matter(self, scenario: Scenario, run: RunFolder, until: float) -> str:
-        from commands.campaign.systems.losses_that_matter import losses_that_matter
+        from commands.campaign.shrink.losses_that_matter import losses_that_matter
 
         return losses_that_matter(scenario, run, until)
 

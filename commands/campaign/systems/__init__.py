@@ -1,1 +1,1 @@
-"""Runs of systems: `catalogue` finds them, `plan` and `execution` run them."""
+"""Runs of systems: `plan` makes their tests, `execution` and `simulation` run them."""

@@ -20,14 +20,14 @@ from cluster.worlds.process.log_watch import LogWatch
 from cluster.worlds.ssh.addresses import SshAccess
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
-from commands.campaign.extensions import keep_files
 from commands.campaign.project.copies import name_of_copy
+from commands.campaign.project.extensions import keep_files
 from commands.campaign.project.keeping import Used
+from commands.campaign.project.systems import changed_options, is_file, load_system, name_of
 from commands.campaign.run.cutting_off import for_safety
 from commands.campaign.run.outcome import Finished, judge_run
 from commands.campaign.run.places import make_hosts
 from commands.campaign.run.world_errors import world_errors
-from commands.campaign.systems.catalogue import changed_options, is_file, load_system, name_of
 from commands.campaign.systems.faults import check_faults
 from commands.campaign.systems.known_client import known_methods
 from commands.campaign.systems.observation import Beside, Observed, observe

@@ -13,12 +13,12 @@ from cluster.systems.shipped import Shipped
 from cluster.systems.system import System
 from cluster.worlds.host.power_disk.power_disk import NameRule
 from cluster.worlds.tape import Tape
+from commands.campaign.project.systems import name_of, with_options
+from commands.campaign.run.images import IMAGE_OPTIONS
 from commands.campaign.run.options import CLUSTER_OPTIONS, check_options
 from commands.campaign.run.plan import EXACT
 from commands.campaign.run.shared_plan import Planned, make_test
-from commands.campaign.systems.catalogue import name_of, with_options
 from commands.campaign.systems.faults import system_faults
-from commands.campaign.systems.images import IMAGE_OPTIONS
 from commands.campaign.systems.joint_scenarios import PROMISE, option_types, with_workloads
 from commands.campaign.systems.services import all_may_exit, excusing_exits
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS, set_versions

@@ -17,7 +17,7 @@ import msgspec
 from cluster.systems.system import System
 from cluster.worlds.lockstep.prepared import Archive
 from cluster.worlds.lockstep.server import Ending
-from commands.campaign.systems.catalogue import load_system
+from commands.campaign.project.systems import load_system
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
 from harness.scenario import Scenario, dump_scenario
 

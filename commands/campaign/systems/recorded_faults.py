@@ -15,10 +15,10 @@ import msgspec
 from cluster.command_name import CALLED
 from cluster.node_names import OWN, service_of
 from cluster.trace import Event, RoleChanged
-from commands.campaign.shrink.recorded_schedule import healing_position, nemesis_invocations
 from harness.checkers.run.recovery import AWAIT_SERVICE
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS
+from harness.history.faults import healing_position, nemesis_invocations
 from harness.history.operation import Operation
 from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
 from nemesis.catalogue import ARGUMENTS, OPERATIONS

@@ -29,10 +29,10 @@ from cluster.worlds.lockstep.linux import CUT_SIGNAL
 from cluster.worlds.lockstep.server import serve
 from cluster.worlds.lockstep.world import SimulatedWorld
 from cluster.worlds.tape import Tape
-from commands.campaign.extensions import add_project, reload
+from commands.campaign.project.extensions import add_project, reload
+from commands.campaign.project.systems import load_system
 from commands.campaign.run.cutting_off import CutOff
 from commands.campaign.run.world_errors import world_errors
-from commands.campaign.systems.catalogue import load_system
 from commands.campaign.systems.observation import Observed, observe
 from commands.campaign.systems.plan import SystemPlan, system_with_options
 from commands.campaign.systems.versions import first_versions
@@ -53,9 +53,9 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
     versions: Mapping[str, str]
     """The output of version commands."""
     files: tuple[list[str], list[str], dict[str, str]]
-    """See `commands.campaign.extensions.registered_files`."""
+    """See `commands.campaign.project.extensions.registered_files`."""
     project: Sequence[str] = ()
-    """See `commands.campaign.extensions.add_project`."""
+    """See `commands.campaign.project.extensions.add_project`."""
     folder: str
     environment: Mapping[str, str]
 

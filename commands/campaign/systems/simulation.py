@@ -27,16 +27,16 @@ from cluster.worlds.lockstep.simulator import simulate
 from cluster.worlds.lockstep.supervisor import Simulation
 from cluster.worlds.system.programs import program_versions, service_versions, version_of
 from cluster.worlds.tape import Tape
-from commands.campaign.extensions import project_folders, registered_files
+from commands.campaign.project.extensions import project_folders, registered_files
 from commands.campaign.project.files import hash_of
 from commands.campaign.project.libraries import SYSTEM_FILE, library_hashes, program_hashes
+from commands.campaign.project.systems import is_file, load_system
 from commands.campaign.run.cutting_off import cut_time_s
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.process_note import client_crash
 from commands.campaign.run.stages import START, report_simulated, report_stage
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems import runner
-from commands.campaign.systems.catalogue import is_file, load_system
 from commands.campaign.systems.execution import judge_system, name_rule, store_scenario
 from commands.campaign.systems.observation import Observed
 from commands.campaign.systems.plan import all_methods, plan_system, system_with_options

@@ -15,12 +15,12 @@ from cluster.systems.services import all_nodes
 from cluster.systems.system import System
 from cluster.worlds.errors import SystemMistake
 from cluster.worlds.system.world import SystemWorld
+from commands.campaign.project.systems import load_system, with_options
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.places import make_hosts
 from commands.campaign.run.stages import StageTimes, listening
 from commands.campaign.run.unfinished import store_unfinished
 from commands.campaign.run.world_errors import world_errors
-from commands.campaign.systems.catalogue import load_system, with_options
 from commands.campaign.systems.execution import check_system, store_scenario
 from commands.campaign.systems.known_client import known_methods
 from harness.errors import RunFailed, SystemFailed, UserMistake

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.run.jobs import run_seed
+from commands.campaign.subjects.single_run import run_seed
 from commands.cli import main
 from commands.cli.exit_codes import Exit
 from harness.scenario import Scenario

@@ -9,7 +9,7 @@ from typing import Any
 import click
 import pytest
 
-from commands.campaign.run import jobs
+from commands.campaign.search import job
 from commands.campaign.search.many_seeds import SearchMode
 from commands.cli import main
 from commands.cli.options import Request, known, output_options, request_from, scenario_options
@@ -226,7 +226,7 @@ def test_a_search_mixes_profiles_unless_the_user_says_what_to_run(
         modes.append(mode)
         raise UserMistake("enough")
 
-    monkeypatch.setattr(jobs, "run_seeds", run_seeds)
+    monkeypatch.setattr(job, "run_seeds", run_seeds)
     file = tmp_path / "one.toml"
     file.write_text('workload = "register"\n')
     store = ["--store", str(tmp_path / "store")]

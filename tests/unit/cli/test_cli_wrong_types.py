@@ -6,7 +6,7 @@ import copy
 
 import pytest
 
-from commands.campaign import extensions
+from commands.campaign.project import extensions
 from commands.cli import main
 from commands.cli.exit_codes import Exit
 from harness.toml_writer import dumps

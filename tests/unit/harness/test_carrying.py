@@ -10,11 +10,11 @@ import pytest
 
 from cluster.trace import Appended, RoleChanged
 from cluster.worlds.tape import Tape
-from commands.campaign.cross_world.event_order import leader_in, scenario_by_events
+from commands.campaign.repeating.event_order import leader_in, scenario_by_events
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate
-from commands.campaign.shrink.recorded_schedule import healing_position
 from harness.generator import PENDING, in_order, new_context, once
+from harness.history.faults import healing_position
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import At, FaultEntry, InOrder, OnEvent, Scenario
 

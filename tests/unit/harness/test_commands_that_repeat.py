@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from cluster.worlds.ssh.addresses import SshAccess
-from commands.campaign.run.jobs import command_of
+from commands.campaign.run.storing import command_of
 from harness.scenario import Scenario
 from harness.store import RunFolder
 

@@ -9,9 +9,9 @@ import msgspec
 import pytest
 
 from commands.campaign.nightly.search_progress import search_progress
+from commands.campaign.repeating.interface import Conclusion
 from commands.campaign.search.many_seeds import RunBrief
 from commands.campaign.shrink.descent import CannotShrink
-from commands.campaign.subjects.repeating import Conclusion
 from commands.cli import nightly, nightly_entry
 from harness.checkers.checker import Valid
 from harness.errors import UserMistake

@@ -11,7 +11,7 @@ from cluster.worlds.tape import Tape
 from commands.campaign.run.options import CLUSTER_OPTIONS, check_options
 from commands.campaign.run.plan import CLOSING, EXACT, make_plan
 from commands.campaign.search.bug_score import search_blind
-from commands.campaign.search.profiles import KEY_PROFILES, PROFILES, VERSION_PROFILES, draw_profile
+from commands.campaign.seeds.profiles import KEY_PROFILES, PROFILES, VERSION_PROFILES, draw_profile
 from commands.cli.options import _changes, known
 from harness.checkers.run.named_faults import NamedFaults
 from harness.scenario import PROFILE, Scenario, load_scenario

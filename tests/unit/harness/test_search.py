@@ -12,11 +12,11 @@ import pytest
 
 from commands.campaign.run import simulation
 from commands.campaign.run.cutting_off import cutting_off
-from commands.campaign.run.jobs import run_seeds
 from commands.campaign.run.replay import replay
 from commands.campaign.run.simulation import simulate
 from commands.campaign.search import budget
 from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.job import run_seeds
 from commands.campaign.search.many_seeds import (
     PLAIN,
     RunBrief,

@@ -33,7 +33,7 @@ from cluster.systems import (
 from cluster.systems.system import Node
 from cluster.worlds.system.connection import SystemConnection
 from cluster.worlds.tape import Tape
-from commands.campaign.systems.catalogue import load_system
+from commands.campaign.project.systems import load_system
 from commands.campaign.systems.plan import all_methods, plan_system
 from harness.checkers.checker import Run
 from harness.history.operation import Operation

@@ -14,7 +14,7 @@ from cluster.requests import BAD_REPLY, Reply
 from cluster.systems.system import Node
 from cluster.worlds.system.client_programs import _POOLS, end_clients, keep_errors
 from cluster.worlds.system.connection import SystemConnection
-from commands.campaign.systems.catalogue import load_system
+from commands.campaign.project.systems import load_system
 
 SECOND_NS = 1_000_000_000
 

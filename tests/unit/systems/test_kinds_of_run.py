@@ -14,15 +14,15 @@ from cluster.systems.redis import Redis
 from cluster.systems.services import further_nodes
 from cluster.worlds.tape import Stream
 from commands.campaign.search.many_seeds import SearchMode, fresh_attempt
-from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.systems.faults import check_faults, system_faults
-from commands.campaign.systems.kinds_of_run import (
+from commands.campaign.seeds.kinds_of_run import (
     CLUSTER_ROUND,
     SIMULATED_ROUND,
     SINGLE_ROUND,
     draw_kind,
 )
+from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
+from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.systems.faults import check_faults, system_faults
 from commands.campaign.systems.went_through import went_through
 from harness.errors import UserMistake
 from harness.scenario import Scenario

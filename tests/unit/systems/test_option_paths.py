@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from cluster.systems.maelstrom import Maelstrom
-from commands.campaign.systems.catalogue import absolute_paths
+from commands.campaign.project.systems import absolute_paths
 from commands.campaign.systems.versions import _table
 
 

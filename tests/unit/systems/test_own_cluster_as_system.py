@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from cluster.systems.system import Node
-from commands.campaign.systems.catalogue import load_system, with_options
+from commands.campaign.project.systems import load_system, with_options
 
 EXAMPLE = Path(__file__).parents[3] / "examples" / "systems" / "own_cluster.py"
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from commands.campaign.extensions import (
+from commands.campaign.project.extensions import (
     _FILES,
     keep_files,
     register,
@@ -16,7 +16,7 @@ from commands.campaign.extensions import (
     registered_files,
     reload,
 )
-from commands.campaign.systems.catalogue import load_system
+from commands.campaign.project.systems import load_system
 from commands.cli import main
 from harness.errors import UserMistake
 from harness.history.operation import Operation

@@ -16,8 +16,8 @@ from commands.campaign.project.copies import choose_copy, relative_paths
 from commands.campaign.project.keeping import Used, keep_project
 from commands.campaign.project.libraries import library_hashes
 from commands.campaign.project.lookup import find_project
+from commands.campaign.project.systems import absolute_paths
 from commands.campaign.shrink.regression_test import seeds_needed, write_test
-from commands.campaign.systems.catalogue import absolute_paths
 from harness.errors import UserMistake
 from harness.records.failure_cause import Cause
 from harness.records.night_folder import NightFolder

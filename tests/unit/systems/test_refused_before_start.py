@@ -2,7 +2,7 @@
 
 import pytest
 
-from commands.campaign.systems.catalogue import load_system
+from commands.campaign.project.systems import load_system
 from commands.campaign.systems.execution import check_system
 from commands.campaign.systems.known_client import known_methods
 from commands.cli import main

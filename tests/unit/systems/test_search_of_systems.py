@@ -11,8 +11,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from commands.campaign.run import jobs
-from commands.campaign.search import real_time_runs
+from commands.campaign.search import job, real_time_runs
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import budget_from
 from commands.campaign.search.many_seeds import SearchState
@@ -65,7 +64,7 @@ def found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
             folder.write_results(results)
             return Summary.of({**results, "run": str(folder.path)})
 
-        monkeypatch.setattr(jobs, "run_seed", run)
+        monkeypatch.setattr(job, "run_seed", run)
         usual = {
             "seeds": len(verdicts),
             "budget_s": None,
@@ -73,7 +72,7 @@ def found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
             "jobs": 1,
             **options,
         }
-        summary = jobs.run_seeds(
+        summary = job.run_seeds(
             SCENARIO, Store(tmp_path), "20260102T030405.678Z", progress=lambda *_: None, **usual
         )
         kept = [int(path.read_text()) for path in tmp_path.glob("set/*/seed")]
@@ -120,7 +119,7 @@ def test_an_interrupted_search_continues_with_the_next_seed(found: Any) -> None:
 @pytest.mark.parametrize("verdicts", [(None, True), (True, None, True), ("unknown", None)])
 def test_any_run_that_does_not_start_ends_the_search(found: Any, verdicts: tuple) -> None:
     """A later seed may have drawn a setting with which the program cannot start."""
-    with pytest.raises(jobs.DidNotStart, match=r"it did not start\n.* 1 not started") as raised:
+    with pytest.raises(job.DidNotStart, match=r"it did not start\n.* 1 not started") as raised:
         found(*verdicts)
 
     summary = raised.value.summary
@@ -351,7 +350,7 @@ def timed_results(monkeypatch, tmp_path, attempts, endings, budget_s):
     hosts.close = lambda _: [unchecked(attempts[0])]
     monkeypatch.setattr(real_time_runs, "seed_hosts", lambda *_: hosts)
     monkeypatch.setattr(real_time_runs, "time", SimpleNamespace(time=lambda: next(clock)))
-    runner = real_time_runs.RealTimeRuns(jobs.run_seed, Store(tmp_path))
+    runner = real_time_runs.RealTimeRuns(job.run_seed, Store(tmp_path))
     decide = iter([*attempts, None]).__next__
 
     results = [*runner.results(decide, 0, budget_from(100.0, budget_s), None)]

@@ -19,7 +19,7 @@ from cluster.systems.catalogue import SHIPPED
 from cluster.systems.redis_client import ErrorReply
 from cluster.systems.replies import BadReply
 from cluster.systems.system import Fail, Node
-from commands.campaign.systems.catalogue import load_system, with_options
+from commands.campaign.project.systems import load_system, with_options
 
 NODE = Node("n1", number=1, address="", port=0, data=Path(), folder=Path(), runs=lambda _: None)
 

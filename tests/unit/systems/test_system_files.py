@@ -12,8 +12,8 @@ import pytest
 from cluster.systems.catalogue import SHIPPED
 from cluster.systems.system import Node, System
 from cluster.worlds.system.programs import command_of
+from commands.campaign.project.systems import changed_options, load_system, name_of, with_options
 from commands.campaign.subjects.catalogue import scenario_from_file
-from commands.campaign.systems.catalogue import changed_options, load_system, name_of, with_options
 from commands.campaign.systems.execution import found_system
 from commands.cli import main
 from harness.errors import UserMistake

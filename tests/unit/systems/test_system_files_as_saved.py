@@ -10,7 +10,7 @@ import pytest
 from cluster.systems.described import Description
 from cluster.systems.system import Node
 from cluster.worlds.system.programs import command_of
-from commands.campaign.systems.catalogue import load_system
+from commands.campaign.project.systems import load_system
 from commands.campaign.systems.execution import check_system
 from harness.errors import UserMistake
 from harness.scenario import Scenario

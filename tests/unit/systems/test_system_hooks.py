@@ -9,7 +9,7 @@ import pytest
 
 from cluster.systems.etcd import Etcd
 from cluster.systems.system import Fail, Node, System
-from commands.campaign.systems.catalogue import load_system
+from commands.campaign.project.systems import load_system
 from commands.campaign.systems.client_lint import _lint_hooks
 from harness.errors import UserMistake
 

@@ -10,8 +10,8 @@ import pytest
 
 from cluster.worlds.docker.system_image import ImageSource
 from cluster.worlds.system.programs import portable
-from commands.campaign.systems.catalogue import load_system
-from commands.campaign.systems.images import image_source
+from commands.campaign.project.systems import load_system
+from commands.campaign.run.images import image_source
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 

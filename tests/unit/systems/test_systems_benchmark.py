@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.systems.catalogue import load_system
+from commands.campaign.project.systems import load_system
 
 PATH = Path(__file__).parents[3] / "benchmarks" / "systems.py"
 

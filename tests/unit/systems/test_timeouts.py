@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from cluster.systems.system import System
-from commands.campaign.systems.catalogue import load_system
+from commands.campaign.project.systems import load_system
 from commands.campaign.systems.plan import system_with_options
 from harness.checkers.checker import Run
 from harness.checkers.run.recovery import Recovery

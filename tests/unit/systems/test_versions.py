@@ -11,7 +11,7 @@ from cluster.systems.system import Node, System
 from cluster.trace import VersionStarted
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.system.programs import command_of, program_versions
-from commands.campaign.systems.catalogue import load_system
+from commands.campaign.project.systems import load_system
 from commands.campaign.systems.faults import check_faults
 from commands.campaign.systems.plan import system_with_options
 from commands.campaign.systems.versions import first_versions, running_versions

@@ -17,7 +17,7 @@ from cluster.systems.system import System
 from cluster.trace import Fault, Logged
 from cluster.worlds.process.timeline import WallTimeline
 from cluster.worlds.tape import Tape
-from commands.campaign.systems.catalogue import load_system
+from commands.campaign.project.systems import load_system
 from commands.campaign.systems.execution import check_system
 from commands.campaign.systems.faults import check_faults
 from commands.campaign.systems.plan import plan_system, system_with_options

@@ -22,7 +22,7 @@ from cluster.worlds.docker.image import program_files
 from cluster.worlds.docker.network import POOL, free_subnets, routed_networks
 from cluster.worlds.docker.wheels import IMAGE, ImagePython, pins
 from cluster.worlds.errors import WorldMissing
-from commands.campaign.run import jobs
+from commands.campaign.subjects import single_run
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 
@@ -114,7 +114,7 @@ def test_a_daemon_that_is_not_there_is_said_with_the_remedy(monkeypatch, tmp_pat
     with pytest.raises(
         UserMistake, match=r"the world docker cannot run here: only root.*; try: sudo"
     ):
-        jobs.prepare(Scenario(workload="registry", world="docker"), print)
+        single_run.prepare(Scenario(workload="registry", world="docker"), print)
 
 
 def test_a_program_beside_its_system_is_asked_for_its_version(monkeypatch, tmp_path):

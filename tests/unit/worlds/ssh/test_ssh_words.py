@@ -22,8 +22,8 @@ from cluster.worlds.ssh.agent_pool import link_fault_obstacle
 from cluster.worlds.ssh.clock_alignment import HostClock, Translator
 from cluster.worlds.ssh.file_follower import FileFollower
 from cluster.worlds.ssh.link_rules import device_of, render_shut
-from commands.campaign.run.jobs import command_of
 from commands.campaign.run.places import reach_from_environment
+from commands.campaign.run.storing import command_of
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 from harness.store import RunFolder

@@ -12,15 +12,15 @@ from typing import Any, Final
 import msgspec
 
 from commands.campaign.project.libraries import LIBRARY, PROGRAM, SYSTEM_FILE
+from commands.campaign.repeating.interface import Conclusion, Job
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.replay import replay
 from commands.campaign.run.storing import store_finished
 from commands.campaign.shrink.exact import describe_shrunk
+from commands.campaign.shrink.further_seeds import Outcomes, further_seeds, outcome_of
 from commands.campaign.shrink.result_folder import ShrunkFolder
 from commands.campaign.shrink.simulated import shrink_simulated
-from commands.campaign.subjects.repeating import Conclusion, Job
-from commands.campaign.systems.further_seeds import Outcomes, further_seeds, outcome_of
 from commands.campaign.systems.repeats import (
     CHANGED_BUDGET_S,
     PASSED,

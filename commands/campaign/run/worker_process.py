@@ -13,7 +13,7 @@ from ctypes import c_bool
 from types import FrameType, MappingProxyType
 from typing import Any, Protocol, TypeVar
 
-from commands.campaign.extensions import registered_files, reload
+from commands.campaign.project.extensions import registered_files, reload
 
 Returned = TypeVar("Returned")
 _STOP_S = 1.0

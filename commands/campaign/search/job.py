@@ -1,7 +1,7 @@
-"""Run one seed or many seeds of any scenario, store the runs and return a summary.
+"""Search many seeds of any scenario, store the runs and return a summary.
 
-The summary is what ``--json`` prints: the results of one run, or the totals over many seeds with
-the folder of the most interesting run.
+The summary is what ``--json`` prints: the totals over all seeds, with the folder of the most
+interesting run.
 """
 
 from __future__ import annotations
@@ -13,17 +13,12 @@ from collections.abc import Callable
 from contextlib import closing
 from functools import partial
 from pathlib import Path
-from threading import Timer
 from typing import Any
 
 import msgspec
 
-from cluster.worlds.ssh.addresses import SshAccess
-from commands.campaign.extras import fetch_compiler
-from commands.campaign.run.evidence import keeping_evidence
-from commands.campaign.run.places import Say, ignore, prepare_place
-from commands.campaign.run.stages import LAST_EPISODES, LOAD, RECOVERY, report_stage
-from commands.campaign.run.storing import command_of, store_finished, with_cpu_parts
+from commands.campaign.run.places import Say, ignore
+from commands.campaign.run.storing import with_cpu_parts
 from commands.campaign.search.accounts import accounts_of
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.dask_pool import dask_pool
@@ -44,15 +39,13 @@ from commands.campaign.search.run_brief import CUT_OFF, AttemptResult, RunBrief
 from commands.campaign.search.simulated_runs import SimulatedRuns, most_replayed
 from commands.campaign.search.thin import with_faults_judged
 from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.subjects.single_run import run_seed
 from harness.errors import RunFailed
 from harness.records.coverage_files import Coverage, coverage_file, page_file
 from harness.run_result import Summary
 from harness.scenario import Scenario, workloads_in
 from harness.store import RunFolder, Store, open_run
-from nemesis.episodes.schedule import EPISODES
 from reports.accounts import runs_phrase
-
-__all__ = ["command_of", "prepare", "run_seed", "run_seeds", "store_finished"]
 
 _LONG_SEARCH_SEEDS = 10
 """A search of fewer seeds runs each as it is drawn, so that a single seed can be run again."""
@@ -114,49 +107,6 @@ class DidNotStart(RunFailed):
     """
 
     summary = Summary()
-
-
-def prepare(scenario: Scenario, say: Say = ignore, reach: SshAccess | None = None) -> None:
-    """Make the world of `scenario` ready, see `prepare_place`. A simulation needs nothing."""
-    if not scenario.simulated:
-        _provide_compiler()
-        prepare_place(scenario.world, subject_of(scenario.system).needs(scenario, say), say, reach)
-
-
-def _provide_compiler() -> None:
-    """Let this process fetch numba if the long history of a real run needs it."""
-    from harness.checkers.linearizable.compiled import provide_compiler  # noqa: PLC0415 - loads numpy
-
-    provide_compiler(fetch_compiler)
-
-
-def run_seed(
-    scenario: Scenario,
-    store: Store,
-    start_time: str,
-    reach: SshAccess | None = None,
-    on_begin: Callable[[], None] = ignore,
-) -> Summary:
-    """Run the scenario with its own seed, after `prepare`, and store the run. Raises RunFailed."""
-    if not scenario.simulated:
-        _provide_compiler()  # the seeds of a search have processes of their own
-    subject = subject_of(scenario.system)
-    name = subject.run_name(scenario)
-    load_s = scenario.time_limit_s
-    rest = LAST_EPISODES if EPISODES in scenario.nemesis else RECOVERY
-    after_load = Timer(load_s, report_stage, (rest, f"waiting for {rest}"))
-
-    def begin() -> None:
-        if not scenario.simulated:
-            report_stage(LOAD, f"{load_s:g} s of load and faults")
-            after_load.start()
-        on_begin()
-
-    try:
-        with store.new_run(name, start_time, begin) as folder, keeping_evidence(folder):
-            return store_finished(subject.execute(scenario, folder, reach), folder, reach)
-    finally:
-        after_load.cancel()
 
 
 def run_seeds(

@@ -19,8 +19,9 @@ import msgspec
 
 from cluster.trace import Appended, Event, RoleChanged
 from commands.campaign.run.plan import EXACT, TIMING_MS, Plan
-from commands.campaign.shrink.recorded_schedule import healing_position, schedule_of
+from commands.campaign.shrink.recorded_schedule import schedule_of
 from harness.generator import SECOND_NS, refused_without_leader
+from harness.history.faults import healing_position
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import FaultEntry, InOrder, OnEvent, Scenario
 from nemesis.crash_replay import STRIKE_WAIT_NS

@@ -11,9 +11,9 @@ from typing import Any, Final
 import msgspec
 
 from cluster.worlds.platforms import require_simulator
+from commands.campaign.repeating.interface import Conclusion, Job, Look, Repeating
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.shrink.statistical import describe_shrunk, shrink_system
-from commands.campaign.subjects.repeating import Conclusion, Job, Look, Repeating
 from commands.campaign.systems.recorded_faults import written_down
 from commands.campaign.systems.repeats import (
     TIMES,
@@ -33,7 +33,7 @@ class SystemRepeating(Repeating):
 
     def replay(self, job: Job, times: int | None) -> Conclusion:
         if _is_simulated(job):
-            from commands.campaign.systems.exact_repeats import replay_exactly
+            from commands.campaign.repeating.exact_repeats import replay_exactly
 
             return replay_exactly(job, times)
         failure = _prepared_failure(job)
@@ -50,7 +50,7 @@ class SystemRepeating(Repeating):
     def look_into(self, job: Job, look: Look) -> Conclusion:
         if not _is_simulated(job):
             return super().look_into(job, look)
-        from commands.campaign.systems.look_into import look_into
+        from commands.campaign.repeating.look_into import look_into
 
         return look_into(job, look)
 
@@ -61,7 +61,7 @@ class SystemRepeating(Repeating):
 
     def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:
         if _is_simulated(job):
-            from commands.campaign.systems.exact_repeats import shrink_exactly
+            from commands.campaign.repeating.exact_repeats import shrink_exactly
 
             return shrink_exactly(job, budget_s or SHRINK_BUDGET_S, jobs)
         failure = _prepared_failure(job)

@@ -8,9 +8,9 @@ from typing import Any
 import msgspec
 
 from cluster.worlds.lockstep.server import Ending
-from commands.campaign.subjects.repeating import Conclusion, Job, Look
-from commands.campaign.systems.debuggers import debugger_lines, stopped_processes
-from commands.campaign.systems.exact_repeats import stored_scenario
+from commands.campaign.repeating.debuggers import debugger_lines, stopped_processes
+from commands.campaign.repeating.exact_repeats import stored_scenario
+from commands.campaign.repeating.interface import Conclusion, Job, Look
 from commands.campaign.systems.simulation import run_simulator
 from harness.errors import RunFailed, UserMistake, allowed_names
 from harness.store import RunFolder

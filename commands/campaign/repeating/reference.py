@@ -5,13 +5,13 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any, Final
 
-from commands.campaign.cross_world.event_order import scenario_by_events
+from commands.campaign.repeating.event_order import scenario_by_events
+from commands.campaign.repeating.interface import Conclusion, Job, Repeating
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.replay import recorded_plan, replay
 from commands.campaign.run.simulation import simulate
 from commands.campaign.shrink.exact import describe_shrunk, shrink
 from commands.campaign.shrink.result_folder import ShrunkFolder
-from commands.campaign.subjects.repeating import Conclusion, Job, Repeating
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 from harness.store import RunFolder, open_run

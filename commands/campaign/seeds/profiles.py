@@ -1,7 +1,7 @@
 """Profiles: the kinds of run that a search of the reference cluster draws from, one for each seed.
 
 A profile says which faults strike and at what pace; most seeds have episodes. All other settings
-are drawn independently of it (`commands.campaign.search.settings`). The cluster must survive them
+are drawn independently of it (`commands.campaign.seeds.settings`). The cluster must survive them
 all. What the user chose stays, and the option ``profile`` chooses one for all seeds.
 
 Most runs are short: trouble that is frequent shows soon, and two short runs draw twice.
@@ -18,7 +18,7 @@ import msgspec
 from cluster.reference.node.crash_points import VERSION_POINTS
 from cluster.worlds.tape import Stream
 from commands.campaign.run.plan import EXACT
-from commands.campaign.search.settings import draw_fields, draw_options, pick
+from commands.campaign.seeds.settings import draw_fields, draw_options, pick
 from harness.scenario import NO_NEMESIS, PROFILE, SURVIVABLE, After, At, FaultEntry, Scenario
 from nemesis.episodes.schedule import EPISODES
 from nemesis.episodes.steps import EPISODE, points_matching

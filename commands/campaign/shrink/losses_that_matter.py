@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from cluster.trace import Event, WorkLost, ZerosLeft
 from cluster.worlds.host.power_disk.backing import Losable
-from commands.campaign.search.worker_process import is_stopped
+from commands.campaign.run.worker_process import is_stopped
 from commands.campaign.shrink.descent import OutOfTime
 from commands.campaign.systems.simulation import simulate_system
 from harness.checkers.run.circumstances import UNSYNCED

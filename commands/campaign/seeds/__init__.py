@@ -1,0 +1,1 @@
+"""What each seed of a search runs. Pure."""

@@ -1,0 +1,61 @@
+"""Prepare the world of any scenario, run it with its own seed, and store the run."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from threading import Timer
+
+from cluster.worlds.ssh.addresses import SshAccess
+from commands.campaign.extras import fetch_compiler
+from commands.campaign.run.evidence import keeping_evidence
+from commands.campaign.run.places import Say, ignore, prepare_place
+from commands.campaign.run.stages import LAST_EPISODES, LOAD, RECOVERY, report_stage
+from commands.campaign.run.storing import store_finished
+from commands.campaign.subjects.catalogue import subject_of
+from harness.run_result import Summary
+from harness.scenario import Scenario
+from harness.store import Store
+from nemesis.episodes.schedule import EPISODES
+
+
+def prepare(scenario: Scenario, say: Say = ignore, reach: SshAccess | None = None) -> None:
+    """Make the world of `scenario` ready, see `prepare_place`. A simulation needs nothing."""
+    if not scenario.simulated:
+        _provide_compiler()
+        prepare_place(scenario.world, subject_of(scenario.system).needs(scenario, say), say, reach)
+
+
+def _provide_compiler() -> None:
+    """Let this process fetch numba if the long history of a real run needs it."""
+    from harness.checkers.linearizable.compiled import provide_compiler  # noqa: PLC0415 - loads numpy
+
+    provide_compiler(fetch_compiler)
+
+
+def run_seed(
+    scenario: Scenario,
+    store: Store,
+    start_time: str,
+    reach: SshAccess | None = None,
+    on_begin: Callable[[], None] = ignore,
+) -> Summary:
+    """Run the scenario with its own seed, after `prepare`, and store the run. Raises RunFailed."""
+    if not scenario.simulated:
+        _provide_compiler()  # the seeds of a search have processes of their own
+    subject = subject_of(scenario.system)
+    name = subject.run_name(scenario)
+    load_s = scenario.time_limit_s
+    rest = LAST_EPISODES if EPISODES in scenario.nemesis else RECOVERY
+    after_load = Timer(load_s, report_stage, (rest, f"waiting for {rest}"))
+
+    def begin() -> None:
+        if not scenario.simulated:
+            report_stage(LOAD, f"{load_s:g} s of load and faults")
+            after_load.start()
+        on_begin()
+
+    try:
+        with store.new_run(name, start_time, begin) as folder, keeping_evidence(folder):
+            return store_finished(subject.execute(scenario, folder, reach), folder, reach)
+    finally:
+        after_load.cancel()
