@@ -66,6 +66,8 @@ class ServiceDescription(msgspec.Struct, frozen=True, kw_only=True, forbid_unkno
     port: int = 0
     user: str = ""
     install: str = ""
+    image: str = ""
+    dockerfile: str = ""
     version: list[str] = []
     prepare: list[list[str]] = []
     ready: list[list[str]] = []
@@ -84,8 +86,6 @@ class Description(ServiceDescription, frozen=True, kw_only=True):
 
     name: str = ""
     sizes: list[int] = []
-    image: str = ""
-    dockerfile: str = ""
     versions: dict[str, str | list[str]] = {}
     remove_member: list[list[str]] = []
     add_member: list[list[str]] = []
@@ -205,7 +205,7 @@ def described(text: str, path: Path) -> type[System]:
         raise ValueError("[system] needs a protocol or a client, and not both")
     services = {name: _service(name, keys, found, here) for name, keys in file.services.items()}
     fields = _fields(found, here) | {"name": found.name or path.stem, "options": found.options}
-    same = ("image", "dockerfile", "promises", "source", "sizes", "draws", "maintenance")
+    same = ("promises", "source", "sizes", "draws", "maintenance")
     times = ("timeout_s", "ready_timeout_s", "failover_timeout_s")
     fields |= {field: getattr(found, field) for field in (*same, *times)}
     fields["versions"] = {
@@ -290,6 +290,8 @@ def _fields(found: ServiceDescription, here: Path) -> dict[str, Any]:
         "nodes",
         "user",
         "install",
+        "image",
+        "dockerfile",
         "assertions",
         "may_exit",
         "in_order",

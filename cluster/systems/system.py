@@ -114,6 +114,12 @@ class Service(ABC):
     """The user that runs the program, if that is not the user of the harness."""
     install: str = ""
     """The command that installs the program, for the message when it is missing."""
+    image: str = ""
+    """The container image that has the program, for the world docker; ``""``: one
+    with `install`. A further service that has neither runs in the image of its system.
+    """
+    dockerfile: str = ""
+    """Instead of `image`, a Dockerfile that makes it, relative to the system's file."""
     version: Sequence[str] = ()
     """A command that prints the program's version."""
     log_errors: Sequence[str] = tuple(LOG_ERRORS)
@@ -215,12 +221,6 @@ class System(Service):
     """
     source: str = ""
     """Where the promises are documented."""
-    image: str = ""
-    """The container image that has the program, for the world docker; ``""``: one
-    with `install`.
-    """
-    dockerfile: str = ""
-    """Instead of `image`, a Dockerfile that makes it, relative to the system's file."""
     versions: Mapping[str, str | Sequence[str]] = {}
     """Versions for upgrades, the oldest first: name -> what replaces the first word of `command`.
 

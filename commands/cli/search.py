@@ -59,8 +59,8 @@ FRESH_SEEDS = 1_000_000
 @system_option
 @click.option(
     "--world",
-    type=click.Choice(("sim", "local")),
-    help="Where a system runs: in simulation, or as processes in real time (the default).",
+    type=click.Choice(("sim", "local", "docker")),
+    help="Where a system runs: in simulation, as processes (the default), or in containers.",
 )
 @click.option("--budget", "budget_s", type=DURATION, help="How long to search, such as 10m.")
 @click.option("--keep-going", is_flag=True, help="Continue after a seed that is not valid.")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sys
 
+import docker_lab
 import pytest
 
 import reprise
@@ -156,11 +157,14 @@ def hit(result, f: str) -> list[str]:
     return [one for one in result.history if one.f == f][-1].value["nodes"]
 
 
-def test_a_system_in_toml_has_a_service_without_clients(files):
+@pytest.mark.parametrize("world", ["local", "docker"])
+def test_a_system_in_toml_has_a_service_without_clients(files, world):
     """On real processes; ``all`` are the own nodes."""
+    if world == "docker":
+        docker_lab.image()
     given = {**files("fronts.toml"), "options": {"sync": "no"}}
 
-    result = reprise.run(scenario=scenario("power-loss", ["all", "store"], "local"), **given)
+    result = reprise.run(scenario=scenario("power-loss", ["all", "store"], world), **given)
 
     assert result.valid is False
     assert result.data["evidence"][0]["checker"] == "set"
@@ -182,5 +186,5 @@ def test_a_service_has_its_own_clients_and_leader(files):
 
 def test_a_world_without_services_refuses_them(files):
     """In one line, before anything starts."""
-    with pytest.raises(HarnessError, match="has services, which do not run in the world docker"):
-        reprise.run("set", world="docker", **files("fronts.toml"))
+    with pytest.raises(HarnessError, match="has services, which do not run over SSH"):
+        reprise.run("set", world="ssh", **files("fronts.toml"))

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
+from cluster.node_names import OWN, service_of
 from cluster.worlds.docker.base import base_image
 from cluster.worlds.docker.cleanup import labels, remove_leftovers, remove_run
 from cluster.worlds.docker.command_output import output_of
@@ -57,19 +58,21 @@ class ContainerHosts:
         directory: Path,
         *,
         image: str,
+        service_images: Mapping[str, str] = {},
         files: Path | None = None,
         name_rule: NameRule = "ext4",
         zeros: bool = True,
         seed: int = 0,
     ) -> None:
-        """`files` is a folder that programs may read, at the same path as here.
+        """`image` is that of the system's own nodes. `files` is a folder that programs may read,
+        at the same path as here.
 
         For the others see `cluster.worlds.isolated.hosts.IsolatedHosts`.
         """
         self.hosts: Mapping[str, ContainerHost] = {}
         self._nodes = tuple(nodes)
         self._directory = directory.absolute()
-        self._image = image
+        self._images = {OWN: image, **service_images}
         self._files = files
         self._name_rule: NameRule = name_rule
         self._zeros = zeros
@@ -111,14 +114,14 @@ class ContainerHosts:
         """See `SystemHosts`. The container finds the program; its Python is not ours."""
         return portable(command)
 
-    def version(self, command: Sequence[str]) -> str:
+    def version(self, command: Sequence[str], service: str = OWN) -> str:
         if not command:
             return ""
         client = connect()
         try:
             output = output_of(
                 client,
-                self._image,
+                self._images[service],
                 self._run,
                 stderr=True,
                 entrypoint=portable(command),
@@ -162,7 +165,7 @@ class ContainerHosts:
             seed=self._seed,
         )
         self._undo.callback(self._network.close)
-        owners = _Owners(client, self._image, self._run)
+        owners = {name: _Owners(client, image, self._run) for name, image in self._images.items()}
         short = short_path(self._directory / "nodes", changes)
         self.hosts = {
             node: ContainerHost(
@@ -176,7 +179,7 @@ class ContainerHosts:
                 start=self._starter(
                     client, str(holder.id), self._directory / "nodes" / node, short / node
                 ),
-                owner=owners.of,
+                owner=owners[service_of(node)].of,
             )
             for node, holder in holders.items()
         }
@@ -206,7 +209,7 @@ class ContainerHosts:
             return ContainerProgram(
                 client,
                 folder / "node.log",
-                image=self._image,
+                image=self._images[service_of(folder.name)],
                 entrypoint=list(command),
                 labels=labels(self._run),
                 network_mode=f"container:{holder}",

@@ -18,6 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
+from cluster.node_names import OWN
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.network import HostNetwork, NodeInterface
 from cluster.worlds.host.power_disk.power_disk import NameRule
@@ -66,7 +67,7 @@ class IsolatedHosts:
     def command(self, command: Sequence[str], install: str) -> list[str]:
         return find_program(command, install)
 
-    def version(self, command: Sequence[str]) -> str:
+    def version(self, command: Sequence[str], service: str = OWN) -> str:
         return version_of(command)
 
     async def open(self) -> None:

@@ -16,6 +16,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from cluster.node_names import OWN
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldMissing
 from cluster.worlds.isolated.namespaces import addresses
@@ -156,7 +157,7 @@ class SimulatedHosts:
     def command(self, command: Sequence[str], install: str) -> list[str]:
         return find_program(command, install)
 
-    def version(self, command: Sequence[str]) -> str:
+    def version(self, command: Sequence[str], service: str = OWN) -> str:
         return self._versions.get(" ".join(command), "")
 
     async def open(self) -> None:

@@ -16,6 +16,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.node_names import OWN
 from cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, Write, take_record
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.power_disk.messages import LostWork
@@ -77,7 +78,7 @@ class RemoteHosts:
         """See `SystemHosts`. The agent looks for the program."""
         return portable(command)
 
-    def version(self, command: Sequence[str]) -> str:
+    def version(self, command: Sequence[str], service: str = OWN) -> str:
         """See `SystemHosts`: that of the first host."""
         host = next(iter(self.hosts.values()))
         return str(host.agent.call("system_version", command=portable(command))) if command else ""

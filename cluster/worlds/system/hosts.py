@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
+from cluster.node_names import OWN
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.host.power_disk.messages import LostWork
 from cluster.worlds.world import DiskCrash, DiskFault, Limits
@@ -112,8 +113,8 @@ class SystemHosts(Protocol):
         Raises WorldMissing, with the command `install`, if it is known that the program is missing.
         """
 
-    def version(self, command: Sequence[str]) -> str:
-        """Return the first line that a version command prints there, or ``""``."""
+    def version(self, command: Sequence[str], service: str = OWN) -> str:
+        """Return the first line that a version command prints where `service` runs, or ``""``."""
 
     async def open(self) -> None:
         """Make the places. Raises WorldFailed and WorldMissing."""

@@ -105,9 +105,9 @@ def program_versions(system: System, ask: Callable[[Sequence[str]], str] | None 
     return "; ".join(f"{name}: {words}" for name, words in outputs.items() if words)
 
 
-def service_versions(system: System, ask: Callable[[Sequence[str]], str]) -> dict[str, str]:
+def service_versions(system: System, ask: Callable[[Sequence[str], str], str]) -> dict[str, str]:
     """Return what the program of each further service says about its version, or ``""``."""
-    return {name: ask(kind.version) for name, kind in services_of(system).items()}
+    return {name: ask(kind.version, name) for name, kind in services_of(system).items()}
 
 
 def _version_command(command: Sequence[str], program: str | Sequence[str]) -> list[str]:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import inspect
 from pathlib import Path
 
-from cluster.systems.system import System
+from cluster.node_names import OWN
+from cluster.systems.services import make_services
+from cluster.systems.system import Service, System
 from cluster.worlds.docker.system_image import ImageSource
 from harness.errors import UserMistake
 from harness.scenario import Scenario
@@ -23,9 +25,21 @@ def image_source(scenario: Scenario, system: System) -> ImageSource:
         return ImageSource(dockerfile=str(Path(given["dockerfile"]).absolute()))
     if given["image"]:
         return ImageSource(image=given["image"])
-    folder = files_of(scenario, system)
-    dockerfile = str((folder / system.dockerfile).absolute()) if system.dockerfile else ""
-    return ImageSource(image=system.image, dockerfile=dockerfile, install=system.install)
+    return _stated(system, files_of(scenario, system))
+
+
+def image_sources(scenario: Scenario, system: System) -> dict[str, ImageSource]:
+    """Return the source for each service; one that states none has that of the system."""
+    own, folder = image_source(scenario, system), files_of(scenario, system)
+    stated = {name: _stated(service, folder) for name, service in make_services(system).items()}
+    return {
+        name: own if name == OWN or one == ImageSource() else one for name, one in stated.items()
+    }
+
+
+def _stated(service: Service, folder: Path) -> ImageSource:
+    dockerfile = str((folder / service.dockerfile).absolute()) if service.dockerfile else ""
+    return ImageSource(image=service.image, dockerfile=dockerfile, install=service.install)
 
 
 def files_of(scenario: Scenario, system: System) -> Path:

@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.node_names import OWN
 from cluster.systems.services import all_nodes
 from cluster.systems.system import System
 from cluster.worlds.docker.daemon import connect, require_daemon_here, require_host
@@ -32,7 +33,7 @@ from cluster.worlds.ssh.system_hosts import RemoteHosts
 from cluster.worlds.ssh.world import SshOptions, SshWorld
 from cluster.worlds.system.hosts import SystemHosts
 from commands.campaign.run.cleanup import clean_up_killed_runs
-from commands.campaign.run.images import files_of, image_source
+from commands.campaign.run.images import files_of, image_sources
 from commands.campaign.run.plan import Plan
 from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.world_errors import world_errors
@@ -53,8 +54,8 @@ class Needs(msgspec.Struct, frozen=True, kw_only=True):
     """What a run needs of its place."""
 
     nodes: int
-    image: Callable[[Say], str]
-    """Builds the image of its containers."""
+    image: Callable[[Say], object]
+    """Builds the images of its containers."""
     links: list[tuple[str, str]]
     """What hosts must do to links (`link_fault_obstacle`), each with the start of its error
     message.
@@ -137,6 +138,12 @@ def prepared_image(say: Say, source: ImageSource | None = None) -> str:
         return _images[source]
 
 
+def prepare_images(scenario: Scenario, system: System, say: Say) -> None:
+    """Do what `prepared_image` does, for all services of `system`."""
+    for source in dict.fromkeys(image_sources(scenario, system).values()):
+        prepared_image(say, source)
+
+
 def reach_from_environment(environment: Mapping[str, str]) -> SshAccess:
     """Return how to reach the hosts according to environment variables. Raises UserMistake.
 
@@ -181,10 +188,18 @@ def _namespaces(
 def _containers(
     scenario: Scenario, system: System, directory: Path, _reach: SshAccess, given: Mapping[str, Any]
 ) -> SystemHosts:
-    source = image_source(scenario, system)
-    image = _images.get(source) or prepared_image(ignore, source)
-    nodes = [*node_names(scenario.nodes)]
-    return ContainerHosts(nodes, directory, image=image, files=files_of(scenario, system), **given)
+    images = {
+        service: _images.get(source) or prepared_image(ignore, source)
+        for service, source in image_sources(scenario, system).items()
+    }
+    return ContainerHosts(
+        all_nodes(system, scenario.nodes),
+        directory,
+        image=images.pop(OWN),
+        service_images=images,
+        files=files_of(scenario, system),
+        **given,
+    )
 
 
 def _remote_hosts(

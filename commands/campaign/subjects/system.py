@@ -12,9 +12,8 @@ from cluster.systems.placeholders import NAMES
 from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.project.systems import absolute_paths, load_system
 from commands.campaign.repeating.system import SystemRepeating
-from commands.campaign.run.images import image_source
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.places import Needs, Say, prepared_image
+from commands.campaign.run.places import Needs, Say, prepare_images
 from commands.campaign.subjects.interface import Subject
 from commands.campaign.subjects.system_searching import SystemSearching
 from commands.campaign.systems.execution import (
@@ -92,7 +91,7 @@ class SystemUnderTest(Subject):
         needed = system_faults(scenario, system).package.needs
         return Needs(
             nodes=scenario.nodes,
-            image=lambda say: prepared_image(say, image_source(scenario, system)),
+            image=lambda say: prepare_images(scenario, system, say),
             links=[(word, "") for need, word in _LINKS.items() if need in needed],
             abilities=frozenset({"disk"}),
             root=True,

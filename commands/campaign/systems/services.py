@@ -32,10 +32,10 @@ last node.
 
 def check_services(system: System, scenario: Scenario) -> None:
     """Raise UserMistake if the services of `system` cannot run, or have the scenario's faults."""
-    if services_of(system) and scenario.world not in ("local", "sim"):
+    if services_of(system) and scenario.world == "ssh":
         raise UserMistake(
-            f"{scenario.system} has services, which do not run in the world {scenario.world}; "
-            "use --world local or --world sim"
+            f"{scenario.system} has services, which do not run over SSH; "
+            "use --world local, sim or docker"
         )
     for name, kind in services_of(system).items():
         where = f"{scenario.system}: the service {name}"

@@ -106,7 +106,7 @@ def _simulate(
 
     system = system_with_options(load_system(scenario.system), scenario)
     program_versions(system, ask)
-    service_versions(system, ask)
+    service_versions(system, lambda command, _service: ask(command))
     task = runner.Task(
         scenario=scenario,
         recorded=recorded or {},

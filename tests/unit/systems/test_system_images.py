@@ -11,7 +11,7 @@ import pytest
 from cluster.worlds.docker.system_image import ImageSource
 from cluster.worlds.system.programs import portable
 from commands.campaign.project.systems import load_system
-from commands.campaign.run.images import image_source
+from commands.campaign.run.images import image_source, image_sources
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 
@@ -34,6 +34,24 @@ def test_an_option_replaces_what_the_system_says(tmp_path: Path, monkeypatch: An
     assert source(str(file), dockerfile="E") == ImageSource(dockerfile=f"{tmp_path}/E")
     with pytest.raises(UserMistake, match="not both"):
         source("redis", image="redis:7", dockerfile="E")
+
+
+def test_a_service_has_its_own_image_or_that_of_the_system(tmp_path: Path) -> None:
+    """An option replaces only the latter."""
+    file = tmp_path / "db.toml"
+    keys = {"plain": "", "pulled": 'image = "etcd:3"', "installed": 'install = "get it"'}
+    file.write_text(
+        '[system]\nprotocol = "redis"\ncommand = ["db"]\nimage = "db:1"\n'
+        + "".join(f'[services.{name}]\ncommand = ["x"]\n{key}\n' for name, key in keys.items())
+    )
+    scenario = Scenario(workload="set", system=str(file), world="docker", options={"image": "db:2"})
+
+    assert image_sources(scenario, load_system(str(file))()) == {
+        "system": ImageSource(image="db:2"),
+        "plain": ImageSource(image="db:2"),
+        "pulled": ImageSource(image="etcd:3"),
+        "installed": ImageSource(install="get it"),
+    }
 
 
 def test_python_has_its_usual_name_elsewhere() -> None:
