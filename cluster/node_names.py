@@ -3,14 +3,26 @@
 The nodes of the reference cluster and a system's own nodes are ``n1``, ``n2`` ... Those of a
 further service ``etcd`` are ``etcd-1``, ``etcd-2`` ... So histories, traces and messages name the
 service, and a run needs no separate list of its services. The own nodes always come first.
+
+Only the nodes of a compose file have names that tell nothing. A process tests one system at a time,
+and `name_services` is called whenever that is loaded.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 OWN = "system"
 """The service of the system's own nodes."""
+
+_named: dict[str, str] = {}
+"""Node -> its service."""
+
+
+def name_services(groups: Mapping[str, Iterable[str]]) -> None:
+    """Say which nodes each service has, in place of what was said before."""
+    global _named  # noqa: PLW0603 - replaced in one step, because threads read it
+    _named = {node: service for service, nodes in groups.items() for node in nodes}
 
 
 def names_in(service: str, count: int) -> tuple[str, ...]:
@@ -21,7 +33,7 @@ def names_in(service: str, count: int) -> tuple[str, ...]:
 
 def service_of(node: str) -> str:
     """Return the service of the node with this name."""
-    return node.rpartition("-")[0] or OWN
+    return _named.get(node) or node.rpartition("-")[0] or OWN
 
 
 def by_service(nodes: Iterable[str]) -> dict[str, list[str]]:

@@ -85,6 +85,8 @@ EDGES = {
     "cluster/worlds/host/power_disk/volume.py": (
         "real files, and the numbers of errors and flags in os"
     ),
+    "cluster/user_cache.py": "a variable names the folder",
+    "cluster/worlds/images/": "real files and mounts",
     "cluster/worlds/isolated/": "real processes in namespaces of their own",
     "cluster/worlds/lockstep/": (
         "traces real processes, to which it gives time, network and randomness"

@@ -106,7 +106,7 @@ _NUMBERS = ("nodes", "port", "settle_s", "timeout_s", "ready_timeout_s")
 _TABLES = ("options", "promises", "versions", "faults", "sizes", "draws", "maintenance")
 _SERVICE_NAME = re.compile(r"[a-z][a-z0-9]{0,19}")
 """It becomes a part of host names."""
-_TAKEN = (
+TAKEN = (
     *(OWN, "clients", "there", "down", "one", "minority", "majority", "all", "leader", "follower"),
     *("touched", "latest", "behind", "others", "slow", "rejoined", "member", *NAMES),
 )
@@ -134,7 +134,7 @@ def check_service_name(name: object, options: Collection[str]) -> None:
             f"services: the name {reprlib.repr(name)} is not allowed; "
             "allowed: up to 20 small letters and digits, a letter first"
         )
-    if name in (*_TAKEN, *options) or re.fullmatch(r"n\d+", name):
+    if name in (*TAKEN, *options) or re.fullmatch(r"n\d+", name):
         raise ValueError(f"services: {name!r} already means something else; choose another name")
 
 

@@ -30,22 +30,29 @@ from cluster.systems.placeholders import filled, unknown_placeholders
 from cluster.systems.system import Node, Service, System
 
 
-def _redis(node: Node, options: Mapping[str, Any]) -> Any:
+def _etcd(node: Node, options: Mapping[str, Any]) -> Any:
+    from cluster.systems.etcd import Client  # noqa: PLC0415 - one protocol is used
+
+    return Client(node, value_bytes=options.get("value_bytes", 0))
+
+
+def _redis(node: Node, options: Mapping[str, Any], **login: str) -> Any:
     from cluster.systems.redis_client import KeyValueClient  # noqa: PLC0415 - one protocol is used
 
-    return KeyValueClient(node, value_bytes=options.get("value_bytes", 0))
+    return KeyValueClient(node, value_bytes=options.get("value_bytes", 0), login=login)
 
 
-def _postgresql(node: Node, _options: Mapping[str, Any]) -> Any:
+def _postgresql(node: Node, _options: Mapping[str, Any], **login: Any) -> Any:
     from cluster.systems.postgresql import Client  # noqa: PLC0415 - one protocol is used
 
-    return Client(node)
+    return Client(node, **login)
 
 
-PROTOCOLS: Mapping[str, tuple[int, Callable[[Node, Mapping[str, Any]], Any]]] = {
+PROTOCOLS: Mapping[str, tuple[int, Callable[..., Any]]] = {
     "maelstrom": (maelstrom.PORT, maelstrom.make_client),
     "redis": (6379, _redis),
     "postgresql": (5432, _postgresql),
+    "etcd": (2379, _etcd),
 }
 """Protocol -> default port and client."""
 
@@ -107,11 +114,11 @@ class _File(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     services: dict[str, Any] = {}
 
 
-class _DescribedService(Service):
+class DescribedService(Service):
     """A service that does what its description says.
 
-    It matters whether a service has some methods. Those begin with ``_`` here, and `_fields` gives
-    them their names if the description has them.
+    It matters whether a service has some methods. Those begin with ``_`` here, and `fields_of`
+    gives them their names if the description has them.
     """
 
     description: ServiceDescription
@@ -134,10 +141,13 @@ class _DescribedService(Service):
     async def setup(self, nodes: Sequence[Node]) -> None:
         """Let the protocol's client create what it needs; run the commands on the first node."""
         if self.description.protocol:
-            async with aclosing(self._unconnected(nodes[0])) as client:
-                await client.setup()
+            await self._set_up_protocol(nodes)
         for command in self.description.setup:
             await asyncio.to_thread(nodes[0].run, self._filled(command, nodes[0]))
+
+    async def _set_up_protocol(self, nodes: Sequence[Node]) -> None:
+        async with aclosing(self._unconnected(nodes[0])) as client:
+            await client.setup()
 
     def _after_start(self, node: Node) -> None:
         self._run(self.description.after_start, node)
@@ -174,7 +184,7 @@ class _DescribedService(Service):
         return [filled(word, node, values) for word in words]
 
 
-class _Described(_DescribedService, System):
+class _Described(DescribedService, System):
     """The same for the system's own nodes."""
 
     description: Description
@@ -204,7 +214,7 @@ def described(text: str, path: Path) -> type[System]:
     if bool(found.client) == bool(found.protocol):
         raise ValueError("[system] needs a protocol or a client, and not both")
     services = {name: _service(name, keys, found, here) for name, keys in file.services.items()}
-    fields = _fields(found, here) | {"name": found.name or path.stem, "options": found.options}
+    fields = fields_of(found, here) | {"name": found.name or path.stem, "options": found.options}
     same = ("promises", "source", "sizes", "draws", "maintenance")
     times = ("timeout_s", "ready_timeout_s", "failover_timeout_s")
     fields |= {field: getattr(found, field) for field in (*same, *times)}
@@ -237,14 +247,14 @@ def described(text: str, path: Path) -> type[System]:
     return type("Described", (_Described,), fields)
 
 
-def _service(name: str, keys: Any, system: Description, here: Path) -> type[_DescribedService]:
+def _service(name: str, keys: Any, system: Description, here: Path) -> type[DescribedService]:
     """Return the class for the table ``[services.NAME]``. Raises ValueError."""
     check_service_name(name, system.options)
     try:
-        fields = _fields(_service_description(keys), here)
+        fields = fields_of(_service_description(keys), here)
     except ValueError as error:
         raise ValueError(f"[services.{name}]: {error}") from None
-    return type("DescribedService", (_DescribedService,), fields)
+    return type("DescribedService", (DescribedService,), fields)
 
 
 def _service_description(keys: Any) -> ServiceDescription:
@@ -273,7 +283,7 @@ def _commands(found: ServiceDescription) -> list[list[str]]:
     return commands
 
 
-def _fields(found: ServiceDescription, here: Path) -> dict[str, Any]:
+def fields_of(found: ServiceDescription, here: Path) -> dict[str, Any]:
     """Return the attributes and methods that systems and services have alike. Raises ValueError."""
     if found.protocol and found.protocol not in PROTOCOLS:
         known = ", ".join(PROTOCOLS)
@@ -299,7 +309,7 @@ def _fields(found: ServiceDescription, here: Path) -> dict[str, Any]:
         "faults",
     )
     fields |= {name: value for name in same if (value := getattr(found, name)) is not None}
-    methods = vars(_DescribedService)
+    methods = vars(DescribedService)
     if found.protocol:
         fields |= {"ready": methods["_ready_by_protocol"], "client": methods["_client_of_protocol"]}
     for name in ("client", "ready", "after_start"):

@@ -89,8 +89,7 @@ class Etcd(Shipped):
 
     async def ready(self, node: Node) -> None:
         async with aclosing(Client(node)) as client:
-            if not (await client.ask("maintenance/status", {})).get("leader"):
-                raise ConnectionError("there is no leader")
+            await client.ready()
 
     async def setup(self, nodes: Sequence[Node]) -> None:
         if self.slow:
@@ -151,6 +150,17 @@ class Client:
         self._value_bytes = value_bytes
         always = {**_below("b"), "target": "VERSION", "result": "GREATER", "version": 0}
         self._guards = [always] * _BALLAST if slow else []
+
+    async def connect(self) -> None:
+        """Do nothing: a request connects if it has to."""
+
+    async def ready(self) -> None:
+        """Raise an exception if the node knows no leader."""
+        if not (await self.ask("maintenance/status", {})).get("leader"):
+            raise ConnectionError("there is no leader")
+
+    async def setup(self) -> None:
+        """Nothing has to be created."""
 
     async def aclose(self) -> None:
         """Close the connections."""

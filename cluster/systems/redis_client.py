@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from cluster.systems.replies import BadReply, decoding
@@ -32,8 +32,13 @@ class ErrorReply(RuntimeError):
 class KeyValueClient:
     """A connection to one server. Values are kept as JSON."""
 
-    def __init__(self, node: Node, port: int = 0, *, value_bytes: int = 0) -> None:
-        """`port` is that of the node unless given. Values are padded to `value_bytes`."""
+    def __init__(
+        self, node: Node, port: int = 0, *, value_bytes: int = 0, login: Mapping[str, str] = {}
+    ) -> None:
+        """`port` is that of the node unless given. Values are padded to `value_bytes`. `login`
+        may have ``user``, ``password`` and ``database``.
+        """
+        self._login = login
         self._value_bytes = value_bytes
         self._address, self._port = node.address, port or node.port
         self._reader: asyncio.StreamReader
@@ -42,6 +47,10 @@ class KeyValueClient:
     async def connect(self) -> None:
         """Connect. Raises OSError."""
         self._reader, self._writer = await asyncio.open_connection(self._address, self._port)
+        if "password" in self._login:
+            await self.ask("AUTH", self._login.get("user", "default"), self._login["password"])
+        if "database" in self._login:
+            await self.ask("SELECT", self._login["database"])
 
     async def aclose(self) -> None:
         """Close the connection."""

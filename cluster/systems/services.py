@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from cluster.node_names import OWN, names_in, service_of
+from cluster.systems.compose.deployment import containers_of
 from cluster.systems.system import Service, System
 
 
@@ -22,13 +23,28 @@ def names_a_service(value: object) -> bool:
 
 def all_nodes(system: System | type[System], own: int) -> tuple[str, ...]:
     """Return the names of all nodes of a run with so many `own` nodes; these come first."""
-    return (*names_in(OWN, own), *further_nodes(system))
+    return (*own_nodes(system, own), *further_nodes(system))
+
+
+def own_nodes(system: System | type[System], count: int) -> tuple[str, ...]:
+    """Return the names of so many own nodes."""
+    return named_groups(system).get(OWN) or names_in(OWN, count)
+
+
+def nodes_in(system: System | type[System], service: str) -> tuple[str, ...]:
+    """Return the names of the nodes of a further service."""
+    count = services_of(system)[service].nodes
+    return named_groups(system).get(service) or names_in(service, count)
+
+
+def named_groups(system: System | type[System]) -> Mapping[str, tuple[str, ...]]:
+    """Return the nodes of each service of a compose file; nothing for another system."""
+    return getattr(system, "node_groups", {}) if containers_of(system) else {}
 
 
 def further_nodes(system: System | type[System]) -> tuple[str, ...]:
     """Return the names of the nodes of the further services."""
-    services = services_of(system).items()
-    return tuple(node for name, kind in services for node in names_in(name, kind.nodes))
+    return tuple(node for name in services_of(system) for node in nodes_in(system, name))
 
 
 def kind_of(system: System, service: str) -> type[Service]:
@@ -48,7 +64,8 @@ def tells_leader(kind: type[Service]) -> bool:
 
 def client_nodes(system: System, own: int) -> tuple[str, ...]:
     """Return those of `all_nodes` to which clients go."""
-    nodes = all_nodes(system, own)
+    left_out = getattr(system, "nodes_without_clients", ())
+    nodes = [node for node in all_nodes(system, own) if node not in left_out]
     return tuple(node for node in nodes if has_client(kind_of(system, service_of(node))))
 
 

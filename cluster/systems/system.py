@@ -198,6 +198,10 @@ class System(Service):
     """How many own nodes a run has unless ``--nodes`` says otherwise; 1: it is no cluster."""
     services: Mapping[str, type[Service]] = {}
     """Further services by name. Each starts when the one before is ready, the own nodes last."""
+    compose: ClassVar[str] = ""
+    """A compose file, relative to the system's file, in place of `command`, `nodes` and
+    `services`.
+    """
     sizes: Sequence[int] = ()
     """The numbers of nodes with which it keeps its promises, for a search to draw; empty: only
     `nodes`.

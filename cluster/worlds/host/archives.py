@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import tarfile
+from contextlib import suppress
 from pathlib import Path
 
 from cluster.worlds.errors import WorldFailed
@@ -15,11 +16,13 @@ _KEPT_MODE = 0o755
 """No set-user-id, and nobody else may write."""
 
 
-def unpack(archive: tarfile.TarFile, folder: Path) -> None:
+def unpack(archive: tarfile.TarFile, folder: Path, *, as_image: bool = False) -> None:
     """Extract the files, folders and links of `archive` into `folder`, as files of this user.
 
     Devices, pipes and symbolic links that lead out of `folder` are left out: they mean nothing on
     this machine. Raises WorldFailed for a member that would be written outside.
+
+    `as_image` keeps owners, modes and all symbolic links, for a folder that will be a root.
     """
     folder.mkdir(parents=True, exist_ok=True)
     root = folder.resolve()
@@ -28,6 +31,9 @@ def unpack(archive: tarfile.TarFile, folder: Path) -> None:
     links: list[tarfile.TarInfo] = []
     for member in archive:
         if member.issym():
+            links.append(member)
+        elif as_image and member.islnk() and (same := _named(links, member.linkname)):
+            member.linkname = same.linkname
             links.append(member)
         elif member.isdir():
             _place(root, member.name).mkdir(parents=True, exist_ok=True)
@@ -38,10 +44,24 @@ def unpack(archive: tarfile.TarFile, folder: Path) -> None:
             archive.extract(member, root, set_attrs=False)
             place.chmod(member.mode & _KEPT_MODE | 0o600)
             os.utime(place, (member.mtime, member.mtime))
-    _make_links(root, links)
+        if as_image and (member.isdir() or member.isreg()):
+            _keep_rights(_place(root, member.name), member)
+    _make_links(root, links, keeps_all=as_image)
 
 
-def _make_links(root: Path, links: list[tarfile.TarInfo]) -> None:
+def _named(members: list[tarfile.TarInfo], name: str) -> tarfile.TarInfo | None:
+    return next((one for one in members if one.name == name), None)
+
+
+def _keep_rights(place: Path, member: tarfile.TarInfo) -> None:
+    """Without root all files stay ours, and we must be able to read and remove them."""
+    with suppress(OSError):
+        os.chown(place, member.uid, member.gid)
+    needed = 0o700 if member.isdir() else 0o400
+    place.chmod(member.mode | (needed if place.stat().st_uid == os.geteuid() else 0))
+
+
+def _make_links(root: Path, links: list[tarfile.TarInfo], *, keeps_all: bool) -> None:
     """Make symbolic links after all files, so that no file is written through one."""
     made: list[Path] = []
     try:
@@ -50,7 +70,7 @@ def _make_links(root: Path, links: list[tarfile.TarInfo]) -> None:
             if os.path.lexists(place):
                 raise WorldFailed(f"an archive for {root} has {link.name!r} twice")
             place.symlink_to(link.linkname)
-            made.append(place)
+            made += [] if keeps_all else [place]
     finally:
         # Only now: where a link leads can depend on later ones.
         for place in [one for one in made if not _real(one).is_relative_to(root)]:

@@ -4,6 +4,7 @@
 `hosts`          `IsolatedHosts`: the hosts of one run, and their network
 `program_host`   one host, its disk, its program, and their faults, wherever the program runs
 `host`           `IsolatedHost`: such a host in namespaces
+`image_host`     `ImageHost`: one whose programs are those of a container image
 `namespaces`     network namespaces, and the bridge between them
 `process`        a program on a host: start, signals, exit code
 `orders`         what a program is started with: user, environment, files

@@ -8,14 +8,15 @@ makes the namespaces and starts the program in them. Its two processes:
 * the inner one has the number 1 there. It ends with the program, at the end of standard input (the
   harness has exited) or by SIGKILL, and the kernel then kills all that is left.
 
-Further lines of input are signal numbers for all processes of the namespace, each answered with an
-empty line. The first line of output is the id that the inner process has outside, the last one the
-program's exit code.
+Further lines of input are signal numbers for all processes of the namespace, or negative ones for
+the program alone, each answered with an empty line. The first line of output is the id that the
+inner process has outside, the last one the program's exit code.
+
+A further command in a running container has no inner process; it takes that place itself.
 """
 
 from __future__ import annotations
 
-import ctypes
 import marshal
 import os
 import resource
@@ -25,8 +26,14 @@ import sys
 
 TYPE_CHECKING = False
 """As in `typing`, whose import would take a third of the start."""
+if TYPE_CHECKING or __package__:
+    from cluster.worlds.images import entering
+else:
+    sys.path.append(os.path.join(os.path.dirname(__file__), "../images"))
+    import entering
+
 if TYPE_CHECKING:
-    from typing import Any, NoReturn, TypedDict
+    from typing import NoReturn, NotRequired, TypedDict
 
     class Order(TypedDict):
         """What to start, and how its namespaces differ from those of the harness."""
@@ -58,6 +65,10 @@ if TYPE_CHECKING:
         environment: dict[str, str]
         is_hook: bool
         """Whether a hook runs it, so that it is not the node's own command."""
+        entry: NotRequired[entering.Entry]
+        """The container in which it runs, which has its own user, folder and programs."""
+        beside: NotRequired[int]
+        """Process 1 of that container, if it runs already."""
 
 
 _CLONE_NEWNS, _CLONE_NEWUTS, _CLONE_NEWIPC, _CLONE_NEWPID = (
@@ -66,9 +77,9 @@ _CLONE_NEWNS, _CLONE_NEWUTS, _CLONE_NEWIPC, _CLONE_NEWPID = (
     0x8000000,
     0x20000000,
 )
-_CLONE_NEWUSER = 0x10000000
 _MS_REC, _MS_BIND, _MS_SLAVE = 0x4000, 0x1000, 0x80000
 _MS_NOSUID, _MS_NODEV, _MS_NOEXEC = 2, 4, 8
+_PIPE_BYTES = 1 << 20
 _NOT_STARTED, _NOT_FOUND = 126, 127
 """Exit codes as in a shell."""
 
@@ -88,12 +99,18 @@ def main() -> int:
     if not line:
         return 0
     order: Order = marshal.loads(bytes.fromhex(line))  # noqa: S302 - from the harness
-    _call("unshare", _CLONE_NEWNS | _CLONE_NEWUTS | _CLONE_NEWIPC | _CLONE_NEWPID)
+    if "beside" in order:
+        _run_beside(order)
+        return 0
+    output = _output_to_pipe() if "entry" in order else None
+    entering.call("unshare", _CLONE_NEWUTS | _CLONE_NEWIPC | _CLONE_NEWPID)
     first = os.fork()
     if first == 0:
         _run_first(order)
     os.close(1)
     os.close(0)
+    if output is not None:
+        _pass_on(*output, first)
     os.waitpid(first, 0)
     if os.getppid() != harness:
         for group in order["groups"]:
@@ -104,17 +121,66 @@ def main() -> int:
     return 0
 
 
+def _run_beside(order: Order) -> None:
+    """Run the program in the namespaces of a container; it ends with those."""
+    output, groups = _output_to_pipe(), _open_groups(order)
+    try:
+        entering.join(order["beside"], ("uts", "ipc", "pid", "mnt"))
+        program = os.fork()
+    except OSError:  # the container has ended, so this counts as killed
+        return
+    if program == 0:
+        _become(order, groups)
+    _write_line(str(program))
+    _pass_on(*output, program)
+    code = os.waitstatus_to_exitcode(os.waitpid(program, 0)[1])
+    if code == -signal.SIGKILL:
+        _signal(-program, signal.SIGKILL)
+    _write_line(str(code))
+
+
+def _output_to_pipe() -> tuple[int, int]:
+    """Return a pipe that gets the output from now on, and the log.
+
+    Programs of images open /dev/stdout, which would empty a file.
+    """
+    log, (pipe, writing) = os.dup(2), os.pipe()
+    os.fchmod(writing, 0o666)
+    os.dup2(writing, 2)
+    os.close(writing)
+    return pipe, log
+
+
+def _pass_on(pipe: int, log: int, child: int) -> None:
+    """Copy from `pipe` to `log` until `child` has ended."""
+    end = os.pidfd_open(child)
+    while pipe in (ready := select.select([pipe, end], [], [])[0]):
+        os.write(log, os.read(pipe, _PIPE_BYTES))
+        if end in ready:
+            return
+
+
+def _open_groups(order: Order) -> list[int]:
+    """Open the lists of the control group's members; a container does not have them."""
+    folders = filter(os.path.isdir, order["groups"])
+    return [os.open(f"{folder}/cgroup.procs", os.O_WRONLY) for folder in folders]
+
+
 def _run_first(order: Order) -> NoReturn:
     """Be process 1 of the namespace."""
     try:
-        _write_line(os.readlink("/proc/self"))
-        _mount_all(order)
+        pid = os.readlink("/proc/self")
+        try:
+            groups = _open_groups(order)
+            _mount_all(order)
+        finally:
+            _write_line(pid)
         awake, wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         signal.set_wakeup_fd(wake, warn_on_full_buffer=False)
         signal.signal(signal.SIGCHLD, lambda *_: None)
         program = os.fork()
         if program == 0:
-            _become(order)
+            _become(order, groups)
         while True:
             ready, _, _ = select.select([0, awake], [], [])
             if awake in ready:
@@ -130,7 +196,7 @@ def _run_first(order: Order) -> NoReturn:
                 line = _read_line()
                 if not line:
                     os._exit(0)
-                _signal_all(int(line))
+                _signal(program if int(line) < 0 else -1, abs(int(line)))
                 _write_line("")
     except BaseException as error:  # noqa: BLE001 - process 1 must not go on
         sys.stderr.write(f"{order['host']}: cannot start {order['command'][0]}: {error}\n")
@@ -140,31 +206,38 @@ def _run_first(order: Order) -> NoReturn:
 
 
 def _mount_all(order: Order) -> None:
-    _mount("none", "/", "", _MS_REC | _MS_SLAVE)
-    _mount("proc", "/proc", "proc", _MS_NOSUID | _MS_NODEV | _MS_NOEXEC)
+    entering.call("unshare", _CLONE_NEWNS)  # only now: the outer process keeps its root folder
+    entering.mount("none", "/", "", _MS_REC | _MS_SLAVE)
+    entering.mount("proc", "/proc", "proc", _MS_NOSUID | _MS_NODEV | _MS_NOEXEC)
     if order["shared_memory"]:
-        _mount("shm", "/dev/shm", "tmpfs", _MS_NOSUID | _MS_NODEV)  # noqa: S108 - not a file
+        entering.mount("shm", "/dev/shm", "tmpfs", _MS_NOSUID | _MS_NODEV)  # noqa: S108 - not a file
     for file, path in order["binds"]:
         if os.path.exists(path):
-            _mount(file, path, "", _MS_BIND)
+            entering.mount(file, path, "", _MS_BIND)
     if order["short"]:
         _make_passages([(os.path.dirname(order["short"]), order["short"])])
     _make_passages(order["passages"])
     host = order["host"].encode()
-    _call("sethostname", host, len(host))
+    entering.call("sethostname", host, len(host))
+    if entry := order.get("entry"):
+        os.umask(0o022)
+        entering.mount_layers(*entry["layers"])
+        entering.mount_machine(entry["root"])
+        entering.mount_all(entry)
+        entering.change_root(entry["root"])
 
 
 def _make_passages(passages: list[tuple[str, str]]) -> None:
     needed = [(os.open(path, os.O_PATH | os.O_DIRECTORY), path) for _, path in passages]
     for closed in {closed for closed, _ in passages}:
-        _mount("way", closed, "tmpfs", _MS_NOSUID | _MS_NODEV)
+        entering.mount("way", closed, "tmpfs", _MS_NOSUID | _MS_NODEV)
     for directory, path in needed:
         os.makedirs(path, exist_ok=True)
-        _mount(f"/proc/self/fd/{directory}", path, "", _MS_BIND | _MS_REC)
+        entering.mount(f"/proc/self/fd/{directory}", path, "", _MS_BIND | _MS_REC)
         os.close(directory)
 
 
-def _become(order: Order) -> NoReturn:
+def _become(order: Order, members: list[int]) -> NoReturn:
     """Be the program."""
     try:
         signal.set_wakeup_fd(-1)
@@ -173,37 +246,26 @@ def _become(order: Order) -> NoReturn:
         os.setsid()
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
         os.dup2(2, 1)
-        for folder in filter(os.path.isdir, order["groups"]):
-            with open(f"{folder}/cgroup.procs", "w") as members:
-                members.write("0")
+        for file in members:
+            os.write(file, b"0")
         if order["open_files"]:
             hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
             resource.setrlimit(resource.RLIMIT_NOFILE, (min(order["open_files"], hard), hard))
         if order["user"] is not None and order["alias"]:
-            _rename_root(*order["user"][:2])
+            entering.stand_for(*order["user"][:2])
         elif order["user"] is not None:
             user, group, groups = order["user"]
             os.setgroups(groups)
             os.setgid(group)
             os.setuid(user)
         os.chdir(order["directory"])
-        os.execve(order["program"], order["command"], order["environment"])  # noqa: S606
+        program = order["program"]
+        if entry := order.get("entry"):
+            program = entering.become_user(entry, program, order["environment"])
+        os.execve(program, order["command"], order["environment"])  # noqa: S606
     except BaseException as error:  # noqa: BLE001 - this copy of process 1 must not go on
         os.write(2, f"{order['command'][0]}: {error}\n".encode())
         os._exit(_NOT_FOUND if isinstance(error, FileNotFoundError) else _NOT_STARTED)
-
-
-def _rename_root(user: int, group: int) -> None:
-    """Enter a user namespace in which `user` and `group` stand for our own."""
-    own_user, own_group = os.getuid(), os.getgid()
-    _call("unshare", _CLONE_NEWUSER)
-    for name, text in (
-        ("setgroups", "deny"),
-        ("uid_map", f"{user} {own_user} 1"),
-        ("gid_map", f"{group} {own_group} 1"),
-    ):
-        with open(f"/proc/self/{name}", "w") as file:
-            file.write(text)
 
 
 def _reap(program: int) -> int | None:
@@ -224,10 +286,10 @@ def _others_run() -> bool:
     return any(name.isdecimal() and name != "1" for name in os.listdir("/proc"))
 
 
-def _signal_all(number: int) -> None:
-    """Send a signal to all processes of the namespace but this one, in one step."""
+def _signal(pid: int, number: int) -> None:
+    """Send a signal; with -1 to all processes of the namespace but this one, in one step."""
     try:
-        os.kill(-1, number)
+        os.kill(pid, number)
     except ProcessLookupError:
         pass
 
@@ -248,16 +310,6 @@ def _write_line(text: str) -> None:
         os.write(1, f"{text}\n".encode())
     except BrokenPipeError:
         os._exit(0)
-
-
-def _mount(source: str, target: str, kind: str, flags: int) -> None:
-    _call("mount", source.encode(), target.encode(), kind.encode(), flags, None)
-
-
-def _call(function: str, *arguments: Any) -> None:
-    if getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments) != 0:
-        number = ctypes.get_errno()
-        raise OSError(number, f"{function}{arguments}: {os.strerror(number)}")
 
 
 if __name__ == "__main__":

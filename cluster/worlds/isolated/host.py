@@ -60,10 +60,7 @@ class IsolatedHost(ProgramHost):
     def _launch(
         self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
     ) -> Program:
-        # In place: a program that is running has this file mounted.
-        with os.fdopen(os.open(self._boot_file, os.O_WRONLY | os.O_CREAT), "w") as file:
-            os.fchmod(file.fileno(), 0o644)
-            file.write(f"{self.boot_id}\n")
+        self._write_boot_id()
         order = make_order(
             self._surroundings,
             command,
@@ -76,6 +73,12 @@ class IsolatedHost(ProgramHost):
             if order["user"] is not None and not order["alias"]:
                 os.fchown(log.fileno(), *order["user"][:2])
             return Program(order, self._network, log, self.before_start)
+
+    def _write_boot_id(self) -> None:
+        # In place: a program that is running has this file mounted.
+        with os.fdopen(os.open(self._boot_file, os.O_WRONLY | os.O_CREAT), "w") as file:
+            os.fchmod(file.fileno(), 0o644)
+            file.write(f"{self.boot_id}\n")
 
     def _limit_group(self, program: RunningProgram | None, limits: Limits) -> None:
         if not limits.cpu_percent and not limits.memory_bytes:

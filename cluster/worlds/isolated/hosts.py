@@ -19,12 +19,16 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from cluster.node_names import OWN
+from cluster.systems.compose.deployment import Container
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.network import HostNetwork, NodeInterface
 from cluster.worlds.host.power_disk.power_disk import NameRule
 from cluster.worlds.host.repair_journal import ChangeLog, changes_directory, repair
 from cluster.worlds.host.short_path import short_path
+from cluster.worlds.images.cache import images_for
+from cluster.worlds.images.node_files import Site
 from cluster.worlds.isolated.host import IsolatedHost
+from cluster.worlds.isolated.image_host import ImageHost
 from cluster.worlds.isolated.namespaces import NetworkNamespace, addresses, join
 from cluster.worlds.isolated.unprivileged import require_isolation
 from cluster.worlds.system.programs import find_program, version_of
@@ -45,9 +49,11 @@ class IsolatedHosts:
         name_rule: NameRule = "ext4",
         zeros: bool = True,
         seed: int | None = None,
+        containers: Mapping[str, Container] = {},
     ) -> None:
         """`name_rule`: see `PowerDisk`. `seed` decides which packets are lost or delayed, and how
-        power losses tear; without one they take everything that was not fsynced.
+        power losses tear; without one they take everything that was not fsynced. `containers` are
+        those of a compose file.
         """
         self.hosts: Mapping[str, IsolatedHost] = {}
         self._nodes = tuple(nodes)
@@ -55,6 +61,7 @@ class IsolatedHosts:
         self._name_rule: NameRule = name_rule
         self._zeros = zeros
         self._seed = seed
+        self._containers = containers
         self._network: HostNetwork | None = None
         self._undo = ExitStack()
 
@@ -65,7 +72,7 @@ class IsolatedHosts:
         return self._network
 
     def command(self, command: Sequence[str], install: str) -> list[str]:
-        return find_program(command, install)
+        return [*command] if self._containers else find_program(command, install)
 
     def version(self, command: Sequence[str], service: str = OWN) -> str:
         return version_of(command)
@@ -101,6 +108,7 @@ class IsolatedHosts:
         self._undo.close()
 
     async def _open(self) -> None:
+        images = images_for(self._containers)
         hub = self._namespace()
         places = {name: (self._namespace(), ip) for name, ip in addresses(self._nodes).items()}
         join(hub, places)
@@ -125,7 +133,7 @@ class IsolatedHosts:
         names.write_text("\n".join([*lines, ""]))
         short = short_path(self._directory / "nodes", changes)
         self.hosts = {
-            name: IsolatedHost(
+            name: (ImageHost if images else IsolatedHost)(
                 name,
                 address,
                 network=namespace,
@@ -146,6 +154,13 @@ class IsolatedHosts:
         for outcome in await asyncio.gather(*starts, return_exceptions=True):
             if isinstance(outcome, BaseException):
                 raise outcome
+        site = Site(self._containers, images, addresses(self._nodes), self._data_of)
+        for host in self.hosts.values():
+            if isinstance(host, ImageHost):
+                host.fill(site)
+
+    def _data_of(self, node: str) -> str:
+        return str(self._directory / "nodes" / node / "data")
 
     def _namespace(self) -> NetworkNamespace:
         namespace = NetworkNamespace()

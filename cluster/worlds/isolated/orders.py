@@ -26,6 +26,7 @@ _INSTALLED = ("bin", "lib", "libexec", "sbin", "share")
 """What belongs to a program that was installed into a folder of its own, such as a
 home directory.
 """
+BOOT_ID = "/proc/sys/kernel/random/boot_id"
 _FIRST_LINE_BYTES = 256
 _DROPPED_VARIABLES = ("http_proxy", "https_proxy", "all_proxy", "no_proxy")
 
@@ -78,7 +79,7 @@ def make_order(
     searched = _searched(program, variables.get("PATH", os.defpath))
     binds = [(str(surroundings.names), "/etc/hosts"), (os.devnull, "/etc/resolv.conf")]
     if surroundings.boot_id is not None:
-        binds.append((str(surroundings.boot_id), "/proc/sys/kernel/random/boot_id"))
+        binds.append((str(surroundings.boot_id), BOOT_ID))
     return {
         "host": surroundings.host,
         "binds": binds,

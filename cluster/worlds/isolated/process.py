@@ -98,6 +98,19 @@ class Program:
                     signal.pidfd_send_signal(self._first, signal.SIGKILL)
 
     def signal_all(self, number: signal.Signals) -> None:
+        self._ask(number)
+
+    def signal_command(self, number: int) -> None:
+        """Send a signal only to the process that was started."""
+        self._ask(-number)
+
+    def first_pid(self) -> int:
+        """Return process 1 of its namespaces, once these are complete; -1 if it has ended."""
+        with self._asking:
+            self._meet_first()
+            return self._first_pid if self._first >= 0 else -1
+
+    def _ask(self, number: int) -> None:
         with self._asking:
             self._meet_first()
             if self._first >= 0:

@@ -31,6 +31,7 @@ from cluster.worlds.host.limits import limit_open_files
 from cluster.worlds.host.power_disk.device import DeviceFault
 from cluster.worlds.host.power_disk.messages import LostWork, Strike
 from cluster.worlds.host.power_disk.power_disk import NameRule, PowerDisk
+from cluster.worlds.images.node_files import NodeFiles
 from cluster.worlds.isolated.process import RunningProgram
 from cluster.worlds.isolated.program_clock import ProgramClock
 from cluster.worlds.isolated.unprivileged import exists_here
@@ -81,6 +82,8 @@ class ProgramHost(ABC):
         self.data = self.folder / "data"
         self.log = folder / "node.log"
         self.disk = PowerDisk(folder / "disk", folder / "data", name_rule=name_rule, zeros=zeros)
+        self.files: NodeFiles | None = None
+        """Those of its container, if it is a node of a compose file."""
         self.struck: list[Struck] = []
         """The armed crashes that have killed a program here."""
         self.killed_by: Struck | None = None
@@ -117,6 +120,12 @@ class ProgramHost(ABC):
     @abstractmethod
     def _limit_group(self, program: RunningProgram | None, limits: Limits) -> None:
         """Limit processor and memory of `program` and of those that are started later."""
+
+    def _launch_inside(
+        self, command: Sequence[str], environment: Mapping[str, str], output: Path
+    ) -> RunningProgram:
+        """Start a command in the container of the running program, as ``docker exec`` does."""
+        raise WorldFailed(f"{self.name} has no container")
 
     def write(self, name: str, text: str) -> Path:
         """Write a file that programs can read into `folder`."""
@@ -164,6 +173,31 @@ class ProgramHost(ABC):
         if code != 0:
             output = log_excerpt(self.log, begin)
             raise WorldFailed(f"{self.name}: {' '.join(command)}: {reason}\n{output}")
+
+    async def execute(
+        self, command: Sequence[str], *, output: Path, environment: Mapping[str, str] = {}
+    ) -> int:
+        """See `SystemHost`. At a node that is down, the command counts as killed."""
+        if self._program is None:
+            return -signal.SIGKILL
+        loop, ended = asyncio.get_running_loop(), asyncio.Event()
+        program = self._launch_inside(command, environment, output)
+        descriptor = program.end()
+        codes: list[int] = []
+
+        def exited() -> None:
+            loop.remove_reader(descriptor)
+            os.close(descriptor)
+            codes.append(program.wait())
+            ended.set()
+
+        loop.add_reader(descriptor, exited)
+        try:
+            await ended.wait()
+        finally:
+            if not codes:
+                program.kill()
+        return codes[0]
 
     def start(
         self,
@@ -348,6 +382,8 @@ class ProgramHost(ABC):
         self.data = self.folder / "data"
         files = self.disk.source / "files"
         if files.exists():
+            if self.files is not None:
+                self.files.remove_unchanged()
             self.data.rmdir()
             files.rename(self.data)
             shutil.rmtree(self.disk.source)

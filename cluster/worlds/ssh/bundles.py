@@ -22,6 +22,7 @@ from pathlib import Path
 import msgspec
 
 import cluster
+from cluster.user_cache import cache_folder
 from cluster.worlds.docker.wheels import ImagePython, fetch_wheels, pins
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.host.clock_library import built_library
@@ -160,7 +161,7 @@ def _dependencies(python: ImagePython) -> tuple[str, bytes]:
     wanted = pins(_EXTRA)
     words = "\0".join([*wanted, python.version, python.machine, str(python.glibc)])
     name = f"dependencies-{hashlib.sha256(words.encode()).hexdigest()[:12]}"
-    cached = _cache() / f"{name}.tar.gz"
+    cached = cache_folder() / f"{name}.tar.gz"
     if not cached.exists():
         with tempfile.TemporaryDirectory(prefix="reprise-wheels-") as scratch:
             fetch_wheels(Path(scratch) / "wheels", python, wanted)
@@ -173,7 +174,3 @@ def _dependencies(python: ImagePython) -> tuple[str, bytes]:
                 archive.add(modules, ".")
             unfinished.rename(cached)
     return name, cached.read_bytes()
-
-
-def _cache() -> Path:
-    return Path(os.environ.get("XDG_CACHE_HOME", "~/.cache")).expanduser() / "reprise"

@@ -45,6 +45,13 @@ class SystemHost(Protocol):
     ) -> None:
         """Run a command and wait for its end. Raises WorldFailed with the tail of its output."""
 
+    async def execute(
+        self, command: Sequence[str], *, output: Path, environment: Mapping[str, str] = ...
+    ) -> int:
+        """Run a further command in the container of a node of a compose file, and return its exit
+        code. It ends with the node, and when this is cancelled. `output` is a file beside `log`.
+        """
+
     async def launch(
         self,
         command: Sequence[str],

@@ -12,6 +12,8 @@ from typing import BinaryIO
 import msgspec
 
 from cluster.ledger import legible
+from cluster.systems.compose.deployment import Container
+from cluster.systems.services import has_client
 from cluster.systems.system import Node, Service
 from cluster.trace import Asserted, Event, Logged, RoleChanged, Started
 from cluster.worlds.system import assertions
@@ -45,10 +47,21 @@ class Incarnation(msgspec.Struct):
 class NodeSlot:
     """A node, its service, the host that runs it, and its incarnations."""
 
-    def __init__(self, node: Node, service: Service, host: SystemHost) -> None:
+    def __init__(
+        self, node: Node, service: Service, host: SystemHost, container: Container | None = None
+    ) -> None:
         self.node = node
         self.service = service
         self.host = host
+        self.container = container
+        self.may_be_job = container is not None and (
+            container.is_job or not (container.health or node.port or has_client(type(service)))
+        )
+        """Whether an end with exit code 0 means that its work is done."""
+        self.is_done = False
+        """Whether it has ended so. It is then never started again, and never counts as down."""
+        self.unhealthy = ("", 0.0)
+        """Why its last health check failed, and until when that answer holds."""
         self.turn = asyncio.Lock()
         """Held while the node is started or stopped."""
         self.running = False

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from cluster.node_names import by_service
+from cluster.systems.compose.deployment import containers_of
 from cluster.systems.services import make_services
 from cluster.systems.system import Node, Service, System
 from cluster.worlds.errors import WorldFailed
@@ -35,7 +36,7 @@ def make_slots(system: System, names: Sequence[str], hosts: SystemHosts) -> dict
                 runs=partial(_run, system, service, hosts, host),
                 writes=host.write,
             )
-            slots[name] = NodeSlot(node, service, host)
+            slots[name] = NodeSlot(node, service, host, containers_of(system).get(name))
     nodes = {
         service: tuple(slots[name].node for name in members)
         for service, members in by_service(names).items()

@@ -58,7 +58,7 @@ class NodeProcesses(WallTimeline):
 
     def running(self, node: str) -> bool:
         """See `World`."""
-        return self._slots[node].running
+        return self._slots[node].running or self._slots[node].is_done
 
     async def start(self, node: str, **changes: Any) -> None:
         """See `World`. Returns when the process runs, because it may need others to serve.
@@ -72,7 +72,7 @@ class NodeProcesses(WallTimeline):
 
     async def start_together(self, nodes: Sequence[str], **changes: Any) -> None:
         """Like `start`, for several nodes."""
-        if all(self._slots[name].running for name in nodes):
+        if all(map(self.running, nodes)):
             return
         await self.launch(nodes, **changes)
         starved = [slot for slot in self._slots.values() if slot.starved]
@@ -90,7 +90,7 @@ class NodeProcesses(WallTimeline):
         async with self._starting:
             for service in self._start_order():
                 slots = [one for one in self._slots_of(service) if one.node.name in nodes]
-                slots = [one for one in slots if not one.running]
+                slots = [one for one in slots if not self.running(one.node.name)]
                 if slots and not self._closing and not self._interrupts.came:
                     await self._launch_service(slots, changes)
 
@@ -121,7 +121,7 @@ class NodeProcesses(WallTimeline):
 
     def _may_serve(self) -> bool:
         """Return whether no fault is left that may keep a node from serving."""
-        all_run = all(slot.running and not slot.paused for slot in self._slots.values())
+        all_run = all(self.running(name) and not one.paused for name, one in self._slots.items())
         return all_run and not self._is_cut and not self._closing
 
     async def _launch(self, slot: NodeSlot, changes: Mapping[str, Any]) -> None:
@@ -141,7 +141,7 @@ class NodeProcesses(WallTimeline):
             note_command(self.system, command, environment.values())
             # A kill would take what Python has printed into its buffer. A launcher may read that
             # output as a protocol, as Maelstrom's does; then a missing flush is the node's bug.
-            if not service.launcher(slot.node):
+            if not service.launcher(slot.node) and slot.container is None:
                 environment.setdefault("PYTHONUNBUFFERED", "1")
             if service.assertions and VARIABLE not in environment:
                 environment[VARIABLE] = slot.expect_assertions()
@@ -169,12 +169,18 @@ class NodeProcesses(WallTimeline):
 
     def _ended(self, slot: NodeSlot, exit_code: int, at_ns: int) -> None:
         slot.running, slot.exit_code = False, exit_code
+        if slot.may_be_job and exit_code == 0 and not slot.intent:
+            slot.is_done = slot.served = True
+            slot.incarnations[-1].ended_ns = at_ns - self.start_ns if self._is_up else 0
+            self._trace += slot.new_assertions(self.start_ns)
+            return
         if slot.host.killed_by is not None:
             slot.intent = "power" if slot.host.killed_by.crash.power else "kill"
         elif slot.is_leaving or slot.is_out:  # a node that is removed may exit
             slot.intent = slot.intent or "stop"
         # A new member may give up while the others do not know it yet, but it must not crash.
         gives_up = slot.is_joining and not slot.served and 0 <= exit_code < _SIGNALLED
+        gives_up |= slot.container is not None and not self._is_up  # see `dependencies`
         cause = slot.intent or ("stop" if gives_up else "error")
         slot.failed_starts = 0 if slot.served else slot.failed_starts + (cause == "error")
         incarnation = slot.incarnations[-1]

@@ -13,6 +13,7 @@ from cluster.trace import Event, Fault
 from cluster.worlds.errors import SystemMistake, WorldFailed
 from cluster.worlds.isolated.first import LEFT_RUNNING
 from cluster.worlds.log_excerpt import log_excerpt, quoted_log
+from cluster.worlds.process.node import log_tail
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.node import NodeSlot
 
@@ -23,6 +24,7 @@ SERVE_TIMEOUT_NS = 10_000_000_000
 READY_INTERVAL_S = 0.05
 READY_TIMEOUT_S = 3.0
 """How long one ready check may take, unless an operation may take longer."""
+_HEALTH_INTERVAL_MAX_S = 0.5
 _LOAD_OF_A_CORE, _SLOWER_MAX = 3.0, 8.0
 _TCP_WAIT_MAX_NS = 120_000_000_000
 
@@ -51,6 +53,8 @@ async def not_ready(system: System, slots: Sequence[NodeSlot]) -> dict[str, str]
 
 
 async def _why_not_ready(system: System, slot: NodeSlot) -> str:
+    if slot.is_done:
+        return ""
     if slot.changing or not slot.running:
         return slot.changing or "it is down"
     if slot.starting:
@@ -67,9 +71,35 @@ async def _why_not_ready(system: System, slot: NodeSlot) -> str:
         thread.close()
     if served is False:
         return "its ready check returned False"
+    if reason := await why_unhealthy(slot):
+        return reason
     slot.is_joining = False
     slot.served |= not has_client(type(slot.service))
     return ""
+
+
+async def why_unhealthy(slot: NodeSlot) -> str:
+    """Run the health check of a node's container, if it has one; return why it fails."""
+    health = slot.container.health if slot.container else None
+    if health is None:
+        return ""
+    if slot.paused:
+        return "it is paused"
+    if time.monotonic() < slot.unhealthy[1]:
+        return slot.unhealthy[0]
+    output = slot.host.log.with_name("health.log")
+    output.write_bytes(b"")
+    try:
+        async with asyncio.timeout(max(READY_TIMEOUT_S, health.timeout_s)):
+            code = await slot.host.execute(health.command, output=output)
+    except TimeoutError:
+        return "its health check does not end"
+    if code == 0:
+        return ""
+    last_line = log_tail(output).rpartition("\n")[2]
+    reason = f"its health check ends with exit code {code}: {last_line}".removesuffix(": ")
+    slot.unhealthy = (reason, time.monotonic() + min(health.interval_s, _HEALTH_INTERVAL_MAX_S))
+    return reason
 
 
 async def try_hook(system: System, hook: Callable[..., Any], *arguments: Any) -> str:

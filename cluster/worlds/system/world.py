@@ -21,7 +21,8 @@ import msgspec
 from cluster.ledger import LedgerPart, LedgerRecord
 from cluster.node_names import OWN, by_service, first_service, service_of
 from cluster.requests import CrashOrder
-from cluster.systems.services import has_client, kind_of, services_of
+from cluster.systems.compose.deployment import containers_of
+from cluster.systems.services import client_nodes, services_of
 from cluster.systems.system import System, changes_members
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldFailed
@@ -38,6 +39,7 @@ from cluster.worlds.system.client_programs import (
     open_client,
 )
 from cluster.worlds.system.connection import SystemConnection
+from cluster.worlds.system.dependencies import FirstStart
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.leadership import Leadership
 from cluster.worlds.system.members import Members
@@ -71,9 +73,7 @@ class SystemWorld(Members):
         hooks, further = changes_members(type(system)), nodes[own:]
         self.capabilities = abilities(own, len(self.versions), name, hooks=hooks, further=further)
         self.failover_ns = round(system.failover_timeout_s * 1e9)
-        self.client_nodes = tuple(
-            node for node in nodes if has_client(kind_of(system, service_of(node)))
-        )
+        self.client_nodes = client_nodes(system, own)
         self._first_versions = [*first_versions] or [*self.versions[:1]] * own
         self._folder = folder
         self._has_clients = True
@@ -116,9 +116,13 @@ class SystemWorld(Members):
         keep_errors(self.system, self._folder / "clients.log")
         keep_assertions(self.system, self._file_for_client)
         began_ns = self.now_ns()
+        if containers_of(self.system):
+            await self._prepare([*self._slots.values()])
+            await FirstStart(self.system, self._slots, self.start_together).run()
         for name in self._start_order():
             slots = self._slots_of(name)
-            await self._first_start(slots)
+            if not slots[0].incarnations:
+                await self._first_start(slots)
             self.first_start_ns = self.now_ns() - began_ns
             await call(self._thread, slots[0].service.setup, self._running_nodes(name))
         await asyncio.gather(*(slot.host.settle() for slot in self._slots.values()))

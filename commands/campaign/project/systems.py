@@ -1,7 +1,7 @@
 """Find a system by name or file, and check its options.
 
-The names are in `cluster.systems.catalogue`. A file is Python with a subclass of `System`, or TOML
-(`cluster.systems.described`).
+The names are in `cluster.systems.catalogue`. A file is Python with a subclass of `System`, TOML
+(`cluster.systems.described`) or a compose file (`cluster.systems.compose`).
 """
 
 from __future__ import annotations
@@ -17,11 +17,15 @@ from typing import Any
 
 import msgspec
 
+from cluster.node_names import name_services
 from cluster.systems.attributes import check_attributes
 from cluster.systems.catalogue import GROUP, SHIPPED, registered_systems
+from cluster.systems.compose.composed import composed
+from cluster.systems.compose.loading import load_deployment
 from cluster.systems.described import Description, described
 from cluster.systems.missing_library import with_remedy
 from cluster.systems.option_paths import with_folder
+from cluster.systems.services import named_groups
 from cluster.systems.system import System
 from commands.campaign.extras import require_client
 from harness.errors import UserMistake, allowed_names
@@ -32,18 +36,12 @@ from harness.user_files import load_module, missing_file, words_of
 
 _KEY_MAX = 60
 _MESSAGE_MAX = 300
-_SUFFIXES = (".py", ".toml", ".yml", ".yaml")
+_YAML = (".yml", ".yaml")
+_SUFFIXES = (".py", ".toml", *_YAML)
 _PYTHON = re.compile(
     rb"^(?:\xef\xbb\xbf)?(?:class \w+\(|import \w|from [\w.]+ import )", re.MULTILINE
 )
 _COMPOSE = re.compile(rb"^(?:\xef\xbb\xbf)?services:|^\s*\"services\"\s*:", re.MULTILINE)
-_INSTEAD_OF_COMPOSE = (
-    "Reprise starts the nodes itself, so write mydb.toml with [system] and the service's image, "
-    "command "
-    "and port, the number of nodes, and a protocol or client; "
-    "then run it with --system ./mydb.toml "
-    "--world docker (see docs/containers-and-ssh.md)"
-)
 
 
 def system_names() -> list[str]:
@@ -82,7 +80,7 @@ def is_file(name: str, folder: Path = Path()) -> bool:
 
 def is_python_file(name: str) -> bool:
     """Return whether `name` may be a file with a client in Python, which runs in our process."""
-    return is_file(name) and not name.lower().endswith(".toml")
+    return is_file(name) and not name.lower().endswith((".toml", *_YAML))
 
 
 def load_system(name: str, instead: str = "name another system") -> type[System]:
@@ -91,6 +89,21 @@ def load_system(name: str, instead: str = "name another system") -> type[System]
     """
     if name == REFERENCE:
         raise UserMistake(instead)
+    kind = _found(name)
+    if _names_compose_file(kind):
+        file = Path(name if is_file(name) else inspect.getfile(kind))
+        kind = _in_compose_file(file.parent / kind.compose, kind)
+    name_services(named_groups(kind))
+    return kind
+
+
+def _names_compose_file(kind: type[System]) -> bool:
+    """A class may use that name for a method of its own."""
+    named: object = kind.compose
+    return isinstance(named, str | Path) and bool(named)
+
+
+def _found(name: str) -> type[System]:
     if is_file(name):
         path = Path(name)
         if not os.path.isfile(path):  # noqa: PTH113 - also for a name that is too long
@@ -186,11 +199,18 @@ def _in_file(path: Path) -> type[System]:
         suffix != ".toml" and _PYTHON.search(content) and b"[system]" not in content
     ):
         return _checked(_in_module(load_module(path), str(path)), str(path))
-    if b"[system]" not in content and _COMPOSE.search(content):
-        raise UserMistake(f"{path} is a Compose file; {_INSTEAD_OF_COMPOSE}")
-    if b"[system]" not in content and suffix in (".yml", ".yaml"):
-        raise UserMistake(f"{path} is YAML, not Python or TOML; {_INSTEAD_OF_COMPOSE}")
+    if b"[system]" not in content and (suffix in _YAML or _COMPOSE.search(content)):
+        return _in_compose_file(path)
     return _in_toml(path)
+
+
+def _in_compose_file(path: Path, base: type[System] = System) -> type[System]:
+    try:
+        return composed(load_deployment(path.absolute()), path.absolute(), base)
+    except OSError as error:
+        raise UserMistake(f"cannot read {path}: {error.strerror or error}") from None
+    except ValueError as error:
+        raise UserMistake(f"{path}: {error}") from None
 
 
 def _in_module(module: ModuleType, name: str) -> type[System]:
@@ -200,7 +220,7 @@ def _in_module(module: ModuleType, name: str) -> type[System]:
         if inspect.isclass(value)
         and issubclass(value, System)
         and value.__module__ == module.__name__
-        and not inspect.isabstract(value)
+        and (_names_compose_file(value) or not inspect.isabstract(value))
     ]
     if len(found) == 1:
         return found[0]

@@ -15,6 +15,7 @@ from typing import Any
 import msgspec
 
 from cluster.node_names import OWN
+from cluster.systems.compose.deployment import containers_of
 from cluster.systems.services import all_nodes
 from cluster.systems.system import System
 from cluster.worlds.docker.daemon import connect, require_daemon_here, require_host
@@ -182,7 +183,8 @@ def _namespaces(
     _reach: SshAccess,
     given: Mapping[str, Any],
 ) -> SystemHosts:
-    return IsolatedHosts(all_nodes(system, scenario.nodes), directory, **given)
+    nodes = all_nodes(system, scenario.nodes)
+    return IsolatedHosts(nodes, directory, containers=containers_of(system), **given)
 
 
 def _containers(

@@ -17,6 +17,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.systems.compose.deployment import containers_of
 from cluster.systems.services import all_nodes
 from cluster.systems.system import Node, System
 from cluster.worlds.errors import WorldFailed
@@ -262,7 +263,8 @@ def lint_system(system: System, folder: Path) -> tuple[list[MethodLint], list[st
     ClientFails if there is no client, WorldMissing and WorldFailed.
     """
     names = all_nodes(system, system.nodes)
-    world = SystemWorld(system, names, hosts=IsolatedHosts(names, folder), folder=folder)
+    hosts = IsolatedHosts(names, folder, containers=containers_of(system))
+    world = SystemWorld(system, names, hosts=hosts, folder=folder)
     found: list[MethodLint] = []
     unchecked: list[str] = []
 

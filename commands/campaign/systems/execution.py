@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from cluster.node_names import by_service, service_of
-from cluster.systems.services import all_nodes, further_nodes, services_of
+from cluster.systems.services import all_nodes, further_nodes, own_nodes, services_of
 from cluster.systems.system import System, changes_members
 from cluster.worlds.platforms import require_simulator
 from cluster.worlds.process.log_watch import LogWatch
@@ -95,7 +95,8 @@ def check_system(scenario: Scenario) -> None:
     for workload in workloads_in(scenario.workload):
         _refuse_misspelt_promise(system, scenario, workload)
     hooks, further = changes_members(type(system)), further_nodes(system)
-    check_faults(scenario, system.versions, system.faults, hooks=hooks, further=further)
+    own = own_nodes(system, scenario.nodes)
+    check_faults(scenario, system.versions, system.faults, hooks=hooks, own=own, further=further)
     check_services(system, scenario)
     _check_plan(scenario, system)
 

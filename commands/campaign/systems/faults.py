@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 
 import msgspec
 
-from cluster.systems.services import further_nodes, services_of
+from cluster.systems.services import further_nodes, own_nodes, services_of
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import System, changes_members
 from cluster.worlds.system.abilities import abilities
@@ -75,9 +75,11 @@ class SystemFaults(msgspec.Struct, frozen=True):
 
 def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> SystemFaults:
     """Return the faults of `scenario`, with the nemeses that end its run. Raises UserMistake."""
-    nodes, further = node_names(scenario.nodes), further_nodes(system)
+    nodes, further = own_nodes(system, scenario.nodes), further_nodes(system)
     hooks = changes_members(type(system))
-    names = check_faults(scenario, system.versions, system.faults, hooks=hooks, further=further)
+    names = check_faults(
+        scenario, system.versions, system.faults, hooks=hooks, own=nodes, further=further
+    )
     if scenario.faults:
         exact = exact_package(scenario, (*nodes, *further))
         return SystemFaults(names, with_ending([exact], ending), {})
@@ -157,7 +159,7 @@ def _scope(scenario: Scenario, system: System, names: Collection[str]) -> Scope:
     verbs += ["stop", "remove"] if "kill" in allowed else []  # these end the node's process
     kind = type(system)
     scope = Scope(
-        nodes=node_names(scenario.nodes),
+        nodes=own_nodes(system, scenario.nodes),
         verbs=("resume", *(verb for verb in [*verbs, *_HELPING] if VERBS[verb].needs in able)),
         maintenance=tuple(system.maintenance),
         tells_leader=kind.leader is not System.leader,
@@ -178,10 +180,11 @@ def check_faults(
     usual: Collection[str] = System.faults,
     *,
     hooks: bool = False,
+    own: Sequence[str] = (),
     further: Collection[str] = (),
 ) -> list[str]:
     """Return the random faults of `scenario`, for a system with these `versions`: `usual` unless
-    the scenario names some. `further` are the nodes of its further services.
+    the scenario names some. `own` and `further` are its nodes and those of further services.
 
     Raises UserMistake if the system cannot have one.
     """
@@ -190,7 +193,7 @@ def check_faults(
         for fault in scenario.faults:
             if (version := fault.value.get("version")) and fault.f in UpgradeNemesis.fs:
                 check_word(f"{fault.f}: version", version, versions)
-        nodes = (*node_names(scenario.nodes), *further)
+        nodes = (*(own or node_names(scenario.nodes)), *further)
         lacking = sorted(exact_package(scenario, nodes).needs - able)
         if lacking == ["member-hooks"]:
             raise UnsupportedByWorld(

@@ -8,8 +8,16 @@ from typing import Any
 
 import msgspec
 
-from cluster.node_names import OWN, names_in, service_of
-from cluster.systems.services import all_nodes, has_client, kind_of, services_of, tells_leader
+from cluster.node_names import OWN, service_of
+from cluster.systems.compose.deployment import containers_of
+from cluster.systems.services import (
+    all_nodes,
+    has_client,
+    kind_of,
+    nodes_in,
+    services_of,
+    tells_leader,
+)
 from cluster.systems.system import Service, System
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.errors import UserMistake
@@ -32,6 +40,10 @@ last node.
 
 def check_services(system: System, scenario: Scenario) -> None:
     """Raise UserMistake if the services of `system` cannot run, or have the scenario's faults."""
+    if containers_of(system) and scenario.world == "ssh":
+        raise UserMistake("a compose file does not run over SSH; use --world local, sim or docker")
+    if containers_of(system) and scenario.nodes != system.nodes:
+        raise UserMistake(f"{scenario.system} names its nodes; leave out --nodes")
     if services_of(system) and scenario.world == "ssh":
         raise UserMistake(
             f"{scenario.system} has services, which do not run over SSH; "
@@ -89,7 +101,7 @@ def at_services(
             found.append(msgspec.structs.replace(package, generator=schedule))
         else:
             hit = [
-                names_in(name, kind.nodes)
+                nodes_in(system, name)
                 for name, kind in services_of(system).items()
                 if _may_hit(package.name, kind)
             ]
@@ -117,7 +129,7 @@ def _scopes(system: System, own: Scope, verbs: Mapping[str, str]) -> Iterator[Sc
         if kind.faults is None or kind.faults:
             yield msgspec.structs.replace(
                 own,
-                nodes=names_in(name, kind.nodes),
+                nodes=nodes_in(system, name),
                 verbs=tuple(verb for verb in own.verbs if verb not in {*spared, *_OWN_VERBS}),
                 maintenance=(),
                 turn=None,

@@ -115,13 +115,8 @@ def test_a_value_of_a_wrong_type_is_refused_in_one_line(tmp_path: Path, key: str
         ("db.toml", TOML + "faults = " + "[" * 2000 + "]" * 2000, "nested more than"),
         ("db.toml", 'workload = "set"\nsystem = "redis"', "give a scenario with --scenario"),
         ("db.py", PYTHON + '    log_errors = "FATAL"', "a list of regular expressions"),
-        (
-            "compose.yaml",
-            "services:\n  db:\n    image: redis\n",
-            r"Compose file; .*\[system\].*image",
-        ),
     ],
-    ids=["pattern", "timeout", "deep", "scenario", "text", "compose"],
+    ids=["pattern", "timeout", "deep", "scenario", "text"],
 )
 def test_a_wrong_file_gets_a_line_that_says_what_to_write(
     tmp_path: Path, name: str, text: str, message: str

@@ -1,0 +1,12 @@
+"""A compose file as a system, see docs/compose.md.
+
+============  ==============================================================================
+`deployment`  what a file means: a container for each node, with its image, mounts and names
+`engine`      asks Compose to resolve a file, and Docker for images
+`keys`        which keys of a file are honoured, passed over or refused
+`reader`      makes the deployment of a resolved file
+`loading`     does all that once for each file
+`settings`    the keys of ``x-reprise``, and which nodes are one service
+`composed`    makes the `System` of a deployment
+============  ==============================================================================
+"""

@@ -1,0 +1,145 @@
+"""Makes the `System` of a deployment: each group of containers is a described service."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import aclosing
+from pathlib import Path
+from typing import Any
+
+from cluster.node_names import OWN
+from cluster.systems.compose.deployment import Container, Deployment
+from cluster.systems.compose.settings import (
+    AS_IN_TOML,
+    LOGIN,
+    check_settings,
+    groups_of,
+    is_reached,
+    settings_of,
+)
+from cluster.systems.described import PROTOCOLS, DescribedService, ServiceDescription, fields_of
+from cluster.systems.system import Node, Service, System
+
+_LOGIN_VARIABLES = {
+    "postgresql": {"user": "POSTGRES_USER", "password": "POSTGRES_PASSWORD"},
+    "redis": {"password": "REDIS_PASSWORD"},
+}
+"""By which variables the usual images of a protocol are told whom to let in."""
+
+
+class ComposedService(DescribedService):
+    """A service whose commands run in containers. The world knows the rest of the deployment."""
+
+    deployment: Deployment
+
+    def command(self, node: Node) -> Sequence[str]:
+        return self.deployment.containers[node.name].command
+
+    def environment(self, node: Node) -> Mapping[str, str]:
+        """Return nothing: every command in a container has its variables."""
+        return {}
+
+    async def ready(self, node: Node) -> None:
+        """Connect, if a port is known. The world runs the health check."""
+        if node.port:
+            await super().ready(node)
+
+    async def _set_up_protocol(self, nodes: Sequence[Node]) -> None:
+        """Use the first node that accepts it; replicas refuse, and get it from their primary."""
+        errors = []
+        for node in nodes:
+            try:
+                async with aclosing(self._unconnected(node)) as client:
+                    await client.setup()
+            except Exception as error:  # noqa: BLE001 - the first one is raised below
+                errors.append(error)
+            else:
+                return
+        if not all("read-only" in str(error) for error in errors):
+            raise errors[0]
+
+    def _unconnected(self, node: Node) -> Any:
+        protocol, containers = self.description.protocol, self.deployment.containers
+        login: dict[str, str] = {}
+        for one in (*node.peers, node):  # a replica has the users of its primary
+            login |= _login(containers[one.name], protocol)
+        return PROTOCOLS[protocol][1](node, {"value_bytes": self.value_bytes}, **login)
+
+
+def _login(container: Container, protocol: str) -> dict[str, str]:
+    variables = _LOGIN_VARIABLES.get(protocol, {})
+    found = {key: container.environment.get(variables.get(key, "")) for key in LOGIN}
+    found |= {key: container.settings[key] for key in LOGIN if key in container.settings}
+    return {key: value for key, value in found.items() if value}
+
+
+def composed(deployment: Deployment, path: Path, base: type[System] = System) -> type[System]:
+    """Return the system of the compose file at `path`. Raises ValueError.
+
+    `base` is the class that names the file; what it defines holds for the system's own nodes.
+    """
+    check_settings(deployment)
+    groups = groups_of(deployment.containers)
+    fields = {name: _fields(deployment, nodes, path) for name, nodes in groups.items()}
+    own = fields.pop(OWN)
+    services = {name: type("Composed", (ComposedService,), one) for name, one in fields.items()}
+    if base.client is System.client and "client" not in own:
+        if not any("client" in one for one in fields.values()):
+            raise ValueError(_how_to_reach(groups[OWN][0], deployment))
+        own["client"] = Service.client
+    is_usual = path.stem in ("compose", "docker-compose")
+    name = (path.parent.name if is_usual else path.stem) if base is System else base.__name__
+    own = {"name": name.lower(), **deployment.settings, **own}
+    defined = {key for kind in base.__mro__ if kind not in System.__mro__ for key in vars(kind)}
+    if "client" in defined:
+        own["description"] = _description({"setup": own["description"].setup}, ["-"])
+    own = {key: value for key, value in own.items() if key not in defined}
+    own |= {"services": services, "nodes": len(groups[OWN]), "__module__": base.__module__}
+    own |= {"node_groups": groups, "nodes_without_clients": _without_clients(deployment, groups)}
+    own["maintenance"] = own.get("maintenance", base.maintenance)
+    bases = (_ComposedSystem,) if base is System else (base, _ComposedSystem)
+    return type(base.__name__, bases, own)
+
+
+class _ComposedSystem(ComposedService, System):
+    """The system's own nodes."""
+
+    node_groups: Mapping[str, Sequence[str]]
+    nodes_without_clients: Sequence[str]
+
+
+def _without_clients(deployment: Deployment, groups: Mapping[str, Sequence[str]]) -> list[str]:
+    """Return the nodes that name no client although another of their group does."""
+    reached = {name for name, one in deployment.containers.items() if is_reached(one)}
+    served = [nodes for nodes in groups.values() if reached.intersection(nodes)]
+    return [node for nodes in served for node in nodes if node not in reached]
+
+
+def _fields(deployment: Deployment, nodes: Sequence[str], path: Path) -> dict[str, Any]:
+    members = {name: deployment.containers[name] for name in nodes}
+    settings = {"log_errors": deployment.settings.get("log_errors"), **settings_of(members)}
+    try:
+        if settings.get("protocol") == "maelstrom":
+            raise ValueError("protocol: maelstrom is not spoken over a port")  # noqa: TRY301 - named below
+        fields = fields_of(_description(settings, members[nodes[0]].command), path.parent)
+    except ValueError as error:
+        raise ValueError(f"service {nodes[0]}: x-reprise: {error}") from None
+    return fields | {"deployment": deployment, "nodes": len(nodes)}
+
+
+def _description(settings: Mapping[str, Any], command: Sequence[str]) -> ServiceDescription:
+    given = {key: settings[key] for key in AS_IN_TOML if key in settings}
+    return ServiceDescription(command=[*command], **given)
+
+
+def _how_to_reach(node: str, deployment: Deployment) -> str:
+    container = deployment.containers[node]
+    words = " ".join([node, container.image, *container.command])
+    known = [name for name in PROTOCOLS if name != "maelstrom"]
+    likely = next((name for name in known if name.removesuffix("ql") in words), "")
+    own_client = 'x-reprise: {port: 7000, client: ["{here}/client.py", "{address}", "{port}"]}'
+    line = f"x-reprise: {{protocol: {likely}}}" if likely else own_client
+    return (
+        f"no service says how clients reach it; add to {node} the line `{line}` "
+        f"(protocols: {', '.join(known)}; see docs/compose.md)"
+    )

@@ -1,0 +1,90 @@
+"""What a compose file means, after the settings of its images were merged in."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Literal
+
+import msgspec
+
+Condition = Literal["service_started", "service_healthy", "service_completed_successfully"]
+
+
+class Mount(msgspec.Struct, frozen=True, kw_only=True):
+    """A volume, a copy of something on the host, a file with a given text, or a tmpfs."""
+
+    kind: Literal["volume", "bind", "text", "tmpfs"]
+    target: str
+    source: str = ""
+    """The name of the volume (``""``: it has none), the path on the host, or the text."""
+    read_only: bool = False
+    begins_empty: bool = False
+    """Whether a volume does not get the image's content."""
+    kept_by: tuple[str, str] | None = None
+    """If it is shared and on the disk of another mount: the node and the target of that."""
+
+
+class Health(msgspec.Struct, frozen=True, kw_only=True):
+    """A command that succeeds in a healthy container."""
+
+    command: tuple[str, ...]
+    interval_s: float
+    timeout_s: float
+
+
+class Container(msgspec.Struct, frozen=True, kw_only=True):
+    """How one node runs."""
+
+    image: str
+    """The name of the image, for messages."""
+    image_id: str
+    command: tuple[str, ...]
+    """With the entrypoint."""
+    environment: dict[str, str] = {}
+    """If HOME is missing, it is that of the user."""
+    user: str = ""
+    """``user`` or ``user:group``, as names of the image or numbers; ``""``: root."""
+    further_groups: tuple[str, ...] = ()
+    folder: str = "/"
+    names: tuple[str, ...]
+    """All by which others find it, its host name first."""
+    extra_hosts: dict[str, str] = {}
+    """Name -> address."""
+    mounts: tuple[Mount, ...] = ()
+    """Outer ones first."""
+    read_only: bool = False
+    stop_signal: int = 15
+    health: Health | None = None
+    depends_on: dict[str, Condition] = {}
+    restarts: bool = False
+    """Whether it has a policy for restarts."""
+    is_job: bool = False
+    """Whether it is known to end. It must do so before the load begins."""
+    settings: dict[str, Any] = {}
+    """Its ``x-reprise``."""
+
+
+class Deployment(msgspec.Struct, frozen=True, kw_only=True):
+    """A whole file."""
+
+    containers: dict[str, Container]
+    """By the names of the nodes; each comes after those on which it depends."""
+    settings: dict[str, Any] = {}
+    """The ``x-reprise`` at the top."""
+    notes: tuple[str, ...] = ()
+    """What is not honoured, in sentences."""
+
+
+def containers_of(system: object) -> Mapping[str, Container]:
+    """Return the containers of a system or of its class; none unless it is a compose file."""
+    deployment = getattr(system, "deployment", None)
+    return deployment.containers if isinstance(deployment, Deployment) else {}
+
+
+def hosts_file(node: str, containers: Mapping[str, Container], addresses: Mapping[str, str]) -> str:
+    """Return the /etc/hosts of a node."""
+    lines = ["127.0.0.1 localhost"]
+    lines += [f"{address} {name}" for name, address in containers[node].extra_hosts.items()]
+    for name in dict.fromkeys([node, *containers]):  # others may have the same host name
+        lines.append(" ".join([addresses[name], *containers[name].names]))
+    return "\n".join([*lines, ""])

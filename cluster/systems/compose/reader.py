@@ -1,0 +1,275 @@
+"""Makes the `Deployment` of a file that Compose has resolved, by Docker's rules. Pure.
+
+Compose 1 leaves short forms as they were written, later versions expand them.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+import shlex
+import signal
+from collections.abc import Iterator, Mapping, Sequence
+from graphlib import CycleError, TopologicalSorter
+from typing import Any
+
+from msgspec.structs import replace
+
+from cluster.systems.compose.deployment import Container, Deployment, Health, Mount
+from cluster.systems.compose.keys import Keys, networks_of, passed_over, refuse_what_cannot_run
+
+SETTINGS = "x-reprise"
+_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+_UNITS_S = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
+_HEALTH_S = 30.0
+"""Docker's default for both the interval and the timeout."""
+_OF_THE_MACHINE = re.compile(r"/|(/var)?/run|/(dev|proc|sys|var/lib/docker)(/.*)?")
+
+
+def check(project: Keys) -> None:
+    """Raise ValueError for a file that cannot run, whatever its images are."""
+    if not any(_nodes_of(name, project) for name in project["services"]):
+        raise ValueError("it has no services")
+    refuse_what_cannot_run(project)
+    for name, service in project["services"].items():
+        try:
+            _mounts(service, {}, project)
+        except ValueError as error:
+            raise ValueError(f"service {name}: {error}") from None
+
+
+def deployment_of(project: Keys, images: Mapping[str, Keys]) -> Deployment:
+    """Return what a `project` means that passes `check`. Raises ValueError.
+
+    `images` has for each service what ``docker image inspect`` says about its image.
+    """
+    containers = {}
+    for name in _in_order(project["services"]):
+        for node in _nodes_of(name, project):
+            try:
+                containers[node] = _container(node, name, images[name], project)
+            except ValueError as error:
+                raise ValueError(f"service {name}: {error}") from None
+    return Deployment(
+        containers=_with_shared_mounts(containers),
+        settings=_settings(project),
+        notes=tuple(passed_over(project)),
+    )
+
+
+def _in_order(services: Keys) -> list[str]:
+    graph = {name: sorted(_dependencies(services[name])) for name in services}
+    depths: dict[str, int] = {}
+    try:
+        for name in TopologicalSorter(graph).static_order():
+            depths[name] = 1 + max((depths[one] for one in graph.get(name, ())), default=0)
+    except CycleError as error:
+        raise ValueError(f"depends_on has a cycle: {', '.join(error.args[1])}") from None
+    return sorted(services, key=lambda name: (depths[name], name))
+
+
+def _nodes_of(name: str, project: Keys) -> list[str]:
+    service = project["services"].get(name, {"scale": 0})  # its profile is not active
+    count = int(service.get("scale", service.get("deploy", {}).get("replicas", 1)))
+    return [name] if count == 1 else [f"{name}-{number}" for number in range(1, count + 1)]
+
+
+def _dependencies(service: Keys) -> dict[str, Any]:
+    given = service.get("depends_on", {})
+    linked = [link.partition(":")[0] for link in service.get("links", ())]
+    found = dict.fromkeys([*linked, *given], "service_started")
+    if isinstance(given, Mapping):
+        found |= {name: keys["condition"] for name, keys in given.items()}
+    return found
+
+
+def _settings(keys: Keys) -> dict[str, Any]:
+    given = keys.get(SETTINGS) or {}
+    if not isinstance(given, dict):
+        raise ValueError(f"{SETTINGS} must have keys, such as {{protocol: redis}}")  # noqa: TRY004 - the user's mistake
+    return given
+
+
+def _container(node: str, name: str, image: Keys, project: Keys) -> Container:
+    service, usual = project["services"][name], image.get("Config") or {}
+    variables = {"PATH": _PATH, "HOSTNAME": service.get("hostname", node)}
+    variables |= dict(one.partition("=")[::2] for one in usual.get("Env") or ())
+    variables |= service.get("environment") or {}
+    awaited = [_dependencies(other).get(name) for other in project["services"].values()]
+    health, settings = _health(service, usual), _settings(service)
+    if "service_healthy" in awaited and health is None:
+        raise ValueError("another waits until it is healthy, but it has no healthcheck")
+    return Container(
+        image=service.get("image") or f"built for {name}",
+        image_id=image["Id"],
+        command=_command(service, usual),
+        environment={key: str(value) for key, value in variables.items() if value is not None},
+        user=str(service.get("user") or usual.get("User") or ""),
+        further_groups=tuple(map(str, service.get("group_add", ()))),
+        folder=service.get("working_dir") or usual.get("WorkingDir") or "/",
+        names=tuple(dict.fromkeys(_names(node, name, project))),
+        extra_hosts=_extra_hosts(service.get("extra_hosts", {})),
+        mounts=_mounts(service, usual, project),
+        read_only=bool(service.get("read_only")),
+        stop_signal=_signal(str(service.get("stop_signal") or usual.get("StopSignal") or "TERM")),
+        health=health,
+        depends_on={
+            other: condition
+            for its_service, condition in _dependencies(service).items()
+            for other in _nodes_of(its_service, project)
+        },
+        restarts=service.get("restart", "no") not in ("no", False),
+        is_job="service_completed_successfully" in awaited or settings.get("job") is True,
+        settings=settings,
+    )
+
+
+def _command(service: Keys, usual: Keys) -> tuple[str, ...]:
+    entrypoint, command = service.get("entrypoint"), service.get("command")
+    if entrypoint is None:  # else the image's command is dropped too
+        entrypoint, command = usual.get("Entrypoint"), command or usual.get("Cmd")
+    words = (*_words(entrypoint), *_words(command))
+    if not words:
+        raise ValueError("neither it nor its image has a command")
+    return words
+
+
+def _words(given: str | Sequence[str] | None) -> Sequence[str]:
+    if not given or given == [""]:
+        return ()
+    return shlex.split(given) if isinstance(given, str) else [*map(str, given)]
+
+
+def _names(node: str, name: str, project: Keys) -> Iterator[str]:
+    service = project["services"][name]
+    host = service.get("hostname", node)
+    yield from (host, node, name, service.get("container_name", node))
+    if "domainname" in service:
+        yield f"{host}.{service['domainname']}"
+    for network in networks_of(service).values():
+        yield from network.get("aliases", ())
+    for other in project["services"].values():
+        links = (link.split(":") for link in other.get("links", ()))
+        yield from (link[-1] for link in links if link[0] == name)
+
+
+def _extra_hosts(given: Keys | Sequence[str]) -> dict[str, str]:
+    if isinstance(given, Mapping):
+        return dict(given)
+    return dict(re.split("[=:]", one, maxsplit=1) for one in given)
+
+
+def _signal(word: str) -> int:
+    try:
+        return int(word) if word.isdecimal() else signal.Signals[_signal_name(word)].value
+    except KeyError:
+        raise ValueError(f"stop_signal: {word} is unknown; write its number") from None
+
+
+def _signal_name(word: str) -> str:
+    return "SIG" + word.upper().removeprefix("SIG")
+
+
+def _health(service: Keys, usual: Keys) -> Health | None:
+    given, of_image = service.get("healthcheck", {}), usual.get("Healthcheck") or {}
+    test = given.get("test") or of_image.get("Test") or ["NONE"]
+    kind, *words = ["CMD-SHELL", test] if isinstance(test, str) else test
+    if kind == "NONE" or given.get("disable"):
+        return None
+
+    def seconds(key: str) -> float:
+        parts = re.findall(r"([\d.]+)([a-zµ]+)", str(given.get(key, "")))
+        written = sum(float(number) * _UNITS_S[unit] for number, unit in parts)
+        return written or of_image.get(key.title(), 0) / 1e9 or _HEALTH_S
+
+    shell = (usual.get("Shell") or ["/bin/sh", "-c"]) if kind == "CMD-SHELL" else []
+    return Health(
+        command=(*shell, *words), interval_s=seconds("interval"), timeout_s=seconds("timeout")
+    )
+
+
+# -- mounts ----------------------------------------------------------------------------------------
+
+
+def _mounts(service: Keys, usual: Keys, project: Keys) -> tuple[Mount, ...]:
+    mounts = [Mount(kind="volume", target=target) for target in usual.get("Volumes") or ()]
+    mounts += [_volume(one, project) for one in service.get("volumes", ())]
+    mounts += [Mount(kind="tmpfs", target=one.split(":")[0]) for one in service.get("tmpfs", ())]
+    for table, folder in (("configs", "/"), ("secrets", "/run/secrets")):
+        mounts += [_file(table, folder, one, project) for one in service.get(table, ())]
+    by_target = {posixpath.normpath("/" + one.target.lstrip("/")): one for one in mounts}
+    if "/" in by_target:
+        raise ValueError("volumes: nothing can be mounted at /")
+    return tuple(replace(by_target[target], target=target) for target in sorted(by_target))
+
+
+def _volume(given: str | Keys, project: Keys) -> Mount:
+    keys = _long_form(given) if isinstance(given, str) else given
+    kind, source, options = keys["type"], keys.get("source") or "", keys.get("volume") or {}
+    if kind not in ("volume", "bind", "tmpfs") or options.get("subpath"):
+        raise ValueError(f"volumes: {'subpath' if options else f'type {kind}'} is not supported")
+    if kind == "bind" and (source.endswith(".sock") or _OF_THE_MACHINE.fullmatch(source)):
+        what = "the Docker socket " if source.endswith("docker.sock") else ""
+        raise ValueError(
+            f"volumes: {what}{source} is refused, because it reaches outside the run; remove it"
+        )
+    if kind == "volume":
+        _declared("volumes", source, project)
+    return Mount(
+        kind=kind,
+        target=keys["target"],
+        source=source,
+        read_only=bool(keys.get("read_only")),
+        begins_empty=bool(options.get("nocopy")),
+    )
+
+
+def _long_form(short: str) -> Keys:
+    source, target, *rest = short.split(":") if ":" in short else ("", short)
+    options = ",".join(rest).split(",")
+    return {
+        "type": "bind" if source.startswith("/") else "volume",
+        "source": source,
+        "target": target,
+        "read_only": "ro" in options,
+        "volume": {"nocopy": "nocopy" in options},
+    }
+
+
+def _file(table: str, folder: str, given: Keys, project: Keys) -> Mount:
+    name = given["source"]
+    declared = _declared(table, name, project)
+    target = posixpath.join(folder, given.get("target") or name)
+    if "file" in declared:
+        return Mount(kind="bind", target=target, source=declared["file"], read_only=True)
+    if "content" in declared:
+        return Mount(kind="text", target=target, source=declared["content"], read_only=True)
+    raise ValueError(f"{table}: {name}: environment is not supported; name a file")
+
+
+def _declared(table: str, name: str, project: Keys) -> Keys:
+    keys: Keys = (project.get(table) or {}).get(name) or {}
+    if keys.get("external"):
+        raise ValueError(
+            f"{table}: {name} is external, which is refused, because a run has its own; "
+            "remove external"
+        )
+    return keys
+
+
+def _with_shared_mounts(containers: Mapping[str, Container]) -> dict[str, Container]:
+    """Put what several mount, and one may change, on the disk of the first that stays running."""
+    keepers: dict[str, tuple[str, str]] = {}
+    for node in sorted(containers, key=lambda name: containers[name].is_job):
+        for mount in containers[node].mounts:
+            if mount.source and not mount.read_only:
+                keepers.setdefault(mount.source, (node, mount.target))
+
+    def placed(node: str, mount: Mount) -> Mount:
+        keeper = keepers.get(mount.source) if mount.kind != "text" else None
+        return mount if keeper == (node, mount.target) else replace(mount, kept_by=keeper)
+
+    return {
+        node: replace(one, mounts=tuple(placed(node, mount) for mount in one.mounts))
+        for node, one in containers.items()
+    }

@@ -1,0 +1,103 @@
+"""The keys of ``x-reprise``, and which nodes are one service. Pure; mistakes raise ValueError."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Collection, Mapping
+from typing import Any
+
+from cluster.node_names import OWN
+from cluster.systems.attributes import TAKEN, check_values
+from cluster.systems.compose.deployment import Container, Deployment
+
+LOGIN = ("user", "password", "database")
+AS_IN_TOML = (
+    *("protocol", "client", "port", "ready", "setup", "after_start"),
+    *("faults", "may_exit", "log_errors", "assertions"),
+)
+"""The keys of a service that mean the same as in a system's TOML file."""
+_OF_SERVICES = {"group": str, "job": bool, "spare": bool, **dict.fromkeys(LOGIN, str)}
+"""Its other keys, with their types."""
+_AT_THE_TOP = (
+    *("name", "faults", "promises", "source", "maintenance", "log_errors", "settle_s", "timeout_s"),
+    *("final_timeout_s", "ready_timeout_s", "recovery_timeout_s", "failover_timeout_s"),
+)
+
+
+def check_settings(deployment: Deployment) -> None:
+    """Raise ValueError for the first key that is unknown or has a wrong value."""
+    _check("x-reprise at the top", deployment.settings, _AT_THE_TOP, {})
+    for name, container in deployment.containers.items():
+        where = f"service {name}: x-reprise"
+        _check(where, container.settings, AS_IN_TOML, _OF_SERVICES)
+        if {"protocol", "client"} <= container.settings.keys():
+            raise ValueError(f"{where}: it may have a protocol or a client, but not both")
+        for key in filter(container.settings.get, LOGIN):
+            if container.settings.get("protocol") not in ("postgresql", "redis"):
+                raise ValueError(f"{where}: {key} needs the protocol postgresql or redis")
+        if container.is_job and is_reached(container):
+            raise ValueError(f"{where}: a job ends, so it cannot have a protocol or a client")
+        if name == "clients" or not name.strip("."):
+            raise ValueError(f"service {name}: this name means something else here; choose another")
+
+
+def _check(
+    where: str, given: Mapping[str, Any], as_in_toml: Collection[str], others: Mapping[str, type]
+) -> None:
+    for key, value in given.items():
+        if key in others and not isinstance(value, others[key]):
+            allowed = "text, in quotes" if others[key] is str else "true or false"
+            raise ValueError(f"{where}: {key}: {value!r} is not allowed; allowed: {allowed}")
+        if key not in (known := (*as_in_toml, *others)):
+            raise ValueError(f"{where} has no key {key!r}; allowed: {', '.join(known)}")
+    try:
+        check_values({key: given[key] for key in given if key not in others})
+    except ValueError as error:
+        raise ValueError(f"{where}: {error}") from None
+
+
+def is_reached(container: Container) -> bool:
+    """Return whether the file says how clients reach a node."""
+    return bool(container.settings.get("protocol") or container.settings.get("client"))
+
+
+def is_spared(container: Container) -> bool:
+    """Return whether no random fault is aimed at a node."""
+    settings = container.settings
+    return container.is_job or settings.get("spare", False) or settings.get("faults") == []
+
+
+def groups_of(containers: Mapping[str, Container]) -> dict[str, tuple[str, ...]]:
+    """Return the nodes of each service. The first is `OWN`: the largest that clients reach."""
+    alike: dict[object, list[str]] = {}
+    for name, one in containers.items():
+        usual = (one.image_id, json.dumps(one.settings, sort_keys=True), one.is_job)
+        alike.setdefault(one.settings.get("group") or usual, []).append(name)
+
+    def rank(key: object) -> tuple[int, ...]:
+        members = [containers[name] for name in alike[key]]
+        has_port = any("port" in one.settings for one in members)
+        is_hit = not any(map(is_spared, members))
+        return key == OWN, is_hit, any(map(is_reached, members)), has_port, len(members)
+
+    groups = {OWN: tuple(alike.pop(max(alike, key=rank)))}
+    for key, nodes in alike.items():
+        common = os.path.commonprefix(nodes).rstrip("-_.") or nodes[0]  # noqa: RUF071 - no paths
+        name = key if isinstance(key, str) else common
+        while name in (*TAKEN, *groups) or (name in containers and nodes != [name]):
+            name += "-nodes"
+        groups[name] = tuple(nodes)
+    return groups
+
+
+def settings_of(members: Mapping[str, Container]) -> dict[str, Any]:
+    """Return the keys of a service: those of all its nodes, which must not contradict."""
+    found: dict[str, Any] = {}
+    for name, container in members.items():
+        for key, value in container.settings.items():
+            if found.setdefault(key, value) != value:
+                raise ValueError(f"service {name}: x-reprise: {key} differs within its group")
+    if any(map(is_spared, members.values())):
+        found["faults"] = []
+    return found

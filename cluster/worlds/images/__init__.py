@@ -1,0 +1,12 @@
+"""Runs the programs of container images without a container engine.
+
+A node's disk is its root folder, so a power loss reaches whatever it writes. Only installed
+programs are not copied there: they are most of an image, and are mounted from the cache.
+
+============  ==============================================================================
+`cache`       the files of each image, unpacked once
+`installed`   which of them are installed programs
+`node_files`  fills the disk of a node, and says what is mounted into it
+`entering`    makes that disk the root folder of a process, and becomes the image's user
+============  ==============================================================================
+"""

@@ -1,0 +1,129 @@
+"""The files of images, exported from Docker once for each image id::
+
+    CACHE/images/<id>/root/        the files, with their owners
+                      image.json   an `Image`, written last; locked by those who use the image
+
+Only their owner may enter: images have programs that set the user id.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import shutil
+import subprocess
+import tarfile
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from cluster.systems.compose.deployment import Container
+from cluster.systems.compose.engine import output_of
+from cluster.user_cache import cache_folder
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.host.archives import unpack
+from cluster.worlds.images.installed import installed_parts
+
+BYTES_MAX = 10_000_000_000
+"""Above this size the images go that were not used for the longest time."""
+_ABOUT = "image.json"
+
+
+class Image(msgspec.Struct, frozen=True):
+    """An image in the cache."""
+
+    root: str
+    installed: list[str]
+    """See `installed_parts`."""
+    size_bytes: int
+
+
+_in_use: dict[Path, Image] = {}
+"""Those that this process has locked until its end."""
+
+
+def images_for(containers: Mapping[str, Container]) -> dict[str, Image]:
+    """Return the image of each node. Raises WorldFailed."""
+    images = {}
+    for node, container in containers.items():
+        try:
+            images[node] = _image(container.image_id)
+        except (ValueError, OSError, tarfile.TarError) as error:
+            raise WorldFailed(f"the image of {node} cannot be unpacked: {error}") from error
+    return images
+
+
+def _image(image_id: str) -> Image:
+    cache = cache_folder() / "images"
+    folder = cache / image_id.rpartition(":")[2]
+    if folder not in _in_use:
+        cache.mkdir(mode=0o700, parents=True, exist_ok=True)
+        with (cache / "lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            _remove_unfinished(cache)
+            if not folder.exists():
+                _export(image_id, folder)
+            about = folder / _ABOUT
+            about.touch()
+            fcntl.flock(os.open(about, os.O_RDONLY), fcntl.LOCK_SH)
+            _in_use[folder] = _read(about)
+            make_room(cache, BYTES_MAX)
+    return _in_use[folder]
+
+
+def _read(about: Path) -> Image:
+    image = msgspec.json.decode(about.read_bytes(), type=Image)
+    return msgspec.structs.replace(image, root=str(about.with_name("root")))  # it may have moved
+
+
+def _export(image_id: str, folder: Path) -> None:
+    """Docker exports only containers, so this makes one that never starts."""
+    folder.mkdir()
+    name = _container_for(folder)
+    try:
+        output_of(["docker", "create", "--name", name, "--network", "none", image_id, "none"])
+        with subprocess.Popen(["docker", "export", name], stdout=subprocess.PIPE) as export:
+            with tarfile.open(fileobj=export.stdout, mode="r|") as archive:
+                unpack(archive, folder / "root", as_image=True)
+                members = archive.getmembers()
+            export.communicate()
+        if export.returncode:
+            raise ValueError(f"docker export has ended with exit code {export.returncode}")
+    finally:
+        _remove_container(folder)
+    image = Image("", installed_parts(members), sum(one.size for one in members))
+    (new := folder / "new.json").write_bytes(msgspec.json.encode(image))
+    new.rename(folder / _ABOUT)
+
+
+def _container_for(folder: Path) -> str:
+    return f"reprise-export-{folder.name[:12]}-{folder.stat().st_ino}"
+
+
+def _remove_container(folder: Path) -> None:
+    with suppress(ValueError):  # there is none
+        output_of(["docker", "rm", "--volumes", _container_for(folder)])
+
+
+def _remove_unfinished(cache: Path) -> None:
+    """Remove what a process has left that was killed during an export."""
+    for folder in cache.iterdir():
+        if folder.is_dir() and not (folder / _ABOUT).exists():
+            _remove_container(folder)
+            shutil.rmtree(folder)
+
+
+def make_room(cache: Path, bytes_max: int) -> None:
+    """Remove the oldest images that nobody uses, until all have at most `bytes_max`."""
+    abouts = sorted(cache.glob(f"*/{_ABOUT}"), key=lambda about: about.stat().st_mtime_ns)
+    sizes = {about: _read(about).size_bytes for about in abouts}
+    for about in abouts:
+        if sum(sizes.values()) <= bytes_max:
+            return
+        with about.open("rb") as file, suppress(BlockingIOError):
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            about.unlink()
+            shutil.rmtree(about.parent)
+            del sizes[about]

@@ -1,0 +1,204 @@
+"""Fills the disk of a node from its image, and says what is mounted into it.
+
+Each file has on the disk the path that it has in the container, and so has each volume. Nothing of
+the host is mounted: a node gets a copy. Methods raise OSError.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import stat
+from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from cluster.systems.compose.deployment import Container, Mount, hosts_file
+from cluster.worlds.images.cache import Image
+from cluster.worlds.images.entering import below, without_links
+
+if TYPE_CHECKING:
+    from cluster.worlds.images.entering import Entry
+
+FILLED = ".dockerenv"
+"""Programs tell by this file that they are in a container. It is the last that a disk is filled
+with, so what is newer is the node's own.
+"""
+
+
+class Site(msgspec.Struct, frozen=True):
+    """What the nodes of a run share; each table is by node."""
+
+    containers: Mapping[str, Container]
+    images: Mapping[str, Image]
+    addresses: Mapping[str, str]
+    data_of: Callable[[str], str]
+    """Returns where the disk of a node is mounted."""
+
+    def path_in(self, node: str, path: str) -> str:
+        """Return where a path leads in the image of a node."""
+        return without_links(path, self.images[node].root.__add__)
+
+
+class NodeFiles:
+    """The files of one node."""
+
+    def __init__(self, node: str, site: Site, *, disk: str, beside: str) -> None:
+        """`disk` has the real files of its disk. `beside` gets what no power loss reaches: changes
+        of installed programs, and copies that are read-only.
+        """
+        self.container = container = site.containers[node]
+        self._node, self._site, self._disk, self._beside = node, site, disk, beside
+        self._image = site.images[node]
+        self._mounts = {site.path_in(node, one.target): one for one in container.mounts}
+        folder = site.path_in(node, container.folder)
+        if _is_within(folder, self._image.installed) and not _is_within(folder, self._mounts):
+            self._mounts[folder] = Mount(kind="volume", target=folder)  # programs keep data there
+        self._mounts = dict(sorted(self._mounts.items()))
+        self._installed = [
+            path for path in self._image.installed if not _is_within(path, self._mounts)
+        ]
+
+    def fill(self, *, only_mounts: bool = False) -> None:
+        """Give a new or wiped disk its files, which are durable at once."""
+        if os.path.lexists(f"{self._disk}/{FILLED}"):
+            return
+        mask = os.umask(0o022)
+        try:
+            if not only_mounts:
+                self._fill_root()
+            for target, mount in self._mounts.items():
+                if mount.kind != "tmpfs" and mount.kept_by is None:
+                    self._fill_mount(target, mount)
+            Path(self._disk, FILLED).touch()
+        finally:
+            os.umask(mask)
+
+    def mounts(self) -> list[tuple[str, str, bool]]:
+        """Return those of the compose file, as in `Entry`."""
+        return [(self._source(at, one), at, one.read_only) for at, one in self._mounts.items()]
+
+    def entry(self) -> Entry:
+        """Return what a process needs to enter the container."""
+        container, merged = self.container, f"{self._beside}/merged"
+        installed = [(merged + path, path, container.read_only) for path in self._installed]
+        return {
+            "root": self._site.data_of(self._node),
+            "layers": (self._image.root, self._beside),
+            "mounts": [*installed, *self.mounts()],
+            "read_only": container.read_only,
+            "user": container.user,
+            "further_groups": [*container.further_groups],
+            "folder": container.folder,
+        }
+
+    def remove_unchanged(self) -> None:
+        """Leave on the disk only what the node has changed, for the stored run."""
+        with suppress(FileNotFoundError):  # it was never filled, or wiped
+            filled_ns = os.lstat(f"{self._disk}/{FILLED}").st_ctime_ns
+            for folder, folders, files in os.walk(self._disk, topdown=False):
+                for path in (f"{folder}/{name}" for name in (*files, *folders)):
+                    found = os.lstat(path)
+                    if stat.S_ISDIR(found.st_mode):
+                        if not os.listdir(path):
+                            os.rmdir(path)
+                    elif found.st_ctime_ns <= filled_ns:
+                        os.unlink(path)
+
+    def _fill_root(self) -> None:
+        root, site = self._image.root, self._site
+        left_out = (*self._installed, *self._mounts, f"/{FILLED}")
+        _copy(root, self._disk, {root + path for path in left_out})
+        os.chmod(self._disk, 0o755)  # noqa: S103 - every user must pass the root folder
+        for name, text in (
+            ("hosts", hosts_file(self._node, site.containers, site.addresses)),
+            ("hostname", f"{self.container.names[0]}\n"),
+            ("resolv.conf", ""),
+        ):
+            Path(_new_place(self._disk, f"/etc/{name}")).write_text(text, encoding="utf-8")
+
+    def _fill_mount(self, target: str, mount: Mount) -> None:
+        place = _new_place(self._copies(mount) or self._disk, target)
+        if mount.kind == "text":
+            Path(place).write_text(mount.source, encoding="utf-8")
+            return
+        source = os.path.realpath(mount.source) if mount.kind == "bind" else self._content(mount)
+        if os.path.exists(source):
+            # The store may be in a folder that is mounted, and this disk is in the store.
+            stores = {str(one) for one in Path(self._disk).resolve().parents} - {source}
+            _copy(source, place, {*stores, f"{source}/store"} if mount.kind == "bind" else ())
+        else:
+            os.mkdir(place)
+
+    def _content(self, volume: Mount) -> str:
+        """Return the folder as which a volume begins: the first with files that it covers."""
+        sharing = [
+            (node, one)
+            for node, container in self._site.containers.items()
+            for one in container.mounts
+            if one.kept_by == (self._node, volume.target)
+        ]
+        covered = [
+            below(self._site.images[node].root, one.target)
+            for node, one in [(self._node, volume), *sharing]
+            if not one.begins_empty
+        ]
+        folders = [*filter(os.path.isdir, covered)]
+        return next(filter(os.listdir, folders), folders[0] if folders else "")
+
+    def _copies(self, mount: Mount) -> str:
+        """Return the folder for a mount that needs no disk; else ``""``."""
+        return f"{self._beside}/copies" if mount.read_only else ""
+
+    def _source(self, target: str, mount: Mount) -> str:
+        site = self._site
+        if mount.kind == "tmpfs":
+            return ""
+        if mount.kept_by is not None:
+            return below(site.data_of(mount.kept_by[0]), site.path_in(*mount.kept_by))
+        if copies := self._copies(mount):
+            return below(copies, target)
+        return site.data_of(self._node) + without_links(target, self._disk.__add__)
+
+
+def _is_within(path: str, folders: Collection[str]) -> bool:
+    return any(f"{path}/".startswith(f"{folder}/") for folder in folders)
+
+
+def _new_place(root: str, path: str) -> str:
+    """Return where `path` is below `root`, after making room for it."""
+    place = Path(below(root, path))
+    if place.is_dir():
+        shutil.rmtree(place)
+    place.unlink(missing_ok=True)
+    place.parent.mkdir(parents=True, exist_ok=True)
+    return str(place)
+
+
+def _copy(source: str, target: str, left_out: Collection[str]) -> None:
+    """Copy files, folders and links with their owners, always in the same order.
+
+    No copy sets the user id: others can reach the folder of a run.
+    """
+    found = os.lstat(source)
+    mode = stat.S_IMODE(found.st_mode)
+    if os.path.islink(target) or os.path.isfile(target):
+        return  # the node has removed only `FILLED`
+    if stat.S_ISDIR(found.st_mode):
+        os.makedirs(target, exist_ok=True)
+        for name in sorted(os.listdir(source)):
+            if f"{source}/{name}" not in left_out:
+                _copy(f"{source}/{name}", f"{target}/{name}", left_out)
+    elif stat.S_ISREG(found.st_mode) or stat.S_ISLNK(found.st_mode):
+        shutil.copyfile(source, target, follow_symlinks=False)
+        mode &= ~(stat.S_ISUID | stat.S_ISGID)
+    else:
+        return  # a socket or a device would lead to the host
+    with suppress(OSError):  # without root all files are ours
+        os.lchown(target, found.st_uid, found.st_gid)
+    if not stat.S_ISLNK(found.st_mode):
+        os.chmod(target, mode)
+        os.utime(target, ns=(found.st_atime_ns, found.st_mtime_ns))

@@ -1,0 +1,117 @@
+"""The first start of containers: each waits for those on which it depends, as under Compose."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable, Mapping
+
+from cluster.systems.compose.deployment import containers_of
+from cluster.systems.system import System
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.images.entering import has_many_users
+from cluster.worlds.log_excerpt import quoted_log
+from cluster.worlds.system import readiness
+from cluster.worlds.system.node import NodeSlot
+from cluster.worlds.system.processes import RESTART_DELAY_S
+
+FIRST_START_S = 120.0
+"""The least time for each wait, unless the system states one: entrypoints create databases."""
+_UNCHECKED_NS = 1_000_000_000
+"""A container that cannot be asked counts as ready after this time."""
+_STARTS_MAX = 20
+_ONE_USER = (
+    "Without root a container has only one user, so its entrypoint cannot change to another: "
+    "give the service `user:`, or run this as root. "
+)
+
+
+class FirstStart:
+    """Starts all nodes of a deployment, each by `launch`."""
+
+    def __init__(
+        self,
+        system: System,
+        slots: Mapping[str, NodeSlot],
+        launch: Callable[[list[str]], Awaitable[None]],
+    ) -> None:
+        self._system, self._slots, self._launch = system, slots, launch
+        self._containers = containers_of(system)
+        is_stated = system.ready_timeout_s != System.ready_timeout_s
+        self._timeout_s = system.ready_timeout_s if is_stated else FIRST_START_S
+        self._reached: set[tuple[str, str]] = set()
+        """Nodes, each with a condition that it has met."""
+
+    async def run(self) -> None:
+        """Return when all jobs have ended and all other nodes are ready. Raises WorldFailed."""
+        waiting = {name: {*one.depends_on.items()} for name, one in self._containers.items()}
+        while waiting:
+            if free := [name for name in waiting if waiting[name] <= self._reached]:
+                await self._launch(free)
+                self._reached |= {(name, "service_started") for name in free}
+                waiting = {name: waiting[name] for name in waiting if name not in free}
+            else:
+                await self._await_any(set().union(*waiting.values()))
+        while missing := {(name, "ready") for name in self._slots} - self._reached:
+            await self._await_any(missing)
+
+    async def _await_any(self, conditions: set[tuple[str, str]]) -> None:
+        asked = sorted(
+            one for one in conditions - self._reached if self._slots[one[0]].incarnations
+        )
+        end_s = time.monotonic() + self._timeout_s
+        while True:
+            reasons = await asyncio.gather(*(self._why_not(*one) for one in asked))
+            await self._restart_or_fail()
+            if met := {one for one, reason in zip(asked, reasons, strict=True) if not reason}:
+                self._reached |= met
+                return
+            if time.monotonic() > end_s:
+                name = asked[0][0]
+                raise WorldFailed(
+                    f"{name} was not ready after {self._timeout_s:g} s ({reasons[0]}). "
+                    + quoted_log(self._slots[name].host.log)
+                )
+            await asyncio.sleep(readiness.READY_INTERVAL_S)
+
+    async def _why_not(self, name: str, condition: str) -> str:
+        slot, container = self._slots[name], self._containers[name]
+        if slot.is_done:
+            return ""
+        if condition == "service_healthy":
+            return await readiness.why_unhealthy(slot) or await _why_closed(slot)
+        if container.is_job:
+            return "this job has not ended"
+        if slot.may_be_job and time.monotonic_ns() < slot.began_ns + _UNCHECKED_NS:
+            return "it has just begun"
+        return (await readiness.not_ready(self._system, [slot])).get(name, "")
+
+    async def _restart_or_fail(self) -> None:
+        """With ``restart`` a container may wait for others by ending until they are there."""
+        for name, slot in self._slots.items():
+            if slot.exit_code is None or slot.is_done:
+                continue
+            container = self._containers[name]
+            if not container.restarts or len(slot.incarnations) >= _STARTS_MAX:
+                raise WorldFailed(
+                    f"{name} ended with exit code {slot.exit_code} before the load began. "
+                    + ("" if container.user or has_many_users() else _ONE_USER)
+                    + quoted_log(slot.host.log)
+                )
+            await asyncio.sleep(RESTART_DELAY_S)
+            self._reached.discard((name, "ready"))
+            await self._launch([name])
+
+
+async def _why_closed(slot: NodeSlot) -> str:
+    """Health is checked more often than by Docker, and would meet the server without a port with
+    which an entrypoint creates its database.
+    """
+    if not slot.node.port:
+        return ""
+    try:
+        _, writer = await asyncio.open_connection(slot.node.address, slot.node.port)
+    except OSError:
+        return f"its port {slot.node.port} is closed"
+    writer.close()
+    return ""
