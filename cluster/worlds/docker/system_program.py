@@ -19,46 +19,21 @@ from cluster.worlds.errors import WorldFailed
 from cluster.worlds.isolated.process import members_of, process_space
 
 if TYPE_CHECKING:
-    from docker import DockerClient
+    from docker.models.containers import Container
 
 
 _SIGNALLED = 128
 """Added to the signal's number in Docker's exit code of a killed process."""
 
 
-class ContainerProgram:
-    """Implements `cluster.worlds.isolated.process.RunningProgram`."""
+class FollowedProgram:
+    """Processes in the PID namespace `space` of a container, whose end a thread reports."""
 
-    def __init__(self, client: DockerClient, log: Path, **container: Any) -> None:
-        """Start a container with these arguments; its output goes to `log`. Raises WorldFailed."""
-        from docker.errors import APIError  # noqa: PLC0415 - an extra
-
-        self._container = client.containers.create(**container)
-        output = client.api.attach(str(self._container.id), stream=True)
-        try:
-            self._container.start()
-        except APIError as error:
-            self._container.remove(force=True, v=True)
-            raise WorldFailed(
-                f"{container['entrypoint'][0]} does not start in the image {container['image']}: "
-                f"{error.explanation}"
-            ) from None
-        self._container.reload()
-        self.pid = int(self._container.attrs["State"]["Pid"])
-        self._first = _descriptor_of(self.pid)
-        self._space = _space_of(self.pid, str(self._container.id))
+    def __init__(self) -> None:
+        self.pid = self.space = 0
         self._killed = False
         self._exit_code: int | None = None
         self._ended, self._ending = os.pipe2(os.O_CLOEXEC)
-        copying = threading.Thread(target=_copy, args=(output, log), daemon=True)
-        copying.start()
-        self._follower = threading.Thread(target=self._follow, args=(copying,), daemon=True)
-        self._follower.start()
-
-    def kill(self) -> None:
-        """See `RunningProgram`. The kernel ends all processes with the first."""
-        self._killed = True
-        self._send(self.pid, signal.SIGKILL)
 
     def signal_all(self, number: signal.Signals) -> None:
         self._killed |= number == signal.SIGKILL
@@ -69,7 +44,7 @@ class ContainerProgram:
             reached |= missed
 
     def members(self) -> list[int]:
-        return members_of(self._space)
+        return members_of(self.space)
 
     def end(self) -> int:
         return os.dup(self._ended)
@@ -80,6 +55,64 @@ class ContainerProgram:
         os.close(self._ended)
         assert self._exit_code is not None
         return self._exit_code
+
+    def _report(self, exit_code: int) -> None:
+        self._exit_code = exit_code
+        os.close(self._ending)
+
+    def _send(self, pid: int, number: int) -> None:
+        """Signal a process of the container; another one that has its number now gets nothing."""
+        with suppress(OSError):
+            descriptor = os.pidfd_open(pid)
+            try:
+                if self.space and process_space(pid) == self.space:
+                    signal.pidfd_send_signal(descriptor, number)
+            finally:
+                os.close(descriptor)
+
+
+class ContainerProgram(FollowedProgram):
+    """Implements `cluster.worlds.isolated.process.RunningProgram`."""
+
+    def __init__(self, container: Container, log: Path, *, is_kept: bool = False) -> None:
+        """Start a container; its output goes to `log`. Raises WorldFailed.
+
+        One that `is_kept` can be started again after `await_container`.
+        """
+        from docker.errors import APIError  # noqa: PLC0415 - an extra
+
+        self.container, self._is_kept = container, is_kept
+        output = container.attach(stream=True)
+        try:
+            container.start()
+        except APIError as error:
+            container.remove(force=True, v=True)
+            program, image = container.attrs["Path"], container.attrs["Config"]["Image"]
+            raise WorldFailed(
+                f"{program} does not start in the image {image}: {error.explanation}"
+            ) from None
+        super().__init__()
+        container.reload()
+        self.pid = int(container.attrs["State"]["Pid"])
+        self._first = _descriptor_of(self.pid)
+        self.space = _space_of(self.pid, str(container.id))
+        copying = copy_output(output, log)
+        self._follower = threading.Thread(target=self._follow, args=(copying,), daemon=True)
+        self._follower.start()
+
+    def kill(self) -> None:
+        """See `RunningProgram`. The kernel ends all processes with the first."""
+        self._killed = True
+        self._send(self.pid, signal.SIGKILL)
+
+    def signal_command(self, number: int) -> None:
+        """Send a signal to the first process alone."""
+        self._send(self.pid, number)
+
+    def await_container(self) -> None:
+        """Wait until the daemon too has seen the end of the program."""
+        self._follower.join()
+        self.container.wait()
 
     def _follow(self, copying: threading.Thread) -> None:
         """Wait for the end of the program and of its output; then remove the container.
@@ -92,30 +125,26 @@ class ContainerProgram:
         if not self._killed:
             copying.join()
             with suppress(Exception):  # the end of the run has removed the container
-                status = int(self._container.wait()["StatusCode"])
+                status = int(self.container.wait()["StatusCode"])
                 code = _SIGNALLED - status if status > _SIGNALLED else status
-        self._exit_code = code
-        os.close(self._ending)
+        self._report(code)
         copying.join()
         if self._first >= 0:
             os.close(self._first)
-        with suppress(Exception):
-            self._container.remove(force=True, v=True)
+        if not self._is_kept:
+            with suppress(Exception):
+                self.container.remove(force=True, v=True)
 
-    def _send(self, pid: int, number: signal.Signals) -> None:
-        """Signal a process of the container; another one that has its number now gets nothing."""
-        with suppress(OSError):
-            descriptor = os.pidfd_open(pid)
-            try:
-                if self._space and process_space(pid) == self._space:
-                    signal.pidfd_send_signal(descriptor, number)
-            finally:
-                os.close(descriptor)
+
+def copy_output(output: Any, log: Path) -> threading.Thread:
+    """Return a running thread that appends a stream of the daemon to `log` until it has ended."""
+    copying = threading.Thread(target=_copy, args=(output, log), daemon=True)
+    copying.start()
+    return copying
 
 
 def _copy(output: Any, log: Path) -> None:
-    """Append the output of a container to `log` until it has ended."""
-    with log.open("ab", buffering=0) as file, suppress(OSError):
+    with suppress(OSError), log.open("ab", buffering=0) as file:
         for piece in output:
             file.write(piece)
     output._response.close()  # noqa: SLF001 - `output.close` leaves the socket half open

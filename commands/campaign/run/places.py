@@ -199,6 +199,7 @@ def _containers(
         directory,
         image=images.pop(OWN),
         service_images=images,
+        containers=containers_of(system),
         files=files_of(scenario, system),
         **given,
     )
