@@ -40,6 +40,11 @@ _ROWS: Final = (
     ("monotonic", "values never went back", "{monotonic_operations:operation}"),
     ("revisions", "revisions were unique and rose", "{revisions_seen:revision}"),
     ("nodes", "all nodes held the same in the end", "{keys_compared:key}"),
+    (
+        "commands",
+        "test commands succeeded",
+        "{commands_ended:command}, {commands_under_faults} under faults",
+    ),
     ("assertions", "the program's assertions held", "{assertions_checked:assertion}"),
     ("durability", "synced writes survived", "{acked_sync_writes} of {acked_sync_writes}"),
 )

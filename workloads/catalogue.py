@@ -10,6 +10,7 @@ from cluster.reference.machine.entries import OPCODE_KV, OPCODE_REGISTRATION, OP
 from cluster.worlds.tape import Stream
 from harness.runner.test import Workload
 from workloads import (
+    antithesis,
     append,
     bank,
     cas_register,
@@ -94,6 +95,7 @@ WORKLOADS: dict[str, WorkloadEntry] = {
         session, one_group="reads at single nodes have no common order between groups"
     ),
     "set": entry_of(growing_set),
+    antithesis.TEST_COMMANDS: entry_of(antithesis, systems_only=True),
     "watch": entry_of(watch, systems_only=True),
     "wr": entry_of(write_read),
 }

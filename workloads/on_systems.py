@@ -76,6 +76,7 @@ __all__ = [
     "Clients",
     "OnSystem",
     "SystemClient",
+    "node_checkers",
     "on_system",
     "variant_for",
 ]
@@ -451,16 +452,11 @@ def on_system(
         kept[judge.name] = WithCircumstances(judge)
         if judge.name == "linearizable":  # whatever the object is
             stimuli = {"operations_judged": 1}
-    kept |= {
-        "crashes": CrashFacts(),
-        "errors": WithCircumstances(UnexpectedExits()),
-        "stats": Stats((*variant.may_fail, *BESIDE_THE_LOAD)),
-        "log": WithCircumstances(LoggedErrors()),
-        "assertions": Assertions(),
-    }
+    kept |= node_checkers(limits, may_exit=may_exit)
+    kept["stats"] = Stats((*variant.may_fail, *BESIDE_THE_LOAD))
     kept.setdefault("answers", WrongAnswers())
     kept["availability"] = Recovery(limits.serve_ns)
-    kept["rejoin"] = WithCircumstances(Rejoin(limits.rejoin_ns))
+    kept["rejoin"] = kept.pop("rejoin")  # of findings at one time, the earlier checker is the cause
     if may_exit:
         kept.pop("errors", None)
     first = clients.first if clients else 0
@@ -482,6 +478,17 @@ def on_system(
             adapted, epilogue=writes.epilogue(), checkers=(*adapted.checkers, StuckKeys())
         )
     return _with_hooks(adapted, variant, clients, timeouts, reads=reads, nodes=nodes), aside
+
+
+def node_checkers(limits: RecoveryLimits, *, may_exit: bool) -> dict[str, Checker]:
+    """Return the checkers of what the nodes of any system do, by name."""
+    return {
+        "crashes": CrashFacts(),
+        **({} if may_exit else {"errors": WithCircumstances(UnexpectedExits())}),
+        "log": WithCircumstances(LoggedErrors()),
+        "assertions": Assertions(),
+        "rejoin": WithCircumstances(Rejoin(limits.rejoin_ns)),
+    }
 
 
 def _with_hooks(

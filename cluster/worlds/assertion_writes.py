@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from base64 import b64decode, b64encode
 from collections.abc import Iterator
+from contextlib import suppress
+from itertools import takewhile
 from pathlib import Path
 from typing import NamedTuple
 
@@ -36,6 +38,12 @@ class Write(NamedTuple):
         """Return the write in a line of `RECORD`."""
         at_ns, thread, data = line.split(b" ")
         return cls(int(at_ns), int(thread), b64decode(data))
+
+
+def read_record(folder: Path) -> Iterator[Write]:
+    """Yield the writes in the `RECORD` in `folder`, which may still grow."""
+    with suppress(FileNotFoundError), (folder / RECORD).open("rb") as record:
+        yield from (Write.of(line) for line in takewhile(lambda one: one.endswith(b"\n"), record))
 
 
 def take_record(folder: Path) -> Iterator[Write]:

@@ -49,7 +49,8 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True):
     are healed, and `epilogue` after it. `stimuli` are facts with the smallest value at which a pass
     counts (see `harness.verdict`). `options` are the workload's options including defaults, for the
     checkers. `readers` run beside the load, at a pace and on threads of their own. The load
-    begins `burst` operations at once.
+    begins `burst` operations at once. With `outlasts_healing` the healing does not wait for its
+    operations, which may be waiting for the healing.
     """
 
     name: str
@@ -62,6 +63,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True):
     stimuli: Mapping[str, int] = {}
     options: Mapping[str, Any] = {}
     burst: int = 1
+    outlasts_healing: bool = False
 
 
 class Test(msgspec.Struct, frozen=True, kw_only=True):
@@ -119,9 +121,9 @@ def arrange(
         # Each waits for the one before.
         rest = [nemesis(closing), nemesis(sleep(AFTER_FAULTS_NS)), nemesis(sleep(0))]
         limited = beside([time_limit(time_limit_ns, any_of(nemesis(faults), exact)), *rest], load)
+    until_healed = [limited, nemesis(healing)]
     return phases(
-        limited,
-        nemesis(healing),
+        *([until_healed] if workload.outlasts_healing else until_healed),
         clients(workload.final_generator),
         nemesis(ending),
         workload.epilogue,

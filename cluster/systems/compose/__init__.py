@@ -7,6 +7,7 @@
 `reader`      makes the deployment of a resolved file
 `loading`     does all that once for each file
 `settings`    the keys of ``x-reprise``, and which nodes are one service
+`antithesis`  its test commands for Antithesis
 `composed`    makes the `System` of a deployment
 ============  ==============================================================================
 """

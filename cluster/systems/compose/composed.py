@@ -84,7 +84,7 @@ def composed(deployment: Deployment, path: Path, base: type[System] = System) ->
     own = fields.pop(OWN)
     services = {name: type("Composed", (ComposedService,), one) for name, one in fields.items()}
     if base.client is System.client and "client" not in own:
-        if not any("client" in one for one in fields.values()):
+        if not deployment.templates and not any("client" in one for one in fields.values()):
             raise ValueError(_how_to_reach(groups[OWN][0], deployment))
         own["client"] = Service.client
     is_usual = path.stem in ("compose", "docker-compose")

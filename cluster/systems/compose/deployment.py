@@ -8,6 +8,8 @@ from typing import Any, Literal
 import msgspec
 
 Condition = Literal["service_started", "service_healthy", "service_completed_successfully"]
+Templates = dict[str, dict[str, list[str]]]
+"""Folder of test commands -> command -> the nodes that have it."""
 
 
 class Mount(msgspec.Struct, frozen=True, kw_only=True):
@@ -73,6 +75,8 @@ class Deployment(msgspec.Struct, frozen=True, kw_only=True):
     """The ``x-reprise`` at the top."""
     notes: tuple[str, ...] = ()
     """What is not honoured, in sentences."""
+    templates: Templates | None = None
+    """None until the images have been searched for them."""
 
 
 def containers_of(system: object) -> Mapping[str, Container]:

@@ -16,7 +16,9 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from cluster.systems.compose.antithesis import OUTPUT_FILE, OUTPUT_FOLDER, OUTPUT_VARIABLE
 from cluster.systems.compose.deployment import Container, Mount, hosts_file
+from cluster.worlds.assertion_writes import MOUNTED_FILE
 from cluster.worlds.images.cache import Image
 from cluster.worlds.images.entering import below, without_links
 
@@ -46,13 +48,18 @@ class Site(msgspec.Struct, frozen=True):
 class NodeFiles:
     """The files of one node."""
 
-    def __init__(self, node: str, site: Site, *, disk: str, beside: str) -> None:
+    def __init__(
+        self, node: str, site: Site, *, disk: str, beside: str, assertions: str = f"/{MOUNTED_FILE}"
+    ) -> None:
         """`disk` has the real files of its disk. `beside` gets what no power loss reaches: changes
-        of installed programs, and copies that are read-only.
+        of installed programs, and copies that are read-only. Programs report to `assertions`.
         """
         self.container = container = site.containers[node]
         self._node, self._site, self._disk, self._beside = node, site, disk, beside
         self._image = site.images[node]
+        has_output = container.environment.get(OUTPUT_VARIABLE) == OUTPUT_FOLDER
+        self._output = f"{beside}/output" if has_output else ""
+        self._assertions = assertions
         self._mounts = {site.path_in(node, one.target): one for one in container.mounts}
         folder = site.path_in(node, container.folder)
         if _is_within(folder, self._image.installed) and not _is_within(folder, self._mounts):
@@ -73,13 +80,15 @@ class NodeFiles:
             for target, mount in self._mounts.items():
                 if mount.kind != "tmpfs" and mount.kept_by is None:
                     self._fill_mount(target, mount)
+            self._make_output_folder()
             Path(self._disk, FILLED).touch()
         finally:
             os.umask(mask)
 
     def mounts(self) -> list[tuple[str, str, bool]]:
         """Return those of the compose file, as in `Entry`."""
-        return [(self._source(at, one), at, one.read_only) for at, one in self._mounts.items()]
+        own = [(self._source(at, one), at, one.read_only) for at, one in self._mounts.items()]
+        return [*own, (self._output, OUTPUT_FOLDER, False)] if self._output else own
 
     def entry(self) -> Entry:
         """Return what a process needs to enter the container."""
@@ -119,6 +128,12 @@ class NodeFiles:
             ("resolv.conf", ""),
         ):
             Path(_new_place(self._disk, f"/etc/{name}")).write_text(text, encoding="utf-8")
+
+    def _make_output_folder(self) -> None:
+        if self._output and not os.path.exists(self._output):
+            os.makedirs(self._output)
+            os.chmod(self._output, 0o777)  # noqa: S103 - any user of the image may write there
+            os.symlink(self._assertions, f"{self._output}/{OUTPUT_FILE}")
 
     def _fill_mount(self, target: str, mount: Mount) -> None:
         place = _new_place(self._copies(mount) or self._disk, target)

@@ -25,7 +25,7 @@ from zlib import crc32
 import msgspec
 
 from cluster.command_name import CALLED
-from cluster.worlds.assertion_writes import MOUNTED_FILE, Write, take_record
+from cluster.worlds.assertion_writes import MOUNTED_FILE, Write, read_record, take_record
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.host.limits import limit_open_files
 from cluster.worlds.host.power_disk.device import DeviceFault
@@ -141,6 +141,10 @@ class ProgramHost(ABC):
     def assertion_writes(self) -> Iterable[Write]:
         """See `SystemHost`."""
         return take_record(self.disk.source)
+
+    def assertions_so_far(self) -> Iterable[Write]:
+        """See `SystemHost`."""
+        return read_record(self.disk.source)
 
     # -- programs ----------------------------------------------------------------------------------
 

@@ -107,6 +107,9 @@ class SimulatedHost(ProgramHost):
 
     def assertion_writes(self) -> Iterable[Write]:
         Path(file_of(self.name)).unlink(missing_ok=True)
+        return self.assertions_so_far()
+
+    def assertions_so_far(self) -> Iterable[Write]:
         return list(SUPERVISOR.assertions.newest(self.name))
 
     def arm(self, crash: DiskCrash | None) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from typing import Any
 
 from cluster.trace import Asserted, AssertionsUnread
@@ -46,6 +47,15 @@ def events_of(
             yield Asserted(**common, **fields)
     for is_torn, count in unread.items():
         yield AssertionsUnread(**first[is_torn], count=count, torn=is_torn)
+
+
+def complete_setup(writes: Iterable[Write]) -> bool:
+    """Return whether `writes` say that the system is ready for test commands."""
+    for _, line, _ in _lines(writes):
+        with suppress(*_UNREADABLE):
+            if json.loads(line)["antithesis_setup"]["status"] == "complete":
+                return True
+    return False
 
 
 def _lines(writes: Iterable[Write]) -> Iterator[tuple[int, bytes, bool]]:

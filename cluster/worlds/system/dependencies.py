@@ -26,6 +26,12 @@ _ONE_USER = (
 )
 
 
+def first_start_s(system: System) -> float:
+    """Return how long each wait of the first start may take."""
+    is_stated = system.ready_timeout_s != System.ready_timeout_s
+    return system.ready_timeout_s if is_stated else FIRST_START_S
+
+
 class FirstStart:
     """Starts all nodes of a deployment, each by `launch`."""
 
@@ -37,8 +43,7 @@ class FirstStart:
     ) -> None:
         self._system, self._slots, self._launch = system, slots, launch
         self._containers = containers_of(system)
-        is_stated = system.ready_timeout_s != System.ready_timeout_s
-        self._timeout_s = system.ready_timeout_s if is_stated else FIRST_START_S
+        self._timeout_s = first_start_s(system)
         self._reached: set[tuple[str, str]] = set()
         """Nodes, each with a condition that it has met."""
 

@@ -35,6 +35,9 @@ class SystemHost(Protocol):
     def assertion_writes(self) -> Iterable[Write]:
         """Return what was written there, with times of our clock; once, after the program's end."""
 
+    def assertions_so_far(self) -> Iterable[Write]:
+        """Return the same while a container runs, and keep it."""
+
     def run(
         self,
         command: Sequence[str],

@@ -94,8 +94,9 @@ class NodeSlot:
         """Whether it was added to its cluster and has not been ready since. It may end meanwhile,
         for instance at a member that has not heard of it yet.
         """
-        self._asserts = False
-        """Whether its newest process has a file for assertions that has not been read."""
+        self.assertion_file = ""
+        """That of its newest process, as that sees it; ``""``: it has none, or it was read."""
+        self._completed_setup = False
         self._asserted: set[tuple[str, str, str]] = set()
 
     def serve(self, began_ns: int) -> None:
@@ -147,17 +148,23 @@ class NodeSlot:
 
     def expect_assertions(self) -> str:
         """Return the file for the assertions of the next process, as that sees it."""
-        self._asserts = True
-        return str(self.host.expect_assertions())
+        self.assertion_file = str(self.host.expect_assertions())
+        return self.assertion_file
+
+    def has_completed_setup(self) -> bool:
+        """Return whether one of its processes has reported ``setup_complete``."""
+        writes = self.host.assertions_so_far() if self.assertion_file else ()
+        return self._completed_setup or assertions.complete_setup(writes)
 
     def new_assertions(self, start_ns: int) -> Iterator[Event]:
         """Yield what the process that has ended asserted, in a run that began at `start_ns`.
 
         Of earlier outcomes only failures are repeated: a fault may excuse one and not the next.
         """
-        if not self._asserts:
+        if not self.assertion_file:
             return
-        self._asserts, writes = False, self.host.assertion_writes()
+        self._completed_setup = self.is_done and self.has_completed_setup()
+        self.assertion_file, writes = "", self.host.assertion_writes()
         for one in assertions.events_of(writes, self.node.name, len(self.incarnations), start_ns):
             if not isinstance(one, Asserted) or one.is_violated:
                 yield one

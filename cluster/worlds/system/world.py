@@ -39,7 +39,8 @@ from cluster.worlds.system.client_programs import (
     open_client,
 )
 from cluster.worlds.system.connection import SystemConnection
-from cluster.worlds.system.dependencies import FirstStart
+from cluster.worlds.system.container_commands import ContainerCommands
+from cluster.worlds.system.dependencies import FirstStart, first_start_s
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.leadership import Leadership
 from cluster.worlds.system.members import Members
@@ -75,6 +76,7 @@ class SystemWorld(Members):
         self.failover_ns = round(system.failover_timeout_s * 1e9)
         self.client_nodes = client_nodes(system, own)
         self._first_versions = [*first_versions] or [*self.versions[:1]] * own
+        self.commands = ContainerCommands(self._slots, first_start_s(system))
         self._folder = folder
         self._has_clients = True
         self._client_assertions = ClientAssertions(folder / "client-assertions")
@@ -277,7 +279,8 @@ class SystemWorld(Members):
     async def client_methods(self) -> frozenset[str]:
         """Return the names of everything that the clients of all services have."""
         services = by_service(self.client_nodes)
-        return frozenset.intersection(*[await self._client_methods(name) for name in services])
+        methods = [await self._client_methods(name) for name in services]
+        return frozenset.intersection(*methods) if methods else frozenset()
 
     async def _any_client(self, service: str, thread: CallThread) -> Any:
         """Return a client of the first node that accepts one; a replica may refuse."""

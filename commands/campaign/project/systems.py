@@ -27,6 +27,8 @@ from cluster.systems.missing_library import with_remedy
 from cluster.systems.option_paths import with_folder
 from cluster.systems.services import named_groups
 from cluster.systems.system import System
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.images.command_files import with_test_commands
 from commands.campaign.extras import require_client
 from harness.errors import UserMistake, allowed_names
 from harness.scenario import REFERENCE
@@ -206,10 +208,11 @@ def _in_file(path: Path) -> type[System]:
 
 def _in_compose_file(path: Path, base: type[System] = System) -> type[System]:
     try:
-        return composed(load_deployment(path.absolute()), path.absolute(), base)
+        deployment = with_test_commands(load_deployment(path.absolute()))
+        return composed(deployment, path.absolute(), base)
     except OSError as error:
         raise UserMistake(f"cannot read {path}: {error.strerror or error}") from None
-    except ValueError as error:
+    except (ValueError, WorldFailed) as error:
         raise UserMistake(f"{path}: {error}") from None
 
 

@@ -17,6 +17,7 @@ from commands.campaign.run.world_abilities import CAPABILITIES, ON_THIS_MACHINE,
 from commands.campaign.run.world_errors import world_errors
 from harness.errors import UserMistake
 from harness.scenario import Scenario, workloads_in
+from workloads.antithesis import TEST_COMMANDS
 from workloads.catalogue import WORKLOADS
 from workloads.listed_values import check_listed_values
 
@@ -35,9 +36,10 @@ def check_requirements(scenario: Scenario) -> None:
             "name one, or give --system"
         )
     if WORKLOADS[scenario.workload].systems_only:
+        example = "./compose.yaml" if scenario.workload == TEST_COMMANDS else "etcd"
         raise UserMistake(
             f"the reference cluster does not have the workload {scenario.workload}: "
-            "name a system that does, such as --system etcd"
+            f"name a system that does, such as --system {example}"
         )
     check_options(scenario.options, scenario.workload, WORKLOADS[scenario.workload].options)
     check_listed_values(scenario.workload, scenario.options)

@@ -26,6 +26,7 @@ from commands.campaign.systems.plan import system_with_options
 from harness.errors import UserMistake
 from harness.scenario import Scenario
 from harness.store import RunFolder, check_folder_name, folder_name
+from workloads.antithesis import TEST_COMMANDS
 from workloads.on_systems import ON_SYSTEMS
 
 RATE_HZ: Final = 200.0
@@ -55,7 +56,8 @@ class SystemUnderTest(Subject):
         self._search = self.searching = SystemSearching(name)
 
     def default_workload(self) -> str:
-        raise UserMistake(f"name a workload for the system: {', '.join(ON_SYSTEMS)}")
+        names = ", ".join([*ON_SYSTEMS, TEST_COMMANDS])
+        raise UserMistake(f"name a workload for the system: {names}")
 
     def usual_size(self, world: str, hosts: int = 0) -> Mapping[str, Any]:
         nodes = load_system(self._name).nodes

@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from cluster.node_names import by_service, service_of
-from cluster.systems.services import all_nodes, further_nodes, own_nodes, services_of
+from cluster.systems.services import all_nodes, client_nodes, further_nodes, own_nodes, services_of
 from cluster.systems.system import System, changes_members
 from cluster.worlds.platforms import require_simulator
 from cluster.worlds.process.log_watch import LogWatch
@@ -47,6 +47,7 @@ from harness.scenario import NEWEST_RULES, WORKLOAD_RULES, Scenario, dump_scenar
 from harness.store import RunFolder
 from harness.triggers import chain_of
 from harness.user_files import missing_file
+from workloads.antithesis import TEST_COMMANDS
 from workloads.catalogue import WORKLOADS
 from workloads.on_systems import ON_SYSTEMS
 
@@ -92,6 +93,8 @@ def check_system(scenario: Scenario) -> None:
         if re.fullmatch(r"n\d+", name) or service_of(name) in services_of(system):
             nodes = by_service(all_nodes(system, scenario.nodes))[service_of(name)]
             raise UserMistake(f"{scenario.system}: {{{name}}} is none of {nodes[0]} to {nodes[-1]}")
+    if scenario.workload != TEST_COMMANDS and not client_nodes(system, scenario.nodes):
+        raise UserMistake(f"{scenario.system} names no client; run the workload {TEST_COMMANDS}")
     for workload in workloads_in(scenario.workload):
         _refuse_misspelt_promise(system, scenario, workload)
     hooks, further = changes_members(type(system)), further_nodes(system)

@@ -29,6 +29,8 @@ def known_methods(system: System) -> frozenset[str] | None:
     kind = type(system)
     if any(map(has_client, services_of(system).values())):
         return None
+    if not has_client(kind):  # it has test commands
+        return frozenset()
     protocol = getattr(getattr(system, "description", None), "protocol", "")
     if kind.client is maelstrom.Maelstrom.client:
         protocol = "maelstrom"

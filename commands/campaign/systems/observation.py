@@ -25,6 +25,7 @@ from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret
 from harness.scenario import Scenario
 from harness.store import RunFolder
+from workloads import antithesis
 
 Beside = Callable[[SystemWorld], Coroutine[Any, Any, None]]
 
@@ -66,27 +67,30 @@ def observe(
     nodes had not started.
     """
     methods: set[str] = set()
-    is_cut_off, wait = False, None
+    is_cut_off, wait, is_up = False, None, False
 
     async def main() -> None:
-        nonlocal wait
+        nonlocal wait, is_up
         if may_be_cut():
             world.spawn(_watch_the_time(world))
         try:
             await world.up()
-            methods.update(await world.client_methods())
-            if missing := [name for name in world.system.maintenance if name not in methods]:
-                raise SystemMistake(f"maintenance: the client has no method {missing[0]}")
+            methods.update(await _client_methods(world))
+            is_up = True
             plan = plan_system(scenario, tape, world.system, methods, world.first_start_ns)
             planned(plan)
+            has_commands = scenario.workload == antithesis.TEST_COMMANDS
+            goes_on = not has_commands or await antithesis.begin(plan.test, world, journal)
             folder.begin()
             world.begin()
+            if not goes_on:
+                return
             watching = asyncio.create_task(beside(world)) if beside is not None else None
             await interpret(plan.test, world, journal, tape.stream("generator"))
             if watching is not None:
                 await watching
         finally:
-            wait = _wait_of(world) if methods else Wait("the first start", world.now_ns())
+            wait = _wait_of(world) if is_up else Wait("the first start", world.now_ns())
             await world.down()
 
     with folder.open_history() as file, world_errors(f"{scenario.system} cannot run here: "):
@@ -99,13 +103,10 @@ def observe(
         except SystemMistake as mistake:
             folder.began = False  # a system that is refused has no run
             raise SystemFailed(f"{scenario.system}: {mistake}") from None
-    kept = Journal()
-    kept.operations, kept.notes = journal.operations, journal.notes
-    kept.facts, kept.first_error = journal.facts, journal.first_error
     return Observed(
         methods=frozenset(methods),
-        first_start_ns=world.first_start_ns if methods else 0,
-        journal=kept,
+        first_start_ns=world.first_start_ns if is_up else 0,
+        journal=_without_file(journal),
         trace=[*world.trace()],
         state={
             name: {"0": {FILES: _has_files(folder.path / "nodes" / name / "data")}}
@@ -120,6 +121,20 @@ def observe(
         is_cut_off=is_cut_off,
         wait=wait,
     )
+
+
+async def _client_methods(world: SystemWorld) -> frozenset[str]:
+    methods = await world.client_methods()
+    if missing := [name for name in world.system.maintenance if name not in methods]:
+        raise SystemMistake(f"maintenance: the client has no method {missing[0]}")
+    return methods
+
+
+def _without_file(journal: Journal) -> Journal:
+    kept = Journal()
+    kept.operations, kept.notes = journal.operations, journal.notes
+    kept.facts, kept.first_error = journal.facts, journal.first_error
+    return kept
 
 
 async def _watch_the_time(world: SystemWorld) -> None:

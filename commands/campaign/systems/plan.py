@@ -8,6 +8,7 @@ from typing import Annotated, Any
 
 import msgspec
 
+from cluster.systems.compose.antithesis import templates_of
 from cluster.systems.services import all_nodes, client_nodes
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import System
@@ -47,11 +48,20 @@ from harness.scenario import (
 )
 from nemesis.episodes.schedule import END, TURN, WRITES_MAX
 from nemesis.ready import ReadyNemesis
+from workloads.antithesis import TEST_COMMANDS
 from workloads.catalogue import WORKLOADS
+from workloads.command_order import listed_load
 from workloads.exact import exact_load
 from workloads.joint import Part, joined, threads_each
 from workloads.listed_values import check_listed_values
-from workloads.on_systems import ON_SYSTEMS, Clients, OnSystem, on_system, variant_for
+from workloads.on_systems import (
+    ON_SYSTEMS,
+    Clients,
+    OnSystem,
+    node_checkers,
+    on_system,
+    variant_for,
+)
 
 BURST = "burst"
 """The option for how many operations begin at once. They contend also at a low rate."""
@@ -172,7 +182,10 @@ def plan_system(
     is_joint = len(workloads_in(scenario.workload)) > 1
     asked = client_nodes(system, scenario.nodes)
     burst = 1 if BURST in system.options else scenario.options.get(BURST, 1)
-    if is_joint:
+    has_commands = scenario.workload == TEST_COMMANDS
+    if has_commands:
+        load = _command_load(scenario, tape, system, timeouts, limits)
+    elif is_joint:
         load = _joint_load(scenario, clients, make_load, len(asked), burst)
     else:
         load = make_load(scenario, clients)
@@ -185,7 +198,7 @@ def plan_system(
     package = faults.package
     if scenario.options.get(PROFILE) == TRIAL:
         package = msgspec.structs.replace(package, outlasts=True)
-    if (listed := _listed_load(scenario, load.threads)) is not None:
+    if (listed := _listed_load(scenario, system, load)) is not None:
         workload = msgspec.structs.replace(workload, generator=NOTHING, readers=NOTHING)
     checkers = excusing_exits(workload.checkers, system, scenario.nodes)
     test = make_test(
@@ -198,7 +211,7 @@ def plan_system(
             jump_needed=len(faults.names) <= 1 and not faults.package.outlasts, readable=False
         ),
         listed=listed,
-        before_faults=[{"f": AWAIT_SERVICE}],
+        before_faults=[] if has_commands else [{"f": AWAIT_SERVICE}],
         after_healing=[{"f": CATCH_UP}, sleep(round(settle_s * SECOND_NS))],
     )
     overtime_ns = _overtime_ns(scenario, system, limits.rejoin_ns, timeouts.final_ns)
@@ -254,6 +267,19 @@ def _load(
     )
 
 
+def _command_load(
+    scenario: Scenario, tape: Tape, system: System, timeouts: ClientTimeouts, limits: RecoveryLimits
+) -> _Load:
+    """Return the load of test commands. Raises UserMistake."""
+    entry, threads = WORKLOADS[TEST_COMMANDS], scenario.concurrency
+    given = {"templates": templates_of(system), "timeouts": timeouts, "threads": threads}
+    drawn = entry.swarm(tape.stream("plan"), {**scenario.options, **given})
+    workload = entry.make(drawn | given)
+    checkers = (*workload.checkers, *node_checkers(limits, may_exit=all_may_exit(system)).values())
+    workload = msgspec.structs.replace(workload, checkers=checkers)
+    return _Load(workload=workload, threads=threads + 1, drawn=drawn, promises={}, aside=())
+
+
 def _joint_load(
     scenario: Scenario,
     clients: Clients,
@@ -287,8 +313,8 @@ def _joint_load(
     )
 
 
-def _listed_load(scenario: Scenario, threads: int) -> Generator | None:
-    """Return the operations that the scenario lists for these `threads`, None if it lists none.
+def _listed_load(scenario: Scenario, system: System, load: _Load) -> Generator | None:
+    """Return the operations that the scenario lists in place of `load`, None if it lists none.
     Raises UserMistake.
     """
     if EXACT not in scenario.options:
@@ -296,7 +322,10 @@ def _listed_load(scenario: Scenario, threads: int) -> Generator | None:
     check_listed_values(scenario.workload, scenario.options)
     if any(step.get("last") for step in msgspec.to_builtins(scenario.options[EXACT])):
         raise UserMistake(f"option {EXACT}: a system keeps its final reads; leave out `last`")
-    return exact_load(scenario.options[EXACT], threads, last=False)
+    if scenario.workload == TEST_COMMANDS:
+        names = [*templates_of(system)[load.drawn["template"]]]
+        return listed_load(names, scenario.options[EXACT], scenario.concurrency)
+    return exact_load(scenario.options[EXACT], load.threads, last=False)
 
 
 def _overtime_ns(scenario: Scenario, system: System, rejoin_ns: int, final_ns: int) -> int:

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.systems.compose.antithesis import templates_of
 from cluster.systems.services import all_nodes
 from cluster.systems.system import System
 from cluster.worlds.errors import SystemMistake
@@ -27,6 +28,7 @@ from harness.errors import RunFailed, SystemFailed, UserMistake
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import RunFolder, Store, folder_name
+from workloads.antithesis import TEST_COMMANDS
 from workloads.on_systems import ON_SYSTEMS, variant_for
 
 
@@ -69,7 +71,7 @@ def supported_workloads(scenario: Scenario, probe: Probe) -> list[str]:
             options=own,
         )
         methods = _probed(plain, system, probe)
-    workloads = []
+    workloads = [TEST_COMMANDS] if templates_of(system) else []
     for workload in ON_SYSTEMS:
         with suppress(UserMistake):
             variant_for(workload, methods)

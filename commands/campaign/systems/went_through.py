@@ -9,6 +9,7 @@ from cluster.systems.system import System, changes_members
 from commands.campaign.systems.faults import faults_left_out
 from harness.checkers.run.assertions import never_met
 from harness.checkers.run.crash_facts import struck_kinds
+from harness.checkers.run.exit_codes import never_ended
 from harness.scenario import ALL_NEMESES, SURVIVABLE, Scenario
 from nemesis.episodes.schedule import EPISODES
 from workloads.on_systems import ON_SYSTEMS
@@ -151,7 +152,7 @@ def went_through(
         removed = episodes.get("members removed", 0)
         stayed = _not_yet("no member was removed", "kill", episodes=True)
         rows.append(("members removed and added again", removed, stayed))
-    rows += [("", 0, _not_yet(never)) for never in never_met(facts)]
+    rows += [("", 0, _not_yet(never)) for never in (*never_ended(facts), *never_met(facts))]
     return {what: count for what, count, _ in rows if count}, [
         never for _, count, never in rows if not count
     ]

@@ -23,6 +23,7 @@ SAFETY: Final = frozenset(
         "answers",
         "assertions",
         "bank",
+        "commands",
         "counter",
         "crashes",
         "episodes",

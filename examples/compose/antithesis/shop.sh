@@ -1,0 +1,4 @@
+#!/bin/sh
+echo '{"antithesis_setup": {"status": "complete", "details": null}}' \
+    >>"${ANTITHESIS_OUTPUT_DIR:-/tmp}/sdk.jsonl"
+exec sleep infinity

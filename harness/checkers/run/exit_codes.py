@@ -1,0 +1,87 @@
+"""Checks that test commands end with exit code 0.
+
+An operation has the name of its command, and its completion the exit code, unless the command did
+not begin or was killed. A pass needs a command that ended between the first fault and the healing,
+and the last command of the run if there is one.
+"""
+
+from collections import Counter
+from collections.abc import Collection, Mapping
+from typing import Any, Final
+
+from cluster.trace import Event, Fault, Stopped
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.evidence import concluded, finding
+from harness.checkers.run.rejoin import broken_at
+from harness.history.faults import healing_position
+from harness.history.operation import NEMESIS, Operation
+
+EXIT_CODE: Final = "exit_code"
+TOO_SLOW: Final = "it did not end in time; raise final_timeout_s"
+"""The error of a command that was killed although no fault was left."""
+
+_NO_FAULTS: Final = ("heal", "resume", "disk-heal", "clock-right", "dropped")
+
+
+class ExitCodes:
+    """Reports each command that failed, unless the disk of its own node was broken on purpose."""
+
+    name = "commands"
+
+    def __init__(self, template: str, every: Collection[str], last: Collection[str]) -> None:
+        """`every` command is given as ``template/name``; one of the names in `last` must end."""
+        self._template, self._every, self._last = template, every, last
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`. The fact ``commands_ended`` has a count for every command."""
+        done = [one for one in run.history if one.process != NEMESIS and one.type != "invoke"]
+        ended = [one for one in done if one.value is not None]
+        failed = [one for one in ended if one.value[EXIT_CODE] != 0]
+        wrong = [one for one in failed if one.node not in broken_at(run.trace, one.time_ns)]
+        struck_ns = next((one.at_ns for one in run.trace if _is_fault(one)), float("inf"))
+        healing = healing_position(run.history)
+        tested = sum(
+            one.type == "ok" and struck_ns < one.time_ns and one.index < healing for one in ended
+        )
+        counts = Counter(f"{self._template}/{one.f}" for one in ended)
+        facts = {
+            "commands_ended": {path: counts[path] for path in self._every},
+            "commands_under_faults": tested,
+            "commands_without_end": len(done) - len(ended),
+            "commands_excused": len(failed) - len(wrong),
+        }
+        idle = "" if run.is_cut_off else self._why_no_pass(done, tested)
+        return concluded(self.name, facts, [*map(self._finding, wrong)], idle=idle)
+
+    def _why_no_pass(self, done: Collection[Operation], tested: int) -> str:
+        if slow := next((one for one in done if one.error == TOO_SLOW), None):
+            return f"{slow.f} on {slow.node}: {TOO_SLOW}"
+        if not tested:
+            return (
+                "no test command ended under faults: the run needs faults, "
+                "and a --time-limit that is longer than a driver takes"
+            )
+        if self._last and not any(one.f in self._last and one.type == "ok" for one in done):
+            return (
+                f"the run lacks its last command ({', '.join(self._last)}): no driver ran, or a "
+                "fault hit a container with commands; give that `x-reprise: {spare: true}`"
+            )
+        return ""
+
+    def _finding(self, one: Operation) -> dict[str, Any]:
+        what = f"{one.f} on {one.node} ended with {one.error}"
+        return finding(
+            self.name, one.f, what, node=one.node, time_ns=one.time_ns, operations=[one.index]
+        )
+
+
+def _is_fault(event: Event) -> bool:
+    if isinstance(event, Stopped):
+        return event.cause in ("kill", "power")
+    return isinstance(event, Fault) and event.action not in _NO_FAULTS
+
+
+def never_ended(facts: Mapping[str, Any]) -> list[str]:
+    """Return a sentence with the commands that ended in no run with these summed `facts`."""
+    paths = [path for path, count in sorted(facts.get("commands_ended", {}).items()) if not count]
+    return [f"test commands that never ran to their end: {', '.join(paths)}"] if paths else []

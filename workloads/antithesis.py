@@ -1,0 +1,121 @@
+"""The test commands for Antithesis in the images of a compose file.
+
+`workloads.command_order` says when they begin. This module runs them, and says when one is killed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Final, cast
+
+from cluster.systems.compose.antithesis import DRIVERS, EVENTUALLY, FIRST, FOLDER, LAST
+from cluster.systems.compose.deployment import Templates
+from cluster.worlds.tape import Stream
+from cluster.worlds.world import World
+from harness.checkers.run.exit_codes import EXIT_CODE, TOO_SLOW, ExitCodes
+from harness.checkers.run.stats import Stats
+from harness.errors import UserMistake
+from harness.generator import once
+from harness.history.journal import Journal
+from harness.history.operation import Operation
+from harness.runner.test import Test, Workload
+from harness.runner.timeouts import ClientTimeouts
+from workloads.command_order import choose, drawn_load, last_command, named
+
+if TYPE_CHECKING:
+    from cluster.worlds.system.world import SystemWorld
+
+TEST_COMMANDS: Final = "test-commands"
+OPTIONS: Final = dict.fromkeys(("template", "first", "singleton", "last"), str)
+_WORDS_MAX: Final = 300
+
+
+def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
+    """Draw the `OPTIONS` that are open, among ``templates``. Raises UserMistake."""
+    return choose(draw, options.get("templates", {}), options)
+
+
+def workload(options: Mapping[str, Any]) -> Workload:
+    """Return the workload for the `OPTIONS`, the system's ``templates`` and ``timeouts``, and so
+    many ``threads`` for drivers; it needs one more. Raises UserMistake.
+    """
+    templates: Templates = options.get("templates", {})
+    if not templates:
+        raise UserMistake(f"{TEST_COMMANDS} needs a compose file with commands in {FOLDER}/*/")
+    template = options["template"]
+    names = sorted(templates[template])
+    every = [f"{folder}/{name}" for folder in templates for name in templates[folder]]
+    client = _Commands(template, templates[template], options["last"], options["timeouts"])
+    return Workload(
+        name=TEST_COMMANDS,
+        client=client,
+        generator=drawn_load(names, options["singleton"], options["threads"]),
+        outlasts_healing=True,
+        final_generator=once(client.last),
+        checkers=(ExitCodes(template, every, named(names, *LAST)), Stats(may_fail=(*names,))),
+        options={name: options[name] for name in OPTIONS},
+    )
+
+
+async def begin(test: Test, world: SystemWorld, journal: Journal) -> bool:
+    """Wait for ``setup_complete`` and run the first command; return whether the load can follow.
+
+    Both come before the run's time 0, however long they take. Raises WorldFailed.
+    """
+    await world.commands.await_setup()
+    if not test.options["first"]:
+        return True
+    client = await test.client.open(world, "", 0)
+    first = journal.record(Operation(f=test.options["first"]), 0)
+    return journal.record(await client.invoke(first), 0).type == "ok"
+
+
+class _Commands:
+    """The client of all threads. The nodes that have a command take turns at it."""
+
+    _world: SystemWorld
+
+    def __init__(
+        self, template: str, nodes: Mapping[str, list[str]], last: str, timeouts: ClientTimeouts
+    ) -> None:
+        self._template, self._nodes, self._last, self._timeouts = template, nodes, last, timeouts
+        self._begun: dict[str, bool] = {}
+        """See `last_command`."""
+        self._turn = 0
+
+    async def open(self, world: World, node: str, process: int) -> _Commands:
+        self._world = cast("SystemWorld", world)
+        return self
+
+    def close(self) -> None:
+        """Commands end with their containers."""
+
+    def last(self) -> dict[str, str] | None:
+        """Return the last operation, once all others are over."""
+        name = last_command([*self._nodes], self._last, self._begun)
+        return {"f": name} if name else None
+
+    async def invoke(self, operation: Operation) -> Operation:
+        name, world = operation.f, self._world
+        able = world.commands.able(self._nodes[name])
+        if not able:
+            return operation.completed("fail", error="its container does not run")
+        node, self._turn = able[self._turn % len(able)], self._turn + 1
+        calm_since_ns = world.now_ns()
+
+        def why_stop() -> str:
+            nonlocal calm_since_ns
+            if not self._timeouts.is_final and not name.startswith(FIRST):
+                calm_since_ns = world.now_ns()
+            elif name.startswith(DRIVERS) and self._last.startswith(EVENTUALLY):
+                return f"it was killed for {self._last}"
+            return TOO_SLOW if world.now_ns() > calm_since_ns + self._timeouts.final_ns else ""
+
+        code, words = await world.commands.run(node, f"{FOLDER}/{self._template}/{name}", why_stop)
+        self._begun[name] = self._begun.get(name, True) and code is not None
+        if code is None:
+            return operation.completed("info", error=words, node=node)
+        error = f"exit code {code}: {words[:_WORDS_MAX]}".removesuffix(": ") if code else ""
+        return operation.completed(
+            "fail" if code else "ok", {EXIT_CODE: code}, error=error, node=node
+        )
