@@ -102,6 +102,10 @@ class RunResult(_Judged):
     program: str = ""
     services: dict[str, str] = {}
     """Each further service, with what its program says about its version."""
+    node_groups: dict[str, list[str]] = {}
+    images: dict[str, str] = {}
+    not_honoured: list[str] = []
+    """Of a compose file: the nodes of each service, the image id of each node, and its notes."""
     versions: dict[str, list[list[Any]]] = {}
     workload_rules: int = 0
     """See `harness.scenario.WORKLOAD_RULES`; 0 if a release stored the run that did not say."""

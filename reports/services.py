@@ -8,7 +8,8 @@ from reports.wording import version_phrase
 def services_phrase(results: RunResult) -> str:
     """Return each service with its nodes; ``""`` if the system has only its own."""
     phrases = []
-    for service, nodes in by_service(results.nodes if results.services else ()).items():
+    groups = results.node_groups or by_service(results.nodes if results.services else ())
+    for service, nodes in groups.items():
         program = version_phrase(results.services.get(service, ""))
         name = results.system if service == OWN else service
         phrases.append(f"{name} on {', '.join(nodes)}{f' ({program})' if program else ''}")

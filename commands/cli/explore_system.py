@@ -13,6 +13,7 @@ from typing import Any, get_args
 import msgspec
 
 from cluster.command_name import CALLED
+from cluster.systems.compose.deployment import containers_of
 from cluster.systems.services import services_of
 from cluster.systems.system import System
 from cluster.worlds.host.power_disk.power_disk import NameRule
@@ -188,7 +189,7 @@ def explore_running_cluster(
 
 def _explorable(name: str) -> type[System]:
     kind = load_system(name, _OTHER_EXPLORERS)
-    if services_of(kind):
+    if services_of(kind) or containers_of(kind):
         raise UserMistake(
             f"{name_of(kind)} has services, which explore does not start; "
             "search crashes their nodes at writes and syncs too"

@@ -241,7 +241,8 @@ def _promise(summary: Summary, *, verbose: bool) -> list[str]:
         *([f"  options:   {options}"] if options else []),
         *([f"  promise:   {summary.promise}{source}{program}"] if summary.promise else []),
         *([f"  versions:  {versions}"] if versions else []),
-        *([f"  services:  {services_phrase(summary)}"] if summary.services else []),
+        *([f"  services:  {services}"] if (services := services_phrase(summary)) else []),
+        *(f"  limit:     {note}" for note in summary.not_honoured),
         (
             "  disk:      a power loss drops all or part of what was not fsynced; "
             f"the model is {summary.disk_rule}{'' if summary.zeros else ' without zeros'}"

@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from cluster.systems.compose.record import DeploymentRecord
 from harness.store import NotARunFolder, write_atomically
 
 COPIES: Final = "project"
@@ -35,6 +36,8 @@ class Project(msgspec.Struct, frozen=True, kw_only=True):
     """The name of a workload or nemesis in the scenario -> its file."""
     python_path: list[str] = []
     """The folders from which modules were imported only because they were on Python's path."""
+    deployment: DeploymentRecord | None = None
+    """Of a compose file."""
 
 
 def read_project(run: Path) -> Project | None:

@@ -6,6 +6,7 @@
 `keys`        which keys of a file are honoured, passed over or refused
 `reader`      makes the deployment of a resolved file
 `loading`     does all that once for each file
+`record`      what a stored run remembers of it
 `settings`    the keys of ``x-reprise``, and which nodes are one service
 `antithesis`  its test commands for Antithesis
 `composed`    makes the `System` of a deployment

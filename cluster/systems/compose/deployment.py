@@ -7,6 +7,8 @@ from typing import Any, Literal
 
 import msgspec
 
+BUILT = "built for "
+"""How the name begins of an image that the file builds."""
 Condition = Literal["service_started", "service_healthy", "service_completed_successfully"]
 Templates = dict[str, dict[str, list[str]]]
 """Folder of test commands -> command -> the nodes that have it."""
@@ -77,12 +79,27 @@ class Deployment(msgspec.Struct, frozen=True, kw_only=True):
     """What is not honoured, in sentences."""
     templates: Templates | None = None
     """None until the images have been searched for them."""
+    variables: dict[str, str | None] = {}
+    """Those that the file names, as this process has them."""
+    files: tuple[str, ...] = ()
+    """The compose file, and the user's files that it needs."""
+
+    def host_paths(self) -> list[str]:
+        """Return the files and folders of which nodes get a copy."""
+        mounts = (mount for one in self.containers.values() for mount in one.mounts)
+        return sorted({mount.source for mount in mounts if mount.kind == "bind"})
+
+
+def deployment_in(system: object) -> Deployment | None:
+    """Return the deployment of a system or of its class; None unless it is a compose file."""
+    found = getattr(system, "deployment", None)
+    return found if isinstance(found, Deployment) else None
 
 
 def containers_of(system: object) -> Mapping[str, Container]:
     """Return the containers of a system or of its class; none unless it is a compose file."""
-    deployment = getattr(system, "deployment", None)
-    return deployment.containers if isinstance(deployment, Deployment) else {}
+    deployment = deployment_in(system)
+    return deployment.containers if deployment else {}
 
 
 def hosts_file(node: str, containers: Mapping[str, Container], addresses: Mapping[str, str]) -> str:

@@ -17,12 +17,17 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from cluster.systems.compose.keys import Keys
+from cluster.systems.compose.keys import Keys, builder_of
 from cluster.systems.compose.reader import SETTINGS
 
 _NOT_BUILT_FROM = {".git", ".venv", "__pycache__", "store"}
 """Folders that change with each run; they are no reason to build an image again."""
 _LINES_SHOWN = 4
+_HASHED_BYTES_MAX = 1 << 20
+
+
+class NoDocker(ValueError):
+    """Docker is not installed, or its daemon cannot be asked."""
 
 
 def output_of(command: Sequence[str], given: str = "") -> str:
@@ -74,17 +79,13 @@ def resolved(path: Path) -> Keys:
 def images_of(project: Keys) -> dict[str, Keys]:
     """Return what Docker says about the image of each service; build or pull what is missing."""
     services = project["services"]
-    builds = {one.get("image"): one["build"] for one in services.values() if "build" in one}
-    found: dict[str, Keys] = {}
+    found: dict[tuple[str, str], Keys] = {}
     images = {}
     for name, service in services.items():
-        build = service.get("build") or builds.get(service["image"])
-        key = json.dumps(build or service["image"])
-        try:
-            if key not in found:
-                found[key] = _built(name, build) if build else _pulled(service["image"])
-        except ValueError as error:
-            raise ValueError(f"service {name}: {error}") from None
+        builder = builder_of(name, project)
+        key = (builder, "" if builder else service["image"])
+        if key not in found:
+            found[key] = _built(builder, services[builder]["build"]) if builder else _pulled(key[1])
         images[name] = found[key]
     return images
 
@@ -96,7 +97,7 @@ def inspected(image: str) -> Keys | None:
     except ValueError as error:
         if "no such image" in str(error).lower():
             return None
-        raise
+        raise NoDocker(f"Docker cannot be asked for the image {image}: {error}") from None
     return found
 
 
@@ -114,11 +115,12 @@ def _built(name: str, build: Keys) -> Keys:
     """Build under a name of our own, which changes with the files."""
     context, inline = build["context"], build.get("dockerfile_inline", "")
     file = Path(context, build.get("dockerfile", "Dockerfile"))
-    words = ["--file", "-" if inline else str(file)] if inline or file.exists() else []
-    words += [f"--{key}={build[key]}" for key in ("target", "network") if key in build]
+    words = [f"--{key}={build[key]}" for key in ("target", "network") if key in build]
     for key, value in build.get("args", {}).items():
         words += [f"--build-arg={key}={value}"] if value is not None else []
-    state = ascii((words, context, inline, sorted(_versions(file, context))))
+    versions = [(os.path.relpath(one, context), _version(one)) for one in files_in(context)]
+    state = ascii((words, inline or _version(file) or context, sorted(versions)))
+    words += ["--file", "-" if inline else str(file)] if inline or file.exists() else []
     tag = f"reprise-built:{sha256(state.encode()).hexdigest()[:16]}"
     if found := inspected(tag):
         return found
@@ -126,16 +128,24 @@ def _built(name: str, build: Keys) -> Keys:
     try:
         output_of(["docker", "build", "--force-rm", "--tag", tag, *words, "--", context], inline)
     except ValueError as error:
-        raise ValueError(f"build has failed: {error}") from None
+        raise ValueError(f"service {name}: build has failed: {error}") from None
     return inspected(tag) or {}
 
 
-def _versions(dockerfile: Path, context: str) -> Iterator[tuple[str, int]]:
-    """Yield the files of a build, each with the time of its last change."""
-    files = [dockerfile]
-    for folder, below, names in os.walk(context):
+def files_in(place: str) -> Iterator[Path]:
+    """Yield the user's files in a folder, or the file that `place` is."""
+    if Path(place).is_file():
+        yield Path(place)
+    for folder, below, names in os.walk(place):
         below[:] = {*below} - _NOT_BUILT_FROM
-        files += [Path(folder, name) for name in names]
-    for file in files:
-        with suppress(OSError):
-            yield str(file), file.stat().st_ctime_ns
+        yield from (Path(folder, name) for name in names)
+
+
+def _version(file: Path) -> str:
+    """Return what changes with a file. It is the same for a copy, unless the file is large."""
+    with suppress(OSError):
+        found = file.stat()
+        if found.st_size > _HASHED_BYTES_MAX or not file.is_file():
+            return str(found.st_ctime_ns)
+        return f"{found.st_mode & 0o100} {sha256(file.read_bytes()).hexdigest()}"
+    return ""

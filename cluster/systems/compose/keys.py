@@ -62,6 +62,14 @@ def _problems(service: Keys, project: Keys) -> Iterator[str]:
                 yield f"{key}: a run chooses the addresses; write a name for {network[key]}"
 
 
+def builder_of(name: str, project: Keys) -> str:
+    """Return the first service that builds the image of the service `name`; ``""``: none does."""
+    services = project["services"]
+    key = "build" if "build" in services[name] else "image"
+    builders = sorted(one for one in services if "build" in services[one])
+    return next((one for one in builders if services[one].get(key) == services[name][key]), "")
+
+
 def networks_of(service: Keys) -> dict[str, Keys]:
     """Return the keys of a service in each of its networks."""
     given = service.get("networks") or {"default": None}

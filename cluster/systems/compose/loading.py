@@ -1,18 +1,40 @@
-"""Reads each compose file once in a process."""
+"""Reads each compose file once in a process, and remembers the answers of Compose and Docker.
+
+Compose 1 needs a second to start, and images that are unpacked need no Docker.
+"""
 
 from __future__ import annotations
 
 import os
 import re
+from contextlib import suppress
+from hashlib import sha256
 from pathlib import Path
+from typing import Any
+
+import msgspec
 
 from cluster.systems.compose.deployment import Deployment
-from cluster.systems.compose.engine import images_of, resolved
+from cluster.systems.compose.engine import NoDocker, files_in, images_of, resolved
 from cluster.systems.compose.reader import check, deployment_of
+from cluster.user_cache import cache_folder
 
-_read: dict[Path, tuple[object, Deployment]] = {}
-"""Each with the text and the variables from which it was made."""
+_REMEMBERED_MAX = 100
+_READS_OTHER_FILES = re.compile(r"\b(env_file|extends|include|label_file)\b|\\\n")
+_VARIABLE = re.compile(r"\$\{?([A-Za-z_]\w*)|^[ \t-]*([A-Z_][A-Z\d_]*):?[ \t]*$", re.MULTILINE)
+"""One that is filled in, or handed on to a container."""
+_WITHOUT_DOCKER = "Docker cannot be asked, so the images are those of the last run"
+
+_read: dict[Path, tuple[str, Deployment]] = {}
+"""Each with its `_Answers.inputs`."""
 _given: list[Deployment] = []
+
+
+class _Answers(msgspec.Struct, frozen=True):
+    inputs: str
+    """A hash of the file, its ``.env`` and the variables that they may name."""
+    project: dict[str, Any]
+    images: dict[str, Any]
 
 
 def use_only(deployment: Deployment | None) -> None:
@@ -24,11 +46,68 @@ def load_deployment(path: Path) -> Deployment:
     """Return what the file at an absolute `path` means. Raises ValueError and OSError."""
     if _given:
         return _given[0]
-    text = path.read_text(errors="replace")
-    names = re.findall(r"\$\{?(\w+)", text.replace("$$", ""))
-    state = (text, {name: os.environ.get(name) for name in names})
-    if path not in _read or _read[path][0] != state:
-        project = resolved(path)
-        check(project)
-        _read[path] = (state, deployment_of(project, images_of(project)))
+    files = [path, *filter(Path.is_file, [path.with_name(".env")])]
+    text = "\n".join(file.read_text(errors="replace") for file in files)
+    words = {*re.findall(r"\w+", text), "COMPOSE_PROFILES", "COMPOSE_ENV_FILES"}
+    inputs = _hash((text, sorted(one for one in os.environ.items() if one[0] in words)))
+    if path not in _read or _read[path][0] != inputs:
+        _read[path] = (inputs, _deployment(path, text, inputs))
     return _read[path][1]
+
+
+def _deployment(path: Path, text: str, inputs: str) -> Deployment:
+    file = cache_folder() / "compose" / _hash(path)
+    last, notes = _remembered(file), []
+    is_known = last.inputs == inputs and not _READS_OTHER_FILES.search(text)
+    project = last.project if is_known else {**resolved(path)}
+    check(project)
+    try:
+        images = images_of(project)
+    except NoDocker:
+        if _image_keys(project) != _image_keys(last.project):
+            raise
+        images, notes = last.images, [_WITHOUT_DOCKER]
+    _remember(file, _Answers(inputs, project, images))
+    found = deployment_of(project, images)
+    names = {*map("".join, _VARIABLE.findall(text.replace("$$", ""))), "COMPOSE_PROFILES"}
+    return msgspec.structs.replace(
+        found,
+        notes=(*found.notes, *notes),
+        variables={name: os.environ.get(name) for name in sorted(names)},
+        files=(str(path), *_further_files(path, text, project, found)),
+    )
+
+
+def _image_keys(project: dict[str, Any]) -> dict[str, object]:
+    return {name: (one.get("image"), one.get("build")) for name, one in project["services"].items()}
+
+
+def _further_files(path: Path, text: str, project: dict[str, Any], found: Deployment) -> list[str]:
+    """Return what is mounted or built, and what a word of the file names beside it."""
+    places = [one["build"]["context"] for one in project["services"].values() if "build" in one]
+    places += [one for one in found.host_paths() if Path(one).is_relative_to(path.parent)]
+    named = [
+        path.parent / word for word in (".env", *re.findall(r"(?<![\w./-])[\w.][\w./-]*", text))
+    ]
+    files = {*named, *(file for place in {*places} for file in files_in(place))}
+    return sorted(map(str, filter(os.path.isfile, files - {path})))
+
+
+def _remembered(file: Path) -> _Answers:
+    try:
+        return msgspec.json.decode(file.read_bytes(), type=_Answers)
+    except (OSError, msgspec.DecodeError):
+        return _Answers("", {"services": {}}, {})
+
+
+def _remember(file: Path, answers: _Answers) -> None:
+    with suppress(OSError):  # it only saves time
+        file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)  # variables may be secret
+        (new := file.with_suffix(f".{os.getpid()}")).write_bytes(msgspec.json.encode(answers))
+        new.rename(file)
+        for old in sorted(file.parent.iterdir(), key=os.path.getmtime)[:-_REMEMBERED_MAX]:
+            old.unlink()
+
+
+def _hash(value: object) -> str:
+    return sha256(ascii(value).encode()).hexdigest()[:32]

@@ -15,8 +15,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.systems.compose.deployment import Container, Deployment, Health, Mount
-from cluster.systems.compose.keys import Keys, networks_of, passed_over, refuse_what_cannot_run
+from cluster.systems.compose.deployment import BUILT, Container, Deployment, Health, Mount
+from cluster.systems.compose.keys import (
+    Keys,
+    builder_of,
+    networks_of,
+    passed_over,
+    refuse_what_cannot_run,
+)
 
 SETTINGS = "x-reprise"
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
@@ -100,7 +106,7 @@ def _container(node: str, name: str, image: Keys, project: Keys) -> Container:
     if "service_healthy" in awaited and health is None:
         raise ValueError("another waits until it is healthy, but it has no healthcheck")
     return Container(
-        image=service.get("image") or f"built for {name}",
+        image=BUILT + builder if (builder := builder_of(name, project)) else service["image"],
         image_id=image["Id"],
         command=_command(service, usual),
         environment={key: str(value) for key, value in variables.items() if value is not None},

@@ -14,6 +14,7 @@ from urllib.parse import quote
 
 from cluster.reference.storage.undo_file import UNDO_DIRECTORY
 from cluster.worlds.host.sparse_files import copy_file
+from cluster.worlds.images.node_files import FILLED
 
 _TEMPORARY = ".reprise-swap"
 
@@ -26,13 +27,17 @@ class DirectoryTree:
         self._copies = copies
 
     def files(self) -> dict[str, int]:
-        """See `DamageTarget`: regular files. Makes all un-synced work durable."""
+        """See `DamageTarget`: regular files, but not those from the image of a container. Makes
+        all un-synced work durable.
+        """
         shutil.rmtree(self._root / UNDO_DIRECTORY, ignore_errors=True)
         _sync_below(self._root)
+        filled = self._root / FILLED
+        since_ns = filled.stat().st_mtime_ns if filled.exists() else -1
         return {
             path.relative_to(self._root).as_posix(): path.stat().st_size
             for path in sorted(self._root.rglob("*"))
-            if path.is_file() and not path.is_symlink()
+            if path.is_file() and not path.is_symlink() and path.stat().st_mtime_ns > since_ns
         }
 
     def flip(self, path: str, offset: int, bit: int) -> None:

@@ -39,6 +39,7 @@ _CAPABILITIES = (0, 1, 3, 4, 5, 6, 7, 8, 10, 13, 18, 29, 31)
 """Those that Docker leaves to root, without CAP_MKNOD: no control group guards devices here."""
 _LINKS_MAX = 40
 DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
+"""A read-only mount does not protect devices, so programs get no others."""
 LINKS_IN_DEV = {
     "fd": "/proc/self/fd",
     "ptmx": "pts/ptmx",

@@ -207,8 +207,10 @@ def _copy(source: str, target: str, left_out: Collection[str]) -> None:
         for name in sorted(os.listdir(source)):
             if f"{source}/{name}" not in left_out:
                 _copy(f"{source}/{name}", f"{target}/{name}", left_out)
-    elif stat.S_ISREG(found.st_mode) or stat.S_ISLNK(found.st_mode):
-        shutil.copyfile(source, target, follow_symlinks=False)
+    elif stat.S_ISLNK(found.st_mode):
+        os.symlink(os.readlink(source), target)
+    elif stat.S_ISREG(found.st_mode):
+        shutil.copyfile(source, target)
         mode &= ~(stat.S_ISUID | stat.S_ISGID)
     else:
         return  # a socket or a device would lead to the host

@@ -27,7 +27,7 @@ Beside those in docs/simulation.md, these differences from Linux remain:
 `links`          pure: how long packets travel, and the faults of links
 `guests`         nodes, processes and threads; their registers, memory and descriptors
 `tracer`         runs one thread to its next stop; forks, executions and exits
-`programs`       starts programs
+`programs`       starts programs; `image_roots` has the containers of a compose file
 `clock_page`     the code by which guests read the clock; instructions that would read the real one
 `random_device`  replaces the function of C++ that would read real randomness
 `spins`          preempts a thread that waits in a loop; `cycles` recognises such loops

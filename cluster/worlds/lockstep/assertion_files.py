@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections import defaultdict
 from collections.abc import Callable, Sequence
 
@@ -38,7 +37,7 @@ class AssertionFiles:
     def writes(self, thread: Thread, descriptor: int, read: Callable[[], bytes]) -> None:
         """Keep what a guest is about to write, if our copy `descriptor` is of its file."""
         node = thread.node.name
-        path = os.readlink(f"/proc/self/fd/{descriptor}").removesuffix(" (deleted)")
+        path = thread.node.path_of(descriptor).removesuffix(" (deleted)")
         if path == file_of(node) and node in self._writes:
             self._writes[node][-1].append(Write(self._clock[NOW], thread.tid, read()))
 

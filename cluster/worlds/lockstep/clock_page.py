@@ -125,7 +125,7 @@ class ClockPage:
         start, name = thread.registers[POINTER], thread.registers[STACK] - 256
         original = thread.peek(start, 3)
         thread.poke(start, bytes.fromhex(CODE["call"]))
-        thread.poke(name, f"{_FILE}\0".encode())
+        thread.poke(name, f"{thread.node.inside(_FILE)}\0".encode())
         file = _inject(thread, "open", name, os.O_RDWR)
         flags = mmap.MAP_SHARED | _FIXED
         if _inject(thread, "mmap", _ADDRESS, _ALL_BYTES, 7, flags, file, 0) != _ADDRESS:

@@ -174,7 +174,7 @@ class Disk:
 
     def path_of(self, descriptor: int) -> str:
         """Return the path of an open file, relative to `data`; ``""`` if it has none."""
-        path = os.readlink(f"/proc/self/fd/{descriptor}")
+        path = self.node.path_of(descriptor)
         return path[len(self.data) + 1 :] if path.startswith(self.data) else ""
 
     def path_at(self, descriptor: int, found: os.stat_result) -> str:

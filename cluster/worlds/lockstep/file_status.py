@@ -234,7 +234,7 @@ def seen_from_here(thread: Thread, folder: int, address: int) -> str:
     """
     name, own = thread.text(address), f"/proc/{thread.tid}"
     if name.startswith("/"):
-        return f"{own}/root{thread.path(folder, address)}"
+        return ("" if thread.node.root else f"{own}/root") + thread.path(folder, address)
     start = f"{own}/cwd" if int32(folder) == AT_CWD else f"{own}/fd/{int32(folder)}"
     return f"{start}/{name}" if name else start
 

@@ -12,6 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from struct import pack
 
+from cluster.worlds.images.entering import DEVICES, LINKS_IN_DEV
 from cluster.worlds.lockstep import proc_files
 from cluster.worlds.lockstep.guests import Node, Thread
 from cluster.worlds.lockstep.linux import AT_CWD, BIND, PRIVATE, RECURSIVE, call, mount
@@ -29,13 +30,6 @@ _UUID_FILES_MAX = 1024
 _LINKS_TO_RUN = ("/var/run/", "/var/lock/")
 PROC_DEVICE = 2
 """As guests see it. Those of the simulation's folders follow; all others are 1, or installed."""
-_DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
-"""A read-only mount does not protect devices, so guests get no others."""
-_LINKS_IN_DEV = {
-    "fd": "/proc/self/fd",
-    "ptmx": "pts/ptmx",
-    **{name: f"/proc/self/fd/{at}" for at, name in enumerate(("stdin", "stdout", "stderr"))},
-}
 
 
 def memory_folder(path: str) -> int:
@@ -43,6 +37,11 @@ def memory_folder(path: str) -> int:
     os.makedirs(path, exist_ok=True)
     mount("none", path, "tmpfs", options=f"size={proc_files.MEMORY_BYTES},nr_inodes=1m")
     return os.stat(path).st_dev
+
+
+def shared_memory(node: str) -> str:
+    """Return the folder that the programs of a node see as /dev/shm."""
+    return f"{HIDDEN}/memory/{node}"
 
 
 def passing_file(text: str) -> str:
@@ -76,7 +75,7 @@ class FixedWorld:
         self.uuid_files: dict[int, int] = {}
         """Inode -> device, of the files that guests got in place of the kernel's file of UUIDs."""
         self._mounts = {"/": (1, "ext4"), "/proc": (PROC_DEVICE, "proc")}
-        devices = {name: os.open(f"/dev/{name}", os.O_PATH) for name in _DEVICES}
+        devices = {name: os.open(f"/dev/{name}", os.O_PATH) for name in DEVICES}
         for path in ("/dev", *folders, "/sys", _ROOT):
             self.add_device(device := memory_folder(path))
             self._mounts[path] = (self.devices[device], "tmpfs")
@@ -153,7 +152,7 @@ def _fill_dev(devices: dict[str, int]) -> None:
         Path("/dev", name).touch()
         mount(f"/proc/self/fd/{descriptor}", f"/dev/{name}", flags=BIND)
         os.close(descriptor)
-    for name, target in _LINKS_IN_DEV.items():
+    for name, target in LINKS_IN_DEV.items():
         os.symlink(target, f"/dev/{name}")
     for name in ("pts", "shm"):
         os.makedirs(f"/dev/{name}", exist_ok=True)

@@ -8,11 +8,14 @@ import select
 from collections.abc import Callable, Mapping
 from random import Random
 from struct import Struct
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from cluster.worlds.lockstep.clocks import NodeClock
 from cluster.worlds.lockstep.linux import AT_CWD, GET_REGISTERS, SET_REGISTERS, int32, libc, ptrace
 from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, Handler, NotModelled
+
+if TYPE_CHECKING:
+    from cluster.worlds.lockstep.image_roots import ImageRoot
 
 RESULT, CALL, POINTER, FLAGS, STACK = 10, 15, 16, 18, 19
 """Places of the registers rax, orig_rax, rip, eflags and rsp."""
@@ -38,6 +41,8 @@ class Node:
         self.entropy = Random(f"{seed}/entropy/{name}")  # noqa: S311 - it must repeat
         self.seed, self.boots = seed, 0
         """It boots again after each power loss."""
+        self.root: ImageRoot | None = None
+        """That of its container, if it has one."""
         self.network = -1
         """The descriptor of its network namespace."""
         self.processes: dict[int, Process] = {}
@@ -56,6 +61,15 @@ class Node:
         self.refused: dict[str, None] = {}
         self.ignored: dict[str, None] = {}
         """What its programs asked for and Linux would have done: they got an error, or success."""
+
+    def inside(self, path: str) -> str:
+        """Return what its guests call a file of the simulation."""
+        return self.root.inside(path) if self.root else path
+
+    def path_of(self, descriptor: int) -> str:
+        """Return the supervisor's name for a file that it has open, or has borrowed."""
+        path = os.readlink(f"/proc/self/fd/{descriptor}")
+        return self.root.opened(path) if self.root else path
 
     def threads(self) -> list[Thread]:
         """Return all threads, oldest process first."""
@@ -288,12 +302,13 @@ class Thread:
         start, end, _ = self.peek(address, 256).partition(b"\0")
         return os.fsdecode(start if end else self.peek(address, _PATH_MAX).partition(b"\0")[0])
 
-    def path(self, folder: int, address: int) -> str:
+    def path(self, folder: int, address: int, *, follow: bool = False) -> str:
         """Return the path at `address`, relative to the descriptor `folder`, as the supervisor
-        finds it.
+        finds it. Say `follow` if a link at its end matters: in a container it leads elsewhere.
         """
-        path = self.text(address)
+        path, root = self.text(address), self.node.root
         if path.startswith("/"):
+            path = root.outside("", path, follow=follow) if root else path
             own = f"/proc/{self.process.pid}/"
             for prefix, meant in (("/proc/self/", own), ("/dev/fd/", f"{own}fd/")):
                 if path.startswith(prefix):
@@ -304,6 +319,8 @@ class Thread:
             start = os.readlink(f"/proc/{self.tid}/{link}")
         except FileNotFoundError:
             return ""
+        if root is not None:
+            return root.outside(start, path, follow=follow)
         return f"{start.rstrip('/')}/{path}" if path else start
 
     def borrow(self, descriptor: int) -> int:

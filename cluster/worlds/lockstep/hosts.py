@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.node_names import OWN
+from cluster.systems.compose.deployment import Container
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldMissing
 from cluster.worlds.isolated.namespaces import addresses
@@ -24,6 +25,7 @@ from cluster.worlds.isolated.orders import find_account
 from cluster.worlds.isolated.program_host import ProgramHost
 from cluster.worlds.lockstep.assertion_files import file_of
 from cluster.worlds.lockstep.fixed_world import RUN
+from cluster.worlds.lockstep.image_roots import seen_inside
 from cluster.worlds.lockstep.linux import libc
 from cluster.worlds.lockstep.programs import Command
 from cluster.worlds.lockstep.system_calls import NUMBERS
@@ -64,7 +66,7 @@ class _Program:
     """A `cluster.worlds.isolated.process.RunningProgram`; a pipe reports its end."""
 
     def __init__(self, host: SimulatedHost, command: Command) -> None:
-        self._host = host
+        self._host, self._is_hook = host, command.is_hook
         self._report, reporting = os.pipe()
         self.pid = SUPERVISOR.start(host.name, command, reporting)
         os.close(reporting)
@@ -76,7 +78,9 @@ class _Program:
         if not select.select([self._report], [], [], timeout_s)[0]:
             raise subprocess.TimeoutExpired(self._host.name, timeout_s or 0)
         with open(self._report, "rb") as report:
-            code, self._host.killed_by = pickle.load(report)  # noqa: S301 - from the supervisor
+            code, struck = pickle.load(report)  # noqa: S301 - from the supervisor
+        if not self._is_hook:
+            self._host.killed_by = struck
         return int(code)
 
 
@@ -145,20 +149,54 @@ class SimulatedHost(ProgramHost):
         return _Program(self, Command(words, variables, ids, is_hook))
 
 
+class _ImageHost(SimulatedHost):
+    """A host whose programs run in a container, see `cluster.worlds.lockstep.image_roots`."""
+
+    def __init__(self, name: str, address: str, seed: int, container: Container) -> None:
+        super().__init__(name, address, seed)
+        self._variables = container.environment
+
+    def expect_assertions(self) -> Path:
+        return Path(seen_inside(str(super().expect_assertions())))
+
+    def _launch(
+        self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
+    ) -> Any:
+        return _Program(self, Command(command, {**self._variables, **environment}, None, is_hook))
+
+    def _launch_inside(
+        self, command: Sequence[str], environment: Mapping[str, str], output: Path
+    ) -> Any:
+        variables = {**self._variables, **environment}
+        return _Program(self, Command(command, variables, None, is_hook=True, output=str(output)))
+
+
 class SimulatedHosts:
     """`cluster.worlds.system.hosts.SystemHosts`; the supervisor has made the places, and removes
     them.
     """
 
-    def __init__(self, nodes: Sequence[str], seed: int, versions: Mapping[str, str]) -> None:
+    def __init__(
+        self,
+        nodes: Sequence[str],
+        seed: int,
+        versions: Mapping[str, str],
+        containers: Mapping[str, Container] = {},
+    ) -> None:
         """`versions` has the output of version commands, which were run outside."""
         places = addresses(tuple(nodes))
-        self.hosts: Any = {name: SimulatedHost(name, ip, seed) for name, ip in places.items()}
+        self.hosts: Any = {
+            name: _ImageHost(name, ip, seed, containers[name])
+            if containers
+            else SimulatedHost(name, ip, seed)
+            for name, ip in places.items()
+        }
+        self._has_images = bool(containers)
         self.network = SUPERVISOR.links
         self._versions = versions
 
     def command(self, command: Sequence[str], install: str) -> list[str]:
-        return find_program(command, install)
+        return [*command] if self._has_images else find_program(command, install)
 
     def version(self, command: Sequence[str], service: str = OWN) -> str:
         return self._versions.get(" ".join(command), "")

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import stat
 from collections.abc import Callable
 from contextlib import suppress
@@ -22,7 +23,7 @@ from cluster.worlds.lockstep.guests import CALL, Thread
 from cluster.worlds.lockstep.linux import AT_CWD, int32, read_file
 from cluster.worlds.lockstep.scheduler import MONOTONIC, NOW
 from cluster.worlds.lockstep.socket_table import FAMILIES
-from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, handles
+from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, NotModelled, handles
 
 _NO_REPLACE, _EXCHANGE, _REMOVE_FOLDER, _FOLLOW, _EMPTY_PATH = 1, 2, 0x200, 0x400, 0x1000
 _PASSING_NAME = ".reprise-passing-name"
@@ -32,6 +33,7 @@ order, so no power loss leaves it.
 _NAMELESS = os.O_TMPFILE & ~os.O_DIRECTORY
 _CREATING = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
 _CHANGING = stat.S_IWUSR | stat.S_IXUSR
+_OUTPUT = re.compile(r"/dev/std(out|err)|/proc/\d+/fd/[12]")
 _OPENED_MAX = 50_000
 _OVERRIDES_MODES = 1 << 1
 """CAP_DAC_OVERRIDE."""
@@ -64,7 +66,12 @@ class Names:
     def _open(self, thread: Thread, *_: int) -> None:
         folder, address, flags = with_folder(thread)[:3]
         flags = _CREATING if NAMES[thread.number] == "creat" else flags
-        path = thread.path(folder, address)
+        path = thread.path(folder, address, follow=not flags & (os.O_EXCL | os.O_NOFOLLOW))
+        if thread.node.root and flags & os.O_ACCMODE and _OUTPUT.fullmatch(path):
+            # Programs of images expect a pipe, and would empty the log. Process 1 is ours.
+            own = path.replace("/proc/1/", f"/proc/{thread.node.root.running}/")
+            self._open_instead(thread, own, flags & ~os.O_TRUNC | os.O_APPEND)
+            return
         if ("/proc/" in path or path == "/etc/mtab") and self._open_in_proc(thread, path, flags):
             return
         if self._fifos.exist and self._fifos.opens(thread, path, flags):
@@ -105,7 +112,7 @@ class Names:
         if fixed is None:
             thread.answer(-errno.ENOENT)
         elif fixed:
-            self._open_instead(thread, fixed, flags)
+            self._open_instead(thread, thread.node.inside(fixed), flags)
             if flags & os.O_ACCMODE:
                 thread.node.ignored[f"writing {path.replace(own, '/proc/self/')}"] = None
         return fixed != ""
@@ -144,7 +151,7 @@ class Names:
             if its_disk.closes.has_happened(inode):
                 self._forget_nameless(its_disk, inode)
         creating = flags & ~os.O_TMPFILE | os.O_CREAT | os.O_EXCL
-        self._open_instead(thread, f"{disk.data}/{path}", creating, returned)
+        self._open_instead(thread, thread.node.inside(f"{disk.data}/{path}"), creating, returned)
 
     def _forget_nameless(self, disk: Disk, inode: int) -> None:
         disk.closes.seen_at.pop(inode, None)
@@ -168,9 +175,15 @@ class Names:
             thread.set({CALL: NUMBERS["open"]})
         thread.rewrite({2 if name == "openat" else 1: flags & ~(os.O_TRUNC | os.O_CREAT)}, returned)
 
+    @handles("chroot", timed=False)
+    def _keep_root(self, thread: Thread, address: int, *_: int) -> None:
+        """Entrypoints change their user with ``chroot --userspec=USER /``."""
+        if thread.text(address) != "/":
+            raise NotModelled(f"{thread} is not modelled")
+
     @handles("truncate")
     def _truncate_path(self, thread: Thread, address: int, size: int, *_: int) -> None:
-        place = self._place(_named(thread, AT_CWD, address), follow=True)
+        place = self._place(thread.path(AT_CWD, address, follow=True), follow=True)
         if place is None or size < 0 or not stat.S_ISREG(_mode(place)):
             return
         if error := _why_not_writable(thread, place):

@@ -14,7 +14,7 @@ from typing import NoReturn
 import msgspec
 
 from cluster.worlds.lockstep import linux
-from cluster.worlds.lockstep.fixed_world import HIDDEN, RUN
+from cluster.worlds.lockstep.fixed_world import RUN, shared_memory
 from cluster.worlds.lockstep.guests import Node
 from cluster.worlds.lockstep.linux import call, libc, mount, stand_for
 from cluster.worlds.lockstep.system_calls import NUMBERS, seccomp_filter
@@ -30,11 +30,8 @@ class Command(msgspec.Struct, frozen=True):
     environment: Mapping[str, str]
     user: tuple[int, int] | None
     is_hook: bool = False
-
-
-def shared_memory(node: Node) -> str:
-    """Return the folder that the programs of a node see as /dev/shm."""
-    return f"{HIDDEN}/memory/{node.name}"
+    output: str = ""
+    """The file for the output of a further command, which needs a container that runs."""
 
 
 def limit_files(pid: int, open_files: int) -> None:
@@ -60,26 +57,31 @@ def become_guest(*, everything: bool) -> None:
 
 def start(node: Node, command: Command, *, everything: bool) -> int:
     """Return the id of a child that stops, and then executes `command` on the disk of `node`."""
-    os.makedirs(shared_memory(node), exist_ok=True)
+    os.makedirs(shared_memory(node.name), exist_ok=True)
+    if node.root is not None and not node.root.running:
+        node.root.prepare_start()
     # Python runs a handler some time after its signal, and would also run it in the child.
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGALRM, signal.SIGVTALRM))
     pid: int = libc.fork()  # without the hooks of `os.fork`, which would draw randomness
     signal.pthread_sigmask(signal.SIG_SETMASK, mask)
     if not pid:
         _execute(node, command, everything=everything)
+    if node.root is not None:
+        node.root.running = node.root.running or pid
     return pid
 
 
 def _execute(node: Node, command: Command, *, everything: bool) -> NoReturn:
     folder = f"{RUN}/nodes/{node.name}"
     try:
-        log = os.open(f"{folder}/node.log", os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o666)
+        output = command.output or f"{folder}/node.log"
+        log = os.open(output, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o666)
         os.dup2(log, 1)
         os.dup2(log, 2)
         os.setsid()
         call("setns", node.network, linux.NEW_NETWORK)
         call("unshare", linux.NEW_MOUNTS | linux.NEW_HOST_NAME | linux.NEW_IPC)
-        mount(shared_memory(node), "/dev/shm", flags=linux.BIND)  # noqa: S108 - not a file
+        mount(shared_memory(node.name), "/dev/shm", flags=linux.BIND)  # noqa: S108 - not a file
         socket.sethostname(node.name)
         os.chdir(f"{folder}/data")
         limit_files(0, node.open_files)
@@ -87,8 +89,14 @@ def _execute(node: Node, command: Command, *, everything: bool) -> NoReturn:
             signal.signal(number, signal.SIG_DFL)
         if command.user is not None:
             stand_for(*command.user)
-        become_guest(everything=everything)
-        os.execve(command.words[0], [*command.words], command.environment)  # noqa: S606
+        program, environment = command.words[0], {**command.environment}
+        try:
+            if node.root is not None:
+                os.fchmod(log, 0o666)  # any user may open /dev/stdout
+                program = node.root.enter(program, environment)
+        finally:  # only a guest can report its failure
+            become_guest(everything=everything)
+        os.execve(program, [*command.words], environment)  # noqa: S606
     except OSError as error:
         os.write(2, f"{command.words[0]}: {error}\n".encode())
     finally:

@@ -241,6 +241,9 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
         ending.kept, ending.opened = supervisor.prepared.kept, [*supervisor.names.opened]
     if simulation.folder:
         ending.opened = [*supervisor.names.opened]
+        for name in () if ending.stopped else simulation.nodes:
+            if root := supervisor.node(name).root:
+                root.files.remove_unchanged()
         _copy_files(os.open(outside + simulation.folder, os.O_PATH))
         logs.fill_holes(outside + simulation.folder)
     return ending

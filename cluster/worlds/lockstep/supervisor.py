@@ -12,12 +12,14 @@ from functools import partial
 from math import inf
 from pathlib import Path
 from random import Random
-from signal import SIGCONT, SIGSTOP, SIGTERM
+from signal import SIGCONT, SIGKILL, SIGSTOP, SIGTERM
 from typing import Any, TextIO
 
 import msgspec
 
+from cluster.systems.compose.deployment import Container
 from cluster.worlds.host.power_disk.backing import Losable
+from cluster.worlds.images.cache import Image
 from cluster.worlds.isolated.first import HOOK_LEFT_RUNNING, LEFT_RUNNING
 from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS, addresses
 from cluster.worlds.isolated.program_host import Struck
@@ -34,9 +36,10 @@ from cluster.worlds.lockstep.facts import Facts
 from cluster.worlds.lockstep.fifos import Fifos
 from cluster.worlds.lockstep.file_status import FileStatus
 from cluster.worlds.lockstep.files import Files
-from cluster.worlds.lockstep.fixed_world import RUN, FixedWorld
+from cluster.worlds.lockstep.fixed_world import RUN, FixedWorld, shared_memory
 from cluster.worlds.lockstep.futexes import Futexes
 from cluster.worlds.lockstep.guests import Node, Program, Thread
+from cluster.worlds.lockstep.image_roots import give_roots
 from cluster.worlds.lockstep.links import CLIENTS, Links
 from cluster.worlds.lockstep.linux import CUT_SIGNAL, read_file
 from cluster.worlds.lockstep.logs import Logs
@@ -80,6 +83,9 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     zeros: bool = True
     loses_only: tuple[Losable, ...] | None = None
     """If given, power losses keep everything else."""
+    containers: dict[str, Container] = {}
+    images: dict[str, Image] = {}
+    """Both by node, for a compose file."""
     named: str = ""
     """Text with the paths that the runner needs, see `FixedWorld.show_named`."""
     folder: str = ""
@@ -204,6 +210,7 @@ class Supervisor:
         """
         self._clients.network = network
         self._world.show_named(self._simulation.named)
+        give_roots(self._nodes, self._simulation.containers, self._simulation.images)
         self._page.install(self.tracer.adopt(runner, Program(self._clients, _runner_ended)))
         with self._spins.watching(lambda: self._running):
             self._run_threads(runner)
@@ -371,21 +378,29 @@ class Supervisor:
         """
         node = self._nodes[name]
         tell = self._report(report)
+        if command.output and node.root and not node.root.running:
+            tell(pickle.dumps((-SIGKILL, None)))
+            return 0
 
         def ended(code: int) -> None:
             if not code and program.left_processes:
-                with open(f"{RUN}/nodes/{name}/node.log", "a") as log:
+                with open(command.output or f"{RUN}/nodes/{name}/node.log", "a") as log:
                     log.write(f"\n{HOOK_LEFT_RUNNING if command.is_hook else LEFT_RUNNING}\n")
+            if node.root and node.root.running == program.pid:  # further commands end with it
+                node.root.running = 0
+                while node.processes:
+                    self.tracer.kill(next(iter(node.processes.values())))
             if not node.processes:
                 node.ended_ns = self.clock[NOW]
                 self._scheduler.resume(node)
                 self.disks[name].forget_mappings()
-                shutil.rmtree(programs.shared_memory(node), ignore_errors=True)
+                shutil.rmtree(shared_memory(name), ignore_errors=True)
             tell(pickle.dumps((code, self._struck)))
 
         self.disks[name].end_syncs_of_killed()
-        self._world.show_named(" ".join([*command.words, *command.environment.values()]))
-        self.tracer.executed |= dict.fromkeys(command.words)
+        if node.root is None:
+            self._world.show_named(" ".join([*command.words, *command.environment.values()]))
+            self.tracer.executed |= dict.fromkeys(command.words)
         program = Program(node, ended)
         pid = programs.start(node, command, everything=self._log is not None)
         return self.tracer.adopt(pid, program).tid
@@ -399,6 +414,9 @@ class Supervisor:
             self._scheduler.resume(node)
         elif number == SIGSTOP:
             node.paused = pid in node.processes
+        elif number == SIGTERM and node.root and pid in node.processes:  # as Docker does
+            os.kill(pid, node.root.files.container.stop_signal)
+            interrupt(self._scheduler, node.processes[pid].threads.values())
         elif number == SIGTERM:
             for process in node.processes.values():
                 os.kill(process.pid, number)

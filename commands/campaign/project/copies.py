@@ -15,6 +15,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
+from cluster.systems.compose.record import restore
 from cluster.systems.option_paths import without_folder
 from commands.campaign.project.extensions import add_project, project_folders, register_stored
 from commands.campaign.project.files import hash_of, is_readable
@@ -140,6 +141,12 @@ def choose_copy(run: RunFolder, given: str | None = None) -> ProgramCopy:
         kept = kept_copy(run.path, copy.project)
         if copy.root.resolve() == kept.resolve():
             restore_modes(copy.project, kept)
+    if (project := read_project(run.path)) and project.deployment:
+        try:
+            changed = restore(project.deployment, Path(copy.system))
+        except (ValueError, OSError) as error:
+            raise UserMistake(f"{copy.system}: {error}") from None
+        return msgspec.structs.replace(copy, changed=(*copy.changed, *changed))
     return copy
 
 

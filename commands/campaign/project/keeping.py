@@ -13,6 +13,8 @@ from typing import Final
 
 import msgspec
 
+from cluster.systems.compose.deployment import Deployment
+from cluster.systems.compose.record import record_of
 from commands.campaign.project.extensions import extension_files
 from commands.campaign.project.files import hash_of, is_readable
 from commands.campaign.project.modes import restore_modes
@@ -46,6 +48,7 @@ class Used(msgspec.Struct, frozen=True, kw_only=True):
     """The commands of nodes and clients, each followed by the values of its variables."""
     opened: Sequence[str] = ()
     """The files that a simulation saw executed or opened."""
+    deployment: Deployment | None = None
 
 
 def keep_project(scenario: Scenario, used: Used, run: RunFolder, *, copies: bool) -> None:
@@ -77,7 +80,8 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
     if main is None or not _has_plain_name(main):
         return None
     found = References(main.parent, filter(None, sys.path))
-    for file in (*own, *map(Path, used.opened)):
+    deployed = used.deployment.files if used.deployment else ()
+    for file in (*own, *map(Path, (*deployed, *used.opened))):
         found.add(file)
     for command in (*used.commands, options):
         found.add_command(command)
@@ -96,6 +100,7 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
         executable=[relative(file) for file in sorted({main, *files}) if os.access(file, os.X_OK)],
         extensions={name: relative(file) for name, file in extensions.items() if file in files},
         python_path=[relative(one) for one in found.python_path_used if one.is_relative_to(root)],
+        deployment=used.deployment and record_of(used.deployment, Path(scenario.system)),
     )
 
 

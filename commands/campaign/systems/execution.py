@@ -13,7 +13,15 @@ from typing import Any
 import msgspec
 
 from cluster.node_names import by_service, service_of
-from cluster.systems.services import all_nodes, client_nodes, further_nodes, own_nodes, services_of
+from cluster.systems.compose.deployment import deployment_in
+from cluster.systems.services import (
+    all_nodes,
+    client_nodes,
+    further_nodes,
+    named_groups,
+    own_nodes,
+    services_of,
+)
 from cluster.systems.system import System, changes_members
 from cluster.worlds.platforms import require_simulator
 from cluster.worlds.process.log_watch import LogWatch
@@ -177,6 +185,10 @@ def judge_system(
     services: dict[str, Any] = (
         {"services": observed.service_programs} if services_of(system) else {}
     )
+    if deployment := deployment_in(system):
+        services["node_groups"] = {name: [*nodes] for name, nodes in named_groups(system).items()}
+        services["images"] = {name: one.image_id for name, one in deployment.containers.items()}
+        services["not_honoured"] = [*deployment.notes]
     finished = judge_run(
         plan=plan,
         journal=observed.journal,
@@ -202,7 +214,8 @@ def judge_system(
     checkers = finished.results["checkers"]
     if plan.scenario.workload == "counter" and "counter" in checkers:
         checkers["linearizable"] = {**checkers["counter"], "evidence": [], "same_as": "counter"}
-    return msgspec.structs.replace(finished, used=Used(commands=observed.commands))
+    used = Used(commands=observed.commands, deployment=deployment_in(system))
+    return msgspec.structs.replace(finished, used=used)
 
 
 def store_scenario(scenario: Scenario, folder: RunFolder) -> Scenario:

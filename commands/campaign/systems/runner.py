@@ -22,6 +22,8 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.systems.compose.deployment import Deployment, containers_of
+from cluster.systems.compose.loading import use_only
 from cluster.systems.services import all_nodes
 from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.hosts import SUPERVISOR, SimulatedHosts
@@ -56,6 +58,7 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
     """See `commands.campaign.project.extensions.registered_files`."""
     project: Sequence[str] = ()
     """See `commands.campaign.project.extensions.add_project`."""
+    deployment: Deployment | None = None
     folder: str
     environment: Mapping[str, str]
 
@@ -80,13 +83,14 @@ def _observe(task: Task) -> Observed:
     random.seed()  # the server has seeded it from the real machine
     add_project(task.project)
     reload(*task.files)
+    use_only(task.deployment)
     scenario = task.scenario
     system = system_with_options(load_system(scenario.system), scenario)
     nodes = all_nodes(system, scenario.nodes)
     world = SimulatedWorld(
         system,
         nodes,
-        hosts=SimulatedHosts(nodes, scenario.seed, task.versions),
+        hosts=SimulatedHosts(nodes, scenario.seed, task.versions, containers_of(system)),
         folder=Path(RUN),
         name=scenario.world,
         first_versions=first_versions(system, scenario),

@@ -15,9 +15,11 @@ from typing import Any
 
 import msgspec
 
+from cluster.systems.compose.deployment import containers_of, deployment_in
 from cluster.systems.services import all_nodes
 from cluster.worlds.activity import ACTIVITY
 from cluster.worlds.host.power_disk.backing import Losable
+from cluster.worlds.images.cache import images_for
 from cluster.worlds.lockstep.call_log import first_different_call
 from cluster.worlds.lockstep.clock_page import why_runs_may_differ
 from cluster.worlds.lockstep.departures import blame
@@ -107,7 +109,11 @@ def _simulate(
     system = system_with_options(load_system(scenario.system), scenario)
     program_versions(system, ask)
     service_versions(system, lambda command, _service: ask(command))
+    deployment = deployment_in(system)
+    with world_errors():
+        images = images_for(containers_of(system))
     task = runner.Task(
+        deployment=deployment,
         scenario=scenario,
         recorded=recorded or {},
         load=load,
@@ -121,6 +127,8 @@ def _simulate(
     named = [sys.executable, sys.base_prefix, __file__, dump_scenario(scenario), task.folder]
     named += [*task.environment.values(), *task.files[0], *task.files[1], *task.files[2].values()]
     named += task.project
+    named += [image.root for image in images.values()]
+    named += deployment.host_paths() if deployment else []
     files = [task.files[2].get(name, name) for name in (*task.files[0], *task.files[1])]
     if is_file(scenario.system):
         named.append(Path(scenario.system).read_text(errors="replace"))
@@ -132,6 +140,8 @@ def _simulate(
         seed=scenario.seed,
         name_rule=name_rule(scenario),
         zeros=scenario.zeros,
+        containers={**containers_of(system)},
+        images=images,
         named=" ".join(named),
         project=str(Path(scenario.system).parent) if is_file(scenario.system) else "",
         **wanted,
