@@ -18,7 +18,6 @@ import pytest
 
 import reprise
 from cluster.worlds.docker.base import known_base
-from cluster.worlds.docker.cleanup import HARNESS
 from cluster.worlds.docker.daemon import connect
 from cluster.worlds.docker.image import _python_of
 from cluster.worlds.docker.system_hosts import ContainerHosts
@@ -26,15 +25,6 @@ from cluster.worlds.docker.system_hosts import ContainerHosts
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(reprise.__file__).parent
-
-
-def containers_of(client: Any, harness: int) -> list[str]:
-    """Containers and networks that a process has made."""
-    found = [
-        *client.containers.list(all=True, filters={"label": HARNESS}, sparse=True),
-        *client.networks.list(filters={"label": HARNESS}),
-    ]
-    return [one.id for one in found if one.attrs["Labels"][HARNESS].split(" ")[2] == str(harness)]
 
 
 @pytest.mark.debian
@@ -45,7 +35,7 @@ def test_a_system_loses_its_power_in_a_container(tmp_path: Path, require: Any) -
     require("fuse", "mounts disks that lose power")
     docker_lab.image()
     client = connect()
-    others = containers_of(client, os.getpid())  # those of other tests
+    others = docker_lab.made_by(client, os.getpid())  # those of other tests
     words = "run set --system redis --world docker --nemesis none --time-limit 600 --quiet"
     killed = subprocess.Popen(
         [
@@ -61,7 +51,7 @@ def test_a_system_loses_its_power_in_a_container(tmp_path: Path, require: Any) -
     while not any("Ready" in log.read_text() for log in tmp_path.glob("*/*/nodes/n1/node.log")):
         assert killed.poll() is None
         time.sleep(0.2)
-    assert len(containers_of(client, killed.pid)) == 3  # network, address and program
+    assert len(docker_lab.made_by(client, killed.pid)) == 3  # network, address and program
     os.kill(killed.pid, signal.SIGKILL)
     killed.wait()
 
@@ -83,8 +73,8 @@ def test_a_system_loses_its_power_in_a_container(tmp_path: Path, require: Any) -
     assert "Ready to accept connections" in (node / "node.log").read_text()
     assert "v=7" in (node / "version.txt").read_text()
     assert [path.name for path in (node / "data").iterdir()] == ["appendonlydir"]
-    assert containers_of(client, killed.pid) == []
-    assert containers_of(client, os.getpid()) == others
+    assert docker_lab.made_by(client, killed.pid) == []
+    assert docker_lab.made_by(client, os.getpid()) == others
     client.close()
 
 
@@ -99,10 +89,10 @@ def test_output_is_read_under_any_log_driver(tmp_path: Path, monkeypatch: Any, d
             return create(*given, **{"log_config": {"type": driver}, **named})
 
         monkeypatch.setattr(type(client.containers), "create", with_default)
-        others = containers_of(client, os.getpid())
+        others = docker_lab.made_by(client, os.getpid())
         hosts = ContainerHosts(["n1"], tmp_path, image=image)
 
         assert hosts.version(["sh", "-c", "echo mydb 1.0 >&2"]) == "mydb 1.0"
         assert hosts.version(["sh", "-c", "echo no such option; exit 2"]) == ""
         assert _python_of(client, known_base(client, "")).version.startswith("3.")
-        assert sorted(containers_of(client, os.getpid())) == sorted(others)
+        assert {*docker_lab.made_by(client, os.getpid())} == {*others}

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from cluster.reference.node.config import NodeConfig
+from cluster.worlds.docker.cleanup import HARNESS
 from cluster.worlds.docker.daemon import connect, require_host
 from cluster.worlds.docker.image import node_image
 from cluster.worlds.docker.world import DockerOptions, DockerWorld
@@ -27,6 +28,15 @@ def image() -> str:
     except WorldMissing as missing:
         pytest.skip(f"{missing}: it runs nodes in containers")
     return tag
+
+
+def made_by(client: Any, harness: int) -> list[Any]:
+    """Containers and networks that a process has made."""
+    found = [
+        *client.containers.list(all=True, filters={"label": HARNESS}, sparse=True),
+        *client.networks.list(filters={"label": HARNESS}),
+    ]
+    return [one for one in found if one.attrs["Labels"][HARNESS].split(" ")[2] == str(harness)]
 
 
 def world(

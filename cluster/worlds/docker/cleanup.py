@@ -11,6 +11,7 @@ from __future__ import annotations
 import os
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
 
 _TRIES = 5
 _RETRY_S = 0.1
+_REMOVAL_S = 5
 
 HARNESS = "reprise.harness"
 RUN = "reprise.run"
@@ -101,6 +103,13 @@ def _remove_container(container: Container) -> None:
     except APIError as error:
         if "already in progress" not in str(error.explanation):
             raise
+        _await_removal(container)
+
+
+def _await_removal(container: Container) -> None:
+    """Wait for another process or thread that removes `container`: it may hold the network."""
+    with suppress(OSError):  # it is gone, or stays for the next run
+        container.wait(condition="removed", timeout=_REMOVAL_S)
 
 
 def _boot() -> str:

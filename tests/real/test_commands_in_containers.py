@@ -1,0 +1,134 @@
+"""Test commands run inside the containers of a compose file, and a run leaves nothing behind."""
+
+from __future__ import annotations
+
+import signal
+import subprocess
+import sys
+import time
+from contextlib import closing
+from pathlib import Path
+
+import docker_lab
+import pytest
+
+import reprise
+from cluster.worlds.docker.daemon import connect
+from commands.campaign.run.cleanup import clean_up_killed_runs
+from harness.errors import HarnessError
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+ROOT = Path(reprise.__file__).parent
+COMPOSE = """
+services:
+  box:
+    image: reprise-example-redis
+    command: sh /given/start
+    user: "1234:56"
+    hostname: cupboard
+    working_dir: /given
+    environment: {COLOUR: blue}
+    ports: ["127.0.0.1::7000"]
+    networks: {default: {aliases: [chest]}}
+    volumes: ["./given:/given", "./main:/opt/antithesis/test/v1/main:ro", "/anonymous"]
+"""
+START = """
+echo start >>/tmp/starts
+echo changed >>/given/note
+echo '{"antithesis_setup": {"status": "complete"}}' >>$ANTITHESIS_OUTPUT_DIR/sdk.jsonl
+exec sleep 1000
+"""
+COMMANDS = {
+    "first_note": "echo first >>/tmp/starts",
+    "serial_driver_endless": "echo begun; sleep 1000",
+    "eventually_tell": """
+        until [ $(wc -l </tmp/starts) = 3 ]; do sleep 0.1; done
+        echo $(id -u):$(id -g) $(hostname) $PWD $COLOUR $(getent hosts chest | wc -l) \\
+            $(cat /tmp/starts)
+        exit 200
+    """,
+}
+
+
+@pytest.fixture
+def file(tmp_path: Path, require) -> Path:
+    require("fuse", "mounts disks that lose power")
+    docker_lab.image()
+    subprocess.run([ROOT / "examples/compose/base-images.sh"], check=True)
+    scripts = {f"main/{name}": f"#!/bin/sh\n{text}" for name, text in COMMANDS.items()}
+    texts = {"compose.yaml": COMPOSE, "given/start": START, "given/note": "mine", **scripts}
+    for name, text in texts.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+        (tmp_path / name).chmod(0o777)
+    return tmp_path / "compose.yaml"
+
+
+@pytest.mark.parametrize("world", ["sim", "local", "docker"])
+def test_a_command_sees_its_container_as_the_file_describes_it(file: Path, world: str) -> None:
+    """Files outlast a kill, a command that is killed is no finding, and mounts are copies."""
+    kill = {"f": "kill", "when": {"kind": "at", "time_s": 0.5}, "targets": ["box"]}
+    faults = [{**kill, "value": {"duration_ns": 1}}]
+
+    result = reprise.run(
+        "test-commands",
+        system=str(file),
+        world=world,
+        store=file.parent / "store",
+        time_limit_s=2.0,
+        faults=faults,
+    )
+
+    seen = "1234:56 cupboard /given blue 1 start first start"
+    assert [one["what"] for one in result.data["evidence"]] == [
+        f"eventually_tell on box ended with exit code 200: {seen}"
+    ]
+    assert ("serial_driver_endless", "info") in {(one.f, one.type) for one in result.history}
+    assert seen in (result.folder / "nodes/box/commands.log").read_text()
+    assert (file.parent / "given/note").read_text() == "mine"
+
+
+def test_no_command_runs_without_setup_complete(file: Path) -> None:
+    """The message says how to send it."""
+    (file.parent / "given/start").write_text("exec sleep 1000")
+
+    with pytest.raises(HarnessError, match="no container reported setup_complete within 2 s: send"):
+        reprise.run(
+            "test-commands",
+            system=str(file),
+            world="sim",
+            store=file.parent / "store",
+            options={"ready_timeout_s": 2},
+        )
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL], ids=["Ctrl-C", "kill"])
+def test_an_interrupted_run_leaves_nothing_in_docker(file: Path, number: int) -> None:
+    """It has no volume of Docker, no published port, and none of the user's files."""
+    store = file.parent / "store"
+    words = "run test-commands --world docker --nemesis none --time-limit 600 --quiet"
+    command = [sys.executable, "-P", "commands/cli/__main__.py", *words.split()]
+    with (
+        closing(connect()) as client,
+        subprocess.Popen([*command, "--system", file, "--store", store], cwd=ROOT) as run,
+    ):
+        try:
+            while not any(log.read_text() for log in store.glob("*/*/nodes/box/command-2.log")):
+                assert run.poll() is None
+                time.sleep(0.1)
+            *containers, network = docker_lab.made_by(client, run.pid)
+        finally:
+            run.send_signal(number)
+        assert run.wait() == (130 if number == signal.SIGINT else -number)
+        if number == signal.SIGKILL:
+            clean_up_killed_runs(containers=True)  # as the next run does
+
+        assert docker_lab.made_by(client, run.pid) == []
+    mounts = [mount for one in containers for mount in one.attrs["Mounts"]]
+    assert {(one["Type"], Path(one["Source"]).is_relative_to(store)) for one in mounts} == {
+        ("bind", True)
+    }
+    assert not any(one.attrs["Ports"] for one in containers)
+    assert network.attrs["Internal"]
+    assert str(store) not in Path("/proc/mounts").read_text()
