@@ -87,6 +87,7 @@ def test_a_command_sees_its_container_as_the_file_describes_it(file: Path, world
     assert ("serial_driver_endless", "info") in {(one.f, one.type) for one in result.history}
     assert seen in (result.folder / "nodes/box/commands.log").read_text()
     assert (file.parent / "given/note").read_text() == "mine"
+    assert ("reaches only volumes;" in str(result.data["not_honoured"])) == (world == "docker")
 
 
 def test_no_command_runs_without_setup_complete(file: Path) -> None:

@@ -10,6 +10,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from cluster.systems.compose import deployment
+from cluster.systems.compose.settings import is_spared
 from cluster.worlds.assertion_writes import MOUNTED_FILE
 from cluster.worlds.docker.further_command import FurtherCommand
 from cluster.worlds.docker.system_host import ContainerHost
@@ -21,6 +23,22 @@ from cluster.worlds.isolated.process import RunningProgram
 
 if TYPE_CHECKING:
     from docker.models.containers import Container
+
+
+def without_volumes(containers: Mapping[str, deployment.Container]) -> list[str]:
+    """Return the nodes from which a power loss can take nothing."""
+    return [
+        node
+        for node, container in containers.items()
+        if all(one.kind == "tmpfs" or one.read_only or one.kept_by for one in container.mounts)
+    ]
+
+
+def limit_of_power_losses(containers: Mapping[str, deployment.Container]) -> str:
+    """Return what the verdict says about power losses in this world."""
+    bare = [node for node in without_volumes(containers) if not is_spared(containers[node])]
+    named = f", and there is none on {', '.join(bare)}" if bare else ""
+    return f"in docker a power loss reaches only volumes{named}; in local and sim also other files"
 
 
 class ComposeHost(ContainerHost):

@@ -23,6 +23,7 @@ from cluster.systems.services import (
     services_of,
 )
 from cluster.systems.system import System, changes_members
+from cluster.worlds.docker.compose_host import limit_of_power_losses
 from cluster.worlds.platforms import require_simulator
 from cluster.worlds.process.log_watch import LogWatch
 from cluster.worlds.ssh.addresses import SshAccess
@@ -189,6 +190,8 @@ def judge_system(
         services["node_groups"] = {name: [*nodes] for name, nodes in named_groups(system).items()}
         services["images"] = {name: one.image_id for name, one in deployment.containers.items()}
         services["not_honoured"] = [*deployment.notes]
+        if plan.scenario.world == "docker":
+            services["not_honoured"].append(limit_of_power_losses(deployment.containers))
     finished = judge_run(
         plan=plan,
         journal=observed.journal,

@@ -9,9 +9,11 @@ from typing import Annotated, Any
 import msgspec
 
 from cluster.systems.compose.antithesis import templates_of
+from cluster.systems.compose.deployment import containers_of
 from cluster.systems.services import all_nodes, client_nodes
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import System
+from cluster.worlds.docker.compose_host import without_volumes
 from cluster.worlds.host.power_disk.power_disk import NameRule
 from cluster.worlds.tape import Tape
 from commands.campaign.project.systems import name_of, with_options
@@ -155,6 +157,10 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
         setattr(system, name, rest[name])
     if isinstance(system, Shipped):
         system.meets_zeros = scenario.zeros
+    containers = containers_of(system) if scenario.world == "docker" else {}
+    if containers and without_volumes(containers) == [*containers]:
+        # Power losses would be kills, and would make every run unknown.
+        system.faults = [name for name in system.faults if name != "power"] or system.faults
     set_versions(system, scenario)
     return system
 
