@@ -18,6 +18,8 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
+from cluster.node_names import name_services
+
 # The same inputs in every run, and no failure because the machine is busy.
 settings.register_profile(
     "reprise",
@@ -166,3 +168,9 @@ def _fail(report: pytest.TestReport | pytest.CollectReport) -> None:
     reason = report.longrepr[2] if isinstance(report.longrepr, tuple) else report.longrepr
     report.outcome = "failed"
     report.longrepr = f"REPRISE_REQUIRE=all allows no skip, but: {reason}"
+
+
+@pytest.fixture(autouse=True)
+def _usual_node_names() -> None:
+    """An earlier test may have loaded a compose file."""
+    name_services({})

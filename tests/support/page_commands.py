@@ -26,6 +26,7 @@ PROJECT = (
 
 RUN_BY = {
     r"^(\./)?reprise run$": "tests/real/test_readme.py",
+    r" --system \./compose\.yaml": "benchmarks/proofs/test_compose_examples.py",
     r"^docker-compose ": "tests/real/test_docker_compose.py",
     r"reprise keys protect |^vault |^export VAULT": "tests/real/test_vault.py",
     r"reprise keys |\.start_node |node\.key$": "tests/real/test_data_keys_on_processes.py",

@@ -40,6 +40,7 @@ def output_of(command: Sequence[str], given: str = "") -> str:
         raise ValueError("Docker is not installed: apt-get install -y docker.io") from None
     if done.returncode:
         lines = (done.stderr or done.stdout).strip().splitlines()
+        lines = [line for line in lines if " level=warning " not in line]
         raise ValueError(" ".join(" ".join(lines[-_LINES_SHOWN:]).split()))
     return done.stdout
 

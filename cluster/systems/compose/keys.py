@@ -13,6 +13,7 @@ _HONOURED = {
     *("working_dir", "hostname", "domainname", "container_name", "links", "extra_hosts"),
     *("depends_on", "healthcheck", "volumes", "tmpfs", "configs", "secrets", "read_only"),
     *("stop_signal", "scale", "profiles", "extends", "expose", "restart"),
+    "network_mode",
 }
 _HONOURED_BELOW = {
     "build": {"context", "dockerfile", "dockerfile_inline", "args", "target", "network"},
@@ -40,6 +41,8 @@ def refuse_what_cannot_run(project: Keys) -> None:
 
 
 def _problems(service: Keys, project: Keys) -> Iterator[str]:
+    if not service.get("image") and not service.get("build"):
+        yield "image is empty; set the variable that it names"
     for key in filter(service.get, _REACHES_THE_HOST):
         yield f"{key} is refused, because it reaches outside the run; remove it"
     for key in _NAMESPACES:
@@ -102,5 +105,10 @@ def _passed_over(service: Keys) -> Iterator[str]:
             yield from (f"{key}.{one}" for one in others if value[one])
         elif key in ("configs", "secrets"):
             yield from (f"{key}.{one}" for keys in value for one in {*keys} - {"source", "target"})
+        elif key == "tmpfs":
+            yield from ("the options of tmpfs" for one in value if ":" in one)
+        elif key == "volumes":
+            long_forms = [one for one in value if not isinstance(one, str)]
+            yield from ("the options of tmpfs" for one in long_forms if one.get("tmpfs"))
         elif value and key not in _HONOURED and not key.startswith("x-"):
             yield key

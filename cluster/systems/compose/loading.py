@@ -69,6 +69,8 @@ def _deployment(path: Path, text: str, inputs: str) -> Deployment:
         images, notes = last.images, [_WITHOUT_DOCKER]
     _remember(file, _Answers(inputs, project, images))
     found = deployment_of(project, images)
+    if (override := path.with_suffix(f".override{path.suffix}")).exists():
+        notes.append(f"{override.name} is not read; merge the files with `docker compose config`")
     names = {*map("".join, _VARIABLE.findall(text.replace("$$", ""))), "COMPOSE_PROFILES"}
     return msgspec.structs.replace(
         found,

@@ -264,9 +264,14 @@ def _declared(table: str, name: str, project: Keys) -> Keys:
 
 
 def _with_shared_mounts(containers: Mapping[str, Container]) -> dict[str, Container]:
-    """Put what several mount, and one may change, on the disk of the first that stays running."""
+    """Put what several mount, and one may change, on the disk of the first that serves."""
+
+    def rank(node: str) -> tuple[bool, bool]:
+        one = containers[node]
+        return one.is_job, {"protocol", "client", "port"}.isdisjoint(one.settings)
+
     keepers: dict[str, tuple[str, str]] = {}
-    for node in sorted(containers, key=lambda name: containers[name].is_job):
+    for node in sorted(containers, key=rank):
         for mount in containers[node].mounts:
             if mount.source and not mount.read_only:
                 keepers.setdefault(mount.source, (node, mount.target))

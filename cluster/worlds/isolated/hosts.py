@@ -28,7 +28,7 @@ from cluster.worlds.host.short_path import short_path
 from cluster.worlds.images.cache import images_for
 from cluster.worlds.images.node_files import Site
 from cluster.worlds.isolated.host import IsolatedHost
-from cluster.worlds.isolated.image_host import ImageHost
+from cluster.worlds.isolated.image_host import CACHE_S, ImageHost
 from cluster.worlds.isolated.namespaces import NetworkNamespace, addresses, join
 from cluster.worlds.isolated.unprivileged import require_isolation
 from cluster.worlds.system.programs import find_program, version_of
@@ -148,6 +148,7 @@ class IsolatedHosts:
         }
         for host in self.hosts.values():
             self._undo.callback(host.close)
+            host.disk.cache_s = CACHE_S if images else 0
             if self._seed is not None:
                 host.tear_by(self._seed)
         starts = [asyncio.to_thread(host.disk.start) for host in self.hosts.values()]

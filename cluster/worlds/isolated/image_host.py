@@ -18,6 +18,9 @@ from cluster.worlds.isolated.process import Program
 if TYPE_CHECKING:
     from cluster.worlds.isolated.first import Order
 
+CACHE_S = 0.01
+"""Every path of a program leads through its disk, and asking that about each folder is slow."""
+
 
 class ImageHost(IsolatedHost):
     """Its disk is the root folder of its programs. Call `fill` once that is mounted."""

@@ -17,8 +17,8 @@ from cluster.worlds.system.processes import RESTART_DELAY_S
 
 FIRST_START_S = 120.0
 """The least time for each wait, unless the system states one: entrypoints create databases."""
-_UNCHECKED_NS = 1_000_000_000
-"""A container that cannot be asked counts as ready after this time."""
+_QUIET_NS, _BUSY_MAX_NS = 1_000_000_000, 20_000_000_000
+"""A container that cannot be asked is ready once it writes nothing, or at the second time."""
 _STARTS_MAX = 20
 _ONE_USER = (
     "Without root a container has only one user, so its entrypoint cannot change to another: "
@@ -40,12 +40,16 @@ class FirstStart:
         system: System,
         slots: Mapping[str, NodeSlot],
         launch: Callable[[list[str]], Awaitable[None]],
+        disk_position: Callable[[str], int],
     ) -> None:
+        self._disk_position = disk_position
         self._system, self._slots, self._launch = system, slots, launch
         self._containers = containers_of(system)
         self._timeout_s = first_start_s(system)
         self._reached: set[tuple[str, str]] = set()
         """Nodes, each with a condition that it has met."""
+        self._written: dict[str, tuple[object, int]] = {}
+        """Node -> how much it has written, and since when."""
 
     async def run(self) -> None:
         """Return when all jobs have ended and all other nodes are ready. Raises WorldFailed."""
@@ -87,9 +91,18 @@ class FirstStart:
             return await readiness.why_unhealthy(slot) or await _why_closed(slot)
         if container.is_job:
             return "this job has not ended"
-        if slot.may_be_job and time.monotonic_ns() < slot.began_ns + _UNCHECKED_NS:
-            return "it has just begun"
+        if slot.may_be_job and self._is_busy(slot):
+            return "it is still writing"
         return (await readiness.not_ready(self._system, [slot])).get(name, "")
+
+    def _is_busy(self, slot: NodeSlot) -> bool:
+        """It may be a job, or a replica that copies its primary; a fault would break either."""
+        name, now_ns = slot.node.name, time.monotonic_ns()
+        written = (slot.began_ns, slot.log_end(), self._disk_position(name))
+        if name not in self._written or self._written[name][0] != written:
+            self._written[name] = (written, now_ns)
+        longest_ns = min(_BUSY_MAX_NS, self._timeout_s * 1e9 / 2)
+        return now_ns < min(self._written[name][1] + _QUIET_NS, slot.began_ns + longest_ns)
 
     async def _restart_or_fail(self) -> None:
         """With ``restart`` a container may wait for others by ending until they are there."""

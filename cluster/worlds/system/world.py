@@ -120,7 +120,9 @@ class SystemWorld(Members):
         began_ns = self.now_ns()
         if containers_of(self.system):
             await self._prepare([*self._slots.values()])
-            await FirstStart(self.system, self._slots, self.start_together).run()
+            await FirstStart(
+                self.system, self._slots, self.start_together, self.disk_position
+            ).run()
         for name in self._start_order():
             slots = self._slots_of(name)
             if not slots[0].incarnations:

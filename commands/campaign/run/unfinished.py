@@ -7,6 +7,7 @@ from contextlib import suppress
 
 from cluster.command_name import REPRISE
 from cluster.systems.catalogue import registered_systems
+from cluster.systems.services import own_nodes
 from commands.campaign.project.systems import is_file, load_system, name_of
 from commands.campaign.run.cutting_off import cut_words
 from commands.campaign.run.outcome import Finished, store_run
@@ -29,8 +30,9 @@ def store_unfinished(
     """
     what = cut_words("; ".join(filter(None, [times, _waiting_for(folder)])), is_first=is_first)
     is_named = is_file(scenario.system) or scenario.system in registered_systems()
-    system = name_of(load_system(scenario.system)) if is_named else ""
-    nodes = node_names(scenario.nodes)
+    kind = load_system(scenario.system) if is_named else None
+    system = name_of(kind) if kind else ""
+    nodes = own_nodes(kind, scenario.nodes) if kind else node_names(scenario.nodes)
     run = Run(nodes=nodes, history=[], trace=[], options={}, final_state={})
     found = results(
         judge([Unfinished(what)], run, stimuli={}, harness_facts={}),

@@ -1,7 +1,7 @@
 # Three members of etcd. With DATA=/scratch they keep their data in memory, and a run fails.
 x-member: &member
   build: .
-  tmpfs: ["/scratch:mode=1777"]
+  tmpfs: [/scratch]
   environment:
     ETCD_DATA_DIR: ${DATA:-/var/lib/etcd}/data
     ETCD_LISTEN_PEER_URLS: http://0.0.0.0:2380

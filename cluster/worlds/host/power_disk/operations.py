@@ -4,8 +4,10 @@ Requests are handled one at a time: libfuse's loop has one thread, and the contr
 same lock. During a slow fsync the disk goes on serving (`held_caller`). Where its caller cannot be
 held, it blocks the whole disk; power can be lost meanwhile, because the wait releases the lock.
 
-The kernel caches no attributes and names (timeouts 0) and drops pages at each open, so that
-programs see the state after a power loss. The kernel itself implements locks (flock, fcntl), for
+The kernel caches no attributes and names for longer than `Operations.cache_s`, and drops pages at
+each open, so that programs see the state after a power loss.
+
+The kernel itself implements locks (flock, fcntl), for
 each name of a file apart, because libfuse gives each name an inode of its own. There
 is deliberately no getxattr, because the kernel would then ask for ``security.capability`` before
 every write; the list of un-synced work is read from a hidden file instead.
@@ -114,6 +116,8 @@ class Operations:
     """The callbacks. Names and arguments of the methods are those of mfusepy's ``Operations``."""
 
     use_ns = True
+    cache_s = 0.0
+    """See `PowerDisk.cache_s`."""
 
     def __init__(self, volume: Volume, begin: Callable[[], None]) -> None:
         """`begin` is called once, when the mount works."""
@@ -203,6 +207,7 @@ class Operations:
     @_operation
     def link(self, target: str, source: str) -> None:
         self.volume.link(source[1:], target[1:])
+        time.sleep(2 * self.cache_s)  # until the old name shows the new number of links
 
     @_operation
     def unlink(self, path: str) -> None:
@@ -404,8 +409,8 @@ def serve(operations: Operations, mount: str, label: str) -> None:
         use_ino=True,
         default_permissions=True,
         allow_other=as_root,
-        attr_timeout=0,
-        entry_timeout=0,
+        attr_timeout=operations.cache_s,
+        entry_timeout=operations.cache_s,
         negative_timeout=0,
     )
 

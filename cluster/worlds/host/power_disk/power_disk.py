@@ -27,6 +27,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import time
 from contextlib import suppress
 from pathlib import Path
 from typing import Literal, Self
@@ -165,6 +166,8 @@ class PowerDisk:
         self._owner = owner
         self._name_rule = name_rule
         self._zeros = zeros
+        self.cache_s = 0.0
+        """For how long the kernel may remember names and attributes; set it before `start`."""
         self._process: subprocess.Popen[str] | None = None
         self._private: Path | None = None
 
@@ -207,6 +210,7 @@ class PowerDisk:
         point has cut the power already, it is only restored.
         """
         self._request(PowerLoss(seed, in_order))
+        time.sleep(2 * self.cache_s)  # the kernel rounds up
 
     def power_on(self) -> None:
         """Restore the power if a crash point has cut it."""
@@ -298,6 +302,7 @@ class PowerDisk:
         folders = ["--source", str(self.source), "--mount", str(self.mount)]
         owner = [] if self._owner is None else ["--owner", *map(str, self._owner)]
         rule = ["--name-rule", self._name_rule, *([] if self._zeros else ["--no-zeros"])]
+        rule += ["--cache", str(self.cache_s)]
         module = [sys.executable, "-P", "-m", "cluster.worlds.host.power_disk"]
         return [*module, *folders, "--control", str(private / "control"), *rule, *owner]
 

@@ -67,7 +67,14 @@ def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
     packed = {path.relative_to(root).parts[0] for path in program_files()}
     parts = {path.name for path in root.iterdir()} - {"__pycache__", "py.typed"}
 
-    assert parts - packed == {"command_name.py", "image", "node_names.py", "systems", "worlds"}
+    assert parts - packed == {
+        "command_name.py",
+        "image",
+        "node_names.py",
+        "systems",
+        "user_cache.py",
+        "worlds",
+    }
     assert packed <= parts
 
 

@@ -1,0 +1,59 @@
+"""The examples of compose files: valid with safe settings, and a control that fails."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+ROOT = Path(__file__).parents[2]
+EXAMPLES = ROOT / "examples/compose"
+CONTROLS = {"etcd/compose.yaml": {"DATA": "/scratch"}, "redis-sentinel/system.py": {"SYNC": "no"}}
+
+
+@pytest.fixture
+def reprise(tmp_path, require):
+    require("compose", "resolves the files")
+    subprocess.run([EXAMPLES / "base-images.sh"], check=True)
+
+    def output(*words, **variables: str) -> str:
+        done = subprocess.run(
+            [ROOT / "reprise", *words],
+            cwd=tmp_path,
+            env=os.environ | variables,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        return done.stdout + done.stderr
+
+    return output
+
+
+@pytest.mark.parametrize("world", ["local", "sim"])
+@pytest.mark.parametrize("example", CONTROLS)
+def test_an_example_is_valid_and_its_control_is_not(reprise, example, world):
+    """In simulation the failure replays byte for byte."""
+    words = ["run", "set", "--system", EXAMPLES / example, "--world", world]
+
+    safe, control = reprise(*words), reprise(*words, **CONTROLS[example])
+
+    assert safe.startswith("VALID"), safe
+    assert control.startswith("INVALID"), control
+    if world == "sim":
+        assert "byte for byte" in reprise("replay", re.findall(r"replay (\S+)", control)[0])
+
+
+def test_a_search_of_a_compose_file_finds_the_control(reprise, tmp_path):
+    """This is the command of the README."""
+    shutil.copytree(EXAMPLES / "etcd", tmp_path, dirs_exist_ok=True)
+
+    said = reprise("search", "--system", "./compose.yaml", "--jobs", "1", DATA="/scratch")
+
+    assert said.startswith("INVALID"), said

@@ -1,0 +1,172 @@
+"""Compose files in the worlds local and sim, beside Compose itself."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+import reprise
+from cluster.systems.compose import engine, loading, reader
+from commands.campaign.project.copies import choose_copy
+from harness.errors import HarnessError
+from harness.store import RunFolder
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+ROOT = Path(__file__).parents[2]
+PROBING = ROOT / "tests/support/probing"
+PROJECT = f"reprise-test-{os.getpid()}"
+STARTS = {"job": 1, "db": 2, "other-one": 2}
+ONE_REDIS = """
+services:
+  db:
+    image: reprise-example-redis
+    command: redis-server --requirepass word --appendonly yes --appendfsync ${SYNC:-always}
+    x-reprise: {protocol: redis, password: word}
+"""
+"""It keeps its data in the root folder."""
+
+
+@pytest.fixture(scope="module", autouse=True)
+def _images(require):
+    require("compose", "resolves the files")
+    require("redis", "is the program of the images")
+    require("etcd", "is in an image of the examples")
+    subprocess.run([ROOT / "examples/compose/base-images.sh"], check=True)
+
+
+def run(file: Path, world: str, fault: str, *targets: str):
+    scenario = f"""
+workload = "register"
+world = "{world}"
+rate = 60.0
+time_limit_s = 1.5
+options = {{ keys = 20 }}
+
+[[faults]]
+f = "{fault}"
+targets = {[*targets]}
+value = {{ duration_ns = 50_000_000 }}
+when = {{ kind = "event", event = "operation", f = "write", type = "ok", nth = 3 }}
+"""
+    return reprise.run(scenario=scenario, system=str(file), store=file.parent / "store", seed=2)
+
+
+def written(folder: Path, text: str) -> Path:
+    (file := folder / "compose.yaml").write_text(text)
+    return file
+
+
+def probing_project(folder: Path) -> Path:
+    (folder / ".env").write_text(f"FROM_FILE=a value\nCONTAINER={PROJECT}-db\n")
+    (folder / "host").mkdir()
+    for name in ("host/file", "fixed"):
+        (folder / name).write_text("host\n")
+    return Path(shutil.copy(PROBING / "compose.yaml", folder))
+
+
+def seen_in(log: str) -> list[str]:
+    return [line for line in log.splitlines() if line.startswith("sees ")]
+
+
+@pytest.fixture(scope="module")
+def under_compose(tmp_path_factory):
+    """What each node sees in real containers, before and after a kill."""
+    engine.output_of(["docker", "build", "-t", "reprise-test-probe", str(PROBING)])
+    file = probing_project(tmp_path_factory.mktemp("compose"))
+    compose = [*engine.compose_command(), "-p", PROJECT, "-f", str(file)]
+
+    def container(node: str) -> str:
+        labels = (f"project={PROJECT}", f"service={node}")
+        filters = [f"--filter=label=com.docker.compose.{label}" for label in labels]
+        return engine.output_of(["docker", "ps", "-aq", *filters]).strip()
+
+    def log(node: str, starts: int) -> str:
+        command = ["docker", "logs", container(node)]
+        while (text := engine.output_of(command)).count("Ready to accept") < starts:
+            time.sleep(0.2)
+        return text
+
+    try:
+        engine.output_of([*compose, "up", "-d"])
+        log("other-one", 1)
+        logs = {"job": log("job", 0)}
+        for node in ("db", "other-one"):
+            engine.output_of(["docker", "restart", "-t", "0", container(node)])
+            logs[node] = log(node, 2)
+    finally:
+        engine.output_of([*compose, "down", "-v", "-t", "0"])
+    return {node: seen_in(text) for node, text in logs.items()}
+
+
+@pytest.mark.parametrize("world", ["local", "sim"])
+def test_an_image_sees_what_it_sees_under_compose(tmp_path, under_compose, world):
+    """Arguments, variables, user, names, volumes and files after a restart. The host's stay."""
+    result = run(probing_project(tmp_path), world, "kill", "db", "other-one")
+
+    for node, expected in under_compose.items():
+        seen = seen_in((result.folder / "nodes" / node / "node.log").read_text())
+        assert sum("sees user" in line for line in expected) == STARTS[node]
+        assert seen[: len(expected)] == expected
+    assert "sees /host/file: host start start" in under_compose["db"]
+    assert (tmp_path / "host/file").read_text() == "host\n"
+    assert result.valid is not False, result.data["evidence"]
+
+
+@pytest.mark.parametrize("world", ["local", "sim"])
+def test_a_power_loss_reaches_files_outside_volumes(tmp_path, monkeypatch, world):
+    """Writes that were not synced are lost."""
+    monkeypatch.setenv("SYNC", "no")
+
+    result = run(written(tmp_path, ONE_REDIS), world, "power-loss", "db")
+
+    lost = [one.files for one in RunFolder(result.folder).read_trace() if hasattr(one, "names")]
+    assert lost[0][0][0].startswith("appendonlydir/")
+    assert result.valid is False or world == "local"  # there a read need not come in time
+
+
+def test_a_replay_has_the_variables_of_its_run_and_knows_its_image(tmp_path, monkeypatch):
+    """It says when the image is another, or is missing."""
+    monkeypatch.setenv("SYNC", "no")
+    engine.output_of(["docker", "tag", "reprise-example-redis", PROJECT])
+    try:
+        file = written(tmp_path, ONE_REDIS.replace("reprise-example-redis", PROJECT))
+        stored = RunFolder(run(file, "sim", "power-loss", "db").folder)
+        monkeypatch.delenv("SYNC")
+        said = subprocess.run(
+            [ROOT / "reprise", "replay", stored.path], capture_output=True, check=False
+        )
+        assert b"byte for byte" in said.stdout, said
+
+        engine.output_of(["docker", "tag", "reprise-example-etcd", PROJECT])
+        monkeypatch.setattr(loading, "_read", {})
+        assert choose_copy(stored).changed[0].startswith(f"the image {PROJECT} (was ")
+    finally:
+        engine.output_of(["docker", "rmi", PROJECT])
+    with pytest.raises(HarnessError, match=f"the image {PROJECT} of this run is missing"):
+        choose_copy(stored)
+
+
+def test_a_job_that_cannot_start_ends_the_run_with_its_log(tmp_path):
+    """The message names the node and the reason."""
+    job = "  job: {image: reprise-example-redis, command: id, user: who, x-reprise: {job: true}}\n"
+
+    with pytest.raises(HarnessError, match=r"(?s)job ended with exit code 127.*has no user who"):
+        run(written(tmp_path, ONE_REDIS + job), "sim", "kill", "db")
+
+
+def test_the_compose_file_of_this_project_is_read():
+    """It has five nodes, and keys without effect."""
+    project = engine.resolved(ROOT / "docker-compose.yml")
+    reader.check(project)
+
+    found = reader.deployment_of(project, {name: {"Id": "1"} for name in project["services"]})
+
+    assert [*found.containers] == ["n1", "n2", "n3", "n4", "n5"]
+    assert found.containers["n2"].command[-2:] == ("--name", "n2")
+    assert "cap_drop, ports" in found.notes[0]
