@@ -45,7 +45,9 @@ NO_NEMESIS = "none"
 """The nemesis that stands for no faults; with an empty list the run chooses its nemeses."""
 
 PROFILE = "profile"
-"""The option that names the mix of faults which a search drew; they need not all strike."""
+"""The option that names the mix of faults which a search of the reference cluster drew."""
+TRIAL = "trial"
+"""The kind of run that has no faults, and lasts until the system has served for a second."""
 
 WORKLOAD_RULES = "workload_rules"
 FIRST_RULES, NEWEST_RULES = 1, 2
@@ -130,6 +132,25 @@ class FaultEntry(
     value: dict[str, Any] = {}
 
 
+class Drawn(
+    msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True
+):
+    """What the search of a system has planned for one seed, beside the usual keys."""
+
+    kind: str = ""
+    """The kind of run. Its faults were not asked for, so they need not all strike."""
+    episodes: tuple[str, ...] = ()
+    """The kinds of its first episodes; further ones are random."""
+    writes_max: Count = 0
+    """The most writes that a step of an episode waits for; 0: no limit."""
+    stops_episode: bool = False
+    """Whether the episode that is under way at the time limit skips its further faults."""
+    burst: Annotated[int, msgspec.Meta(ge=1, le=CONCURRENCY_MAX)] = 1
+    """How many operations begin at once."""
+    waiting_rate: Annotated[float, msgspec.Meta(ge=0, le=RATE_HZ_MAX)] = 0.0
+    """The highest rate while an episode waits for a failover or a start; 0: no limit."""
+
+
 class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The settings of a run.
 
@@ -161,7 +182,13 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     zeros: bool = True
     options: dict[str, Any] = {}
     stimuli: dict[str, Count] = {}
+    drawn: Drawn = Drawn()
     faults: list[FaultEntry] = []
+
+    @property
+    def kind(self) -> str:
+        """The kind of run or the profile that a search drew; ``""`` if none did."""
+        return self.drawn.kind or str(self.options.get(PROFILE, ""))
 
     @property
     def simulated(self) -> bool:
@@ -182,6 +209,7 @@ class Known(msgspec.Struct, frozen=True, kw_only=True):
 
 _FIELDS_AT = (
     (re.compile(r"\$\Z"), Scenario),
+    (re.compile(r"\$\.drawn\Z"), Drawn),
     (re.compile(r"\$\.faults\[\d+\]\Z"), FaultEntry),
     (re.compile(r"\$\.faults\[\d+\]\.when(\.after)+\Z"), Trigger),
 )

@@ -17,6 +17,7 @@ import msgspec
 
 from harness.checkers.checker import Checker, Run, Valid, Verdict, check_safely, merge_valid
 from harness.checkers.finding_order import finding_kinds
+from harness.checkers.run.cut_off import SAFETY
 from harness.errors import HarnessError
 from harness.run_result import RunResult
 
@@ -94,6 +95,11 @@ def judge(
 def is_user_defined(checker: Checker) -> bool:
     """Return whether `checker` comes from a file or a package of the user."""
     return type(checker).__module__.partition(".")[0] not in _PACKAGES
+
+
+def safety_checkers(checkers: Iterable[Checker]) -> list[Checker]:
+    """Return the checkers that need no end of the run. Nothing says that of a user's checker."""
+    return [one for one in checkers if one.name in SAFETY and not is_user_defined(one)]
 
 
 def _name_groups(verdicts: Iterable[Verdict]) -> None:

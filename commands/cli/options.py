@@ -216,7 +216,8 @@ def _changes(values: Mapping[str, Any], base: Scenario) -> dict[str, Any]:
         from harness.scenario import PROFILE
 
         changes["nemesis"] = list(values["nemesis"])
-        if PROFILE in base.options:  # the faults are no longer those that a search drew
+        if base.kind:  # the faults are no longer those that a search drew
+            changes["drawn"] = msgspec.structs.replace(base.drawn, kind="")
             options = {name: value for name, value in base.options.items() if name != PROFILE}
             changes["options"] = options
             base = msgspec.structs.replace(base, options=options)

@@ -38,7 +38,6 @@ from harness.scenario import Scenario
 from harness.store import Store, open_run
 
 if TYPE_CHECKING:
-    from commands.campaign.search.joint_workloads import Trials
     from commands.campaign.search.many_seeds import SearchMode
     from commands.campaign.systems.supported_workloads import Probe
 
@@ -121,7 +120,6 @@ def command(
     """
     from commands.campaign.run.places import ignore
     from commands.campaign.search.job import run_seeds
-    from commands.campaign.search.joint_workloads import Trials
     from commands.campaign.search.many_seeds import SearchState
     from commands.campaign.systems.supported_workloads import ProbeTooSlow
 
@@ -134,15 +132,13 @@ def command(
     if varied and not request.subject.quick_seeds:
         raise UserMistake("--wide and --mixed work in simulation, and not with --system")
     probe = _probe(request, budget_s, scheduler)
-    trials = Trials(probe, scheduler)
     try:
-        with _accounting_for_a_failed_start(request):
-            scenarios = _scenarios(request, probe, wide=wide, mixed=mixed)
-            scenario, workloads = _prepared(request, scenarios, trials, scheduler)
+        scenarios = _scenarios(request, probe, wide=wide, mixed=mixed)
     except ProbeTooSlow as late:
         return _conclude(late.summary, request)
+    scenario, workloads = _prepared(request, scenarios, scheduler)
     mode = _mode(request, workloads, self_check_percent, steered=steered, wide=wide)
-    what = f"searching {', '.join(dict.fromkeys(workloads)) or scenario.workload}"
+    what = f"searching {', '.join(workloads) or scenario.workload}"
     quick = scenario.simulated and request.subject.quick_seeds
     scenario = scenario if quick else _with_first_seed(scenario, request, what)
     if seeds is None and budget_s is None:
@@ -162,7 +158,7 @@ def command(
             stop_at_first=not keep_going,
             mode=mode,
             progress=lambda done, failed: count(done, f"{failed} not valid" if failed else ""),
-            memory=SearchState(trials.briefs, time.monotonic() - began_s, ignore),
+            memory=SearchState((), time.monotonic() - began_s, ignore),
             scheduler=scheduler,
             say=bar.say,
         )
@@ -230,25 +226,20 @@ def _with_first_seed(scenario: Scenario, request: Request, what: str) -> Scenari
 
 
 def _prepared(
-    request: Request, scenarios: list[Scenario], trials: Trials, scheduler: str
+    request: Request, scenarios: list[Scenario], scheduler: str
 ) -> tuple[Scenario, tuple[str, ...]]:
     """Return the scenario to search, whose world is ready, and the workloads at which its seeds
     take turns if the request names none.
     """
-    from commands.campaign.search.joint_workloads import turns_of
+    from commands.campaign.search.joint_workloads import joined
 
     if scheduler in ("", "local"):  # other workers have worlds of their own
         prepare_worlds(scenarios[0])
     if request.workload is not None:
         return scenarios[0], ()
-    if request.concurrency is not None:  # a joint run has so many clients for each workload
-        return scenarios[0], tuple(scenario.workload for scenario in scenarios)
-
-    def say(line: str) -> None:
-        if not request.quiet and not trials.have_finding:  # shared keys would not explain that
-            print_notice(line)
-
-    return scenarios[0], turns_of(scenarios, trials.run, say)
+    names = tuple(scenario.workload for scenario in scenarios)
+    # A joint run would have the given number of clients for each of its workloads.
+    return scenarios[0], joined(names) if request.concurrency is None else names
 
 
 def _scenarios(request: Request, probe: Probe, *, wide: bool, mixed: bool) -> list[Scenario]:

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.worlds.run_signals import RunSignals
 from harness.checkers.checker import Checker
 from harness.generator import (
     NOTHING,
@@ -30,6 +31,7 @@ from harness.generator import (
     time_limit,
 )
 from harness.runner.client import NO_CLIENT, Client, Nemesis
+from harness.runner.signalled import ThinInWaits, UntilFailed
 from harness.scenario import THERE, After, At, FaultEntry, InOrder, OnEvent
 from harness.triggers import Trigger, trigger_event
 
@@ -103,6 +105,8 @@ def arrange(
     closing: Generatorish = None,
     healing: Generatorish = None,
     ending: Generatorish = None,
+    signals: RunSignals | None = None,
+    waiting_hz: float = 0.0,
 ) -> Generator:
     """Return the generator of a whole test: load and faults until the limit, `healing`, the final
     generator, `ending`, the epilogue.
@@ -112,15 +116,23 @@ def arrange(
     begins when all operations of the previous one have completed.
 
     With `outlasts` the load ends `AFTER_FAULTS_NS` after the last fault is done, and the
-    limit is for their beginning; the fault `closing` comes after it.
+    limit is for their beginning; the fault `closing` comes after it. `signals` end the faults of a
+    run that has failed, and hold the load to `waiting_hz` in a wait.
     """
+
+    def until_failed(inner: Generator) -> Generator:
+        return UntilFailed(signals, inner) if signals else inner
+
     paced = stagger(round(SECOND_NS / rate_hz), workload.generator, burst=workload.burst)
     load = clients(any_of(paced, workload.readers))
-    limited = time_limit(time_limit_ns, any_of(load, nemesis(faults), exact))
+    if signals and waiting_hz:
+        load = ThinInWaits(signals, round(SECOND_NS / waiting_hz), load)
+    limited = until_failed(time_limit(time_limit_ns, any_of(load, nemesis(faults), exact)))
     if outlasts:
+        all_faults = [time_limit(time_limit_ns, any_of(nemesis(faults), exact)), nemesis(closing)]
         # Each waits for the one before.
-        rest = [nemesis(closing), nemesis(sleep(AFTER_FAULTS_NS)), nemesis(sleep(0))]
-        limited = beside([time_limit(time_limit_ns, any_of(nemesis(faults), exact)), *rest], load)
+        rest = [nemesis(sleep(AFTER_FAULTS_NS)), nemesis(sleep(0))]
+        limited = beside([*map(until_failed, all_faults), *rest], load)
     until_healed = [limited, nemesis(healing)]
     return phases(
         *([until_healed] if workload.outlasts_healing else until_healed),

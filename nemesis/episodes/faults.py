@@ -1,6 +1,7 @@
 """The faults in force during an episode, and the nodes that its roles stand for."""
 
 from collections.abc import Sequence
+from itertools import permutations
 from typing import Final, Literal, cast
 
 from cluster.node_names import first_service, service_of
@@ -185,7 +186,7 @@ class Faults:
         """Delay all messages between nodes, if this machine can."""
         if self._can_delay:
             self._in_slow_motion = True
-            links = [(one, other) for one in self.members for other in self.members if one != other]
+            links = [*permutations([*self.members, *self.elsewhere], 2)]
             try:
                 await cast("LinkFaults", self.world).degrade(links, LinkFault(delay_ns=delay_ns))
             except WorldFailed:

@@ -10,10 +10,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from harness.generator import SECOND_NS, Context, Generatorish, RandomSource, once
+from harness.generator import Context, Generatorish, RandomSource, once
 from nemesis.episodes.crash_points import LOAD, START
 from nemesis.episodes.schedule import Author, Item, Scope, Steps, draw_episode, episodes, openings
-from nemesis.episodes.steps import DISK_ERRORS, EIO_ONCE, EPISODE, FULL
+from nemesis.episodes.steps import DISK_ERRORS, EIO_ONCE, EPISODE, FULL, VERBS
 from nemesis.package import Package
 from nemesis.targets import shuffled
 
@@ -21,6 +21,8 @@ LINK_DELAY_MS: Final = 40
 SYNC_DELAY_MS: Final = 50
 """Long enough for the harness to strike meanwhile, and short against election timeouts."""
 OUTAGES_MS: Final = (500, 3000, 10_000)
+ROUND_OUTAGES_MS: Final = (10, 300, 1500)
+"""Shorter and longer than the time after which peers give up on an operation."""
 TURNS: Final = 3
 """How often an episode repeats its fault, or changes the majority."""
 RECOVERY_CRASHES: Final = 4
@@ -30,31 +32,6 @@ FAILOVER_SYNCS: Final = 4
 MAINTENANCE_MAX: Final = 2
 """So many maintenance operations are drawn where they only prepare a fault."""
 CLOCK_ERRORS_MS: Final = (2_000, 60_000, 3_600_000)
-LONG_RUN_NS, LATE_NS = 15 * SECOND_NS, 2 * SECOND_NS
-"""A long run is late if its episodes were told to end, and have needed more than `LATE_NS` for
-that. It leaves out its last episode then. Or else the search would cut it off before its verdict,
-and all its other episodes would count for nothing.
-"""
-
-CLUSTER_HANDS: Final = (
-    ("leader_cut_off", "clean_restarts", "state_transfer"),
-    ("failing_disk", *["elections"] * TURNS),
-    ("all_maintenance", "leader_frozen", "bare_majorities"),
-    ("wrong_clocks", "crash_at_step", "crashes_in_recovery"),
-    ("partial_partition", "member_replaced", "idle_clients", "late_messages"),
-    ("interrupted_failovers",),
-    ("elections",) * TURNS,
-)
-SINGLE_HANDS: Final = (
-    ("all_maintenance", "clean_restarts", "crashes_in_recovery"),
-    ("wrong_clocks", "failing_disk", "crash_at_step"),
-)
-"""The openings with which the first runs of a search begin. A minute has time for few runs of two
-or three episodes, so a shuffled deck would leave out whole kinds of fault. A run goes on beyond its
-time limit to play its hand, see `nemesis.episodes.schedule.OVERRUN`; the longest of a hand is its
-last, because an episode that has begun is completed. Elections are dealt several times, because
-the program's own timers decide whether one goes as it was meant to.
-"""
 
 
 class _ProgramAuthor(Author):
@@ -135,6 +112,23 @@ class _ProgramAuthor(Author):
         for _ in range(self.pick(1, 1, 2)):
             steps += ["restore behind", *self.failover(), "await-reads 1", f"{self.fault()} leader"]
         return [*steps, "restore behind", *self.failover(), "release", "await-writes 5"]
+
+    def between_rounds(self) -> Steps:
+        """Messages are slow, so most operations are between two rounds of them, as in a quorum
+        write or a two-phase commit. A node is then lost; perhaps it has reached only some of its
+        peers. Clients read what is half done from other majorities, before they write again.
+        """
+        steps = [f"slow-motion {LINK_DELAY_MS}"]
+        for node in self.in_any_order(*self.scope.nodes * TURNS)[: TURNS + 1]:
+            steps += ["restore all", "await-writes 5", self.moment(4 * LINK_DELAY_MS)]
+            if len(self.scope.nodes) > 2 and self._random.below(2):
+                shape = self.pick("one-link", "one-link", "deaf")
+                steps += [f"cut {node} {shape}", f"sleep {4 * LINK_DELAY_MS}"]
+            steps += [f"{self.verb('kill', 'power', 'cut')} {node}", "hold-writes"]
+            steps += [f"sleep {self.pick(*ROUND_OUTAGES_MS)}", f"restore {node}"]
+            for other in self.in_any_order(*self.scope.nodes)[: 2 * self.scope.fails_over]:
+                steps += [f"cut {other}", f"sleep {6 * LINK_DELAY_MS}", f"restore {other}"]
+        return steps
 
     def late_messages(self) -> Steps:
         """Messages of the leader arrive after newer ones, when it is gone; a bare majority has
@@ -327,7 +321,7 @@ class _ProgramAuthor(Author):
 
 
 def program_openings(scope: Scope) -> list[str]:
-    """Return the deck of openings that `scope` allows."""
+    """Return the random openings that `scope` allows, each as often as its share."""
     shared = openings(scope)
     stops = not {"kill", "power"}.isdisjoint(scope.verbs)
     has, fails_over = {*scope.verbs}, scope.fails_over and scope.tells_leader
@@ -353,19 +347,19 @@ def program_openings(scope: Scope) -> list[str]:
     return [*shared, *(name for name, times in own.items() for _ in range(times))]
 
 
-def first_openings(scope: Scope) -> list[str]:
-    """Return the openings with which a run begins; none unless it is among the first of a search.
-
-    A brief run, whose episodes wait for few writes, has time for one.
+def possible_openings(scope: Scope) -> set[str]:
+    """Return the openings that `Scope.first` may have: the random ones, and those that only the
+    plan of a seed asks for.
     """
-    deck = program_openings(scope)
-    hands: list[list[str]] = [
-        [name for name in hand if name in deck]
-        for hand in (CLUSTER_HANDS if scope.fails_over else SINGLE_HANDS)
-    ]
-    if scope.writes_max:
-        hands = [[name] for hand in hands for name in dict.fromkeys(hand)]
-    return hands[scope.turn] if scope.turn is not None and scope.turn < len(hands) else []
+    has_peers = len(scope.nodes) > 1 or scope.among_services
+    planned = ["between_rounds"] if has_peers and "cut" in scope.verbs else []
+    return {*program_openings(scope), *planned}
+
+
+OPENINGS: Final = possible_openings(
+    Scope(nodes=("n1", "n2", "n3"), verbs=(*VERBS,), maintenance=("any",), among_services=True)
+)
+"""All that any program can have."""
 
 
 def draw_program_episode(opening: str, scope: Scope, random: RandomSource) -> Steps:
@@ -384,17 +378,16 @@ def _with_writes_max(step: str, most: int) -> str:
 
 def program_episodes(scope: Scope) -> Package:
     """One episode after the other."""
-    return episodes(scope, program_openings(scope), draw_program_episode, first_openings(scope))
+    first = [name for name in scope.first if name in possible_openings(scope)]
+    return episodes(scope, program_openings(scope), draw_program_episode, first)
 
 
 def last_episode(scope: Scope) -> Generatorish:
     """Return the episode that ends a run: all nodes crash under load, so that whatever the run has
-    left on their disks must carry them. Nothing if they cannot crash, or if a long run is late.
+    left on their disks must carry them. Nothing if they cannot crash.
     """
 
     def draw_last(context: Context) -> Generatorish:
-        if LONG_RUN_NS <= scope.end_ns < context.time_ns - LATE_NS:
-            return None
         steps = draw_program_episode("all_crash", scope, context.random)
         return {"f": EPISODE, "value": {"steps": steps, "order": shuffled(context, scope.nodes)}}
 

@@ -163,7 +163,7 @@ def any_episodes(options: Mapping[str, Any]) -> Package:
         maintenance=("snapshot",) if "snapshot" in made_of else (),
         points=_points(options),
     )
-    deck = _openings(scope, options.get("groups") or 1)
+    kinds = _openings(scope, options.get("groups") or 1)
 
     def draw(opening: str, scope: Scope, random: RandomSource) -> Steps:
         steps = draw_episode(opening, scope, random, _ReferenceAuthor)
@@ -176,7 +176,7 @@ def any_episodes(options: Mapping[str, Any]) -> Package:
             steps += [f"{author.stop()} touched", "restore touched"]
         if random.below(2):
             return steps
-        second = draw_episode(deck[random.below(len(deck))], scope, random, _ReferenceAuthor)
+        second = draw_episode(kinds[random.below(len(kinds))], scope, random, _ReferenceAuthor)
         verb, role, *rest = second[0].split()
         if role in ("leader", "minority") and "lead touched" not in steps:
             steps += author.made_leader("touched")[:1]
@@ -184,4 +184,4 @@ def any_episodes(options: Mapping[str, Any]) -> Package:
             second[0] = " ".join([verb, "touched", *rest])
         return [*steps, *second]
 
-    return episodes(scope, deck, draw)
+    return episodes(scope, kinds, draw)

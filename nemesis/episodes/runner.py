@@ -6,13 +6,14 @@ import shlex
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from contextlib import closing, suppress
-from typing import Any, ClassVar, Final, cast
+from typing import Any, ClassVar, Final, TypeVar, cast
 
 import msgspec
 
 from cluster.node_names import service_of
 from cluster.requests import Request
 from cluster.worlds.damage import DamageImpossible
+from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import (
     DiskCrash,
@@ -36,6 +37,8 @@ from nemesis.fault_arguments import Arguments, FaultKind
 from nemesis.package import ListedNemesis
 from nemesis.partition import between, star
 from nemesis.ready import until_ready
+
+Result = TypeVar("Result")
 
 _MS: Final = 1_000_000
 FIRST_PATIENCE_NS: Final = {True: 15 * SECOND_NS, False: 4 * SECOND_NS}
@@ -96,6 +99,7 @@ class _Runner:
             Crashes(self._faults) if is_program else ReferenceSteps(self._faults, self._saw)
         )
         self._patience = Patience(getattr(world, "failover_ns", FIRST_PATIENCE_NS[is_program]))
+        self._signals: RunSignals = getattr(world, "signals", RunSignals())
         self._work_ns = WORK_NS[is_program]
         self._serve_everywhere: bool | None = None
         """Whether clients succeed at every node of a healthy cluster; None: not seen yet."""
@@ -124,7 +128,8 @@ class _Runner:
             self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
             self._crashes.enter(faults.members)
         for number, text in enumerate(value["steps"], 1):
-            if 0 < value.get("end_ns", 0) < self._world.now_ns() and number < len(value["steps"]):
+            is_late = 0 < value.get("end_ns", 0) < self._world.now_ns()
+            if (is_late or self._signals.has_failed) and number < len(value["steps"]):
                 continue
             done["steps"].append(text)
             await self._step(*shlex.split(text))
@@ -325,6 +330,14 @@ class _Runner:
 
     # -- waits -------------------------------------------------------------------------------------
 
+    async def _outage(self, wait: Awaitable[Result]) -> Result:
+        """Carry out a wait during which clients can achieve little; their load may be thin."""
+        self._signals.waiting_since_ns = self._world.now_ns()
+        try:
+            return await wait
+        finally:
+            self._signals.waiting_since_ns = None
+
     async def await_crash(self) -> None:
         limit_ns, self._crash_wait_ns = self._crash_wait_ns or self._work_ns, 0
         recovering, self._recovering = self._recovering, []
@@ -391,7 +404,8 @@ class _Runner:
         if not self._faults.has_majority():
             return
         self._lost_ns, before = self._world.now_ns(), self._faults.newest_leader
-        if await wait_until(self._world, self._faults.leader, self._patience.limit_ns):
+        election = wait_until(self._world, self._faults.leader, self._patience.limit_ns)
+        if await self._outage(election):
             self._saw(f"{await self._faults.leader() or 'another node'} leads")
             if isinstance(self._world, Programs) and self._faults.newest_leader == before:
                 self._lost_ns = -1  # perhaps there was no failover
@@ -413,7 +427,7 @@ class _Runner:
             return clients.writes >= least
 
         lost_ns, self._lost_ns = self._lost_ns, -1
-        if not await wait_until(world, written, self._patience.limit_ns):
+        if not await self._outage(wait_until(world, written, self._patience.limit_ns)):
             self._patience.in_vain()
             self._saw("no write was acknowledged")
             return False
@@ -445,7 +459,7 @@ class _Runner:
         await faults.follow_members()
         whole = [node for node in faults.members if node not in faults.damaged]
         if isinstance(self._world, Programs):
-            self._done["not_ready"] = dict(await until_ready(self._world, whole))
+            self._done["not_ready"] = dict(await self._outage(until_ready(self._world, whole)))
             if self._done["not_ready"]:
                 return
         await self.await_writes(str(CALM_WRITES))

@@ -4,7 +4,7 @@ it.
 An episode has an *opening*, which is a fault and its effect; sometimes a second fault inside the
 first; and an ending, in which the node that was touched may be hit again while it recovers, and is
 then made to lead: what is wrong with a node shows when it leads. `draw_episode` has the chances of
-these. A run deals its openings from a shuffled deck, so that a short one has few repeats.
+these. A run shuffles its openings, so that a short one has few repeats.
 """
 
 from __future__ import annotations
@@ -27,21 +27,6 @@ Steps = list[str]
 
 EPISODES: Final = "episodes"
 """The name of the nemesis. It has all kinds of fault, so ``all`` does not include it."""
-END: Final = "episodes_end_s"
-"""The option for the time after which an episode goes straight to its last step. See also
-`nemesis.episodes.program_schedule.LATE_NS`.
-"""
-WRITES_MAX: Final = "episodes_writes_max"
-"""The option for the most writes that a step of a program's random episodes waits for."""
-TURN: Final = "episodes_turn"
-"""The option for the place of a run among the first runs of a search that have episodes. It decides
-with which openings the run begins, see `nemesis.episodes.program_schedule.first_openings`.
-"""
-
-OVERRUN: Final = 3
-"""An episode takes as long as the program's failovers do. So the time limit of a run would cut off
-the last of its first openings, and a short search would lack those kinds of fault.
-"""
 
 _SEEDS: Final = 1_000_000
 _PARTIAL: Final = ("one-way", "deaf", "bridge", "majorities-ring", "one-link", "star")
@@ -52,8 +37,8 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
 
     `verbs` are the faults of `nemesis.episodes.steps.VERBS` that it can have. `tells_leader` says
     whether its leader is known, `starts_in_parts` whether some nodes can start while all others are
-    down. For `end_ns` and `writes_max` see `END` and `WRITES_MAX`; 0: there is none. For `turn` see
-    `TURN`.
+    down. After `end_ns` an episode goes straight to its last step; 0: never. For `first` and
+    `writes_max` see `harness.scenario.Drawn`.
     """
 
     nodes: tuple[str, ...]
@@ -64,13 +49,9 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
     spares: tuple[str, ...] = ()
     end_ns: int = 0
     writes_max: int = 0
-    turn: int | None = None
+    first: tuple[str, ...] = ()
     among_services: bool = False
     """Whether the system has other services than that of `nodes`."""
-    deck_end_ns: int = 0
-    """If set, no opening of the deck begins after this time, while the first openings of the run
-    may begin until `OVERRUN` times as late.
-    """
 
     @property
     def fails_over(self) -> bool:
@@ -245,7 +226,7 @@ class Author:
 
 
 def openings(scope: Scope) -> list[str]:
-    """Return the deck of openings that `scope` allows; some are in it twice."""
+    """Return the openings that `scope` allows, each as often as its share."""
     has = {*scope.verbs}
     stops = bool(has & {"kill", "power"})
     fails_over = scope.fails_over and bool(stops or has & {"pause", "cut"})
@@ -290,15 +271,13 @@ Draw = Callable[[str, Scope, RandomSource], Steps]
 
 
 class _Episodes(msgspec.Struct, frozen=True):
-    """One episode after the other, until a node does not come back. `first` and `deck` have the
-    openings that are left.
-    """
+    """One episode after the other, until a node does not come back."""
 
     scope: Scope
     kinds: tuple[str, ...]
     draw: Draw
-    first: tuple[str, ...] = ()
-    deck: tuple[str, ...] = ()
+    coming: tuple[str, ...] = ()
+    """The next openings."""
     ended: bool = False
 
     def operation(self, context: Context) -> Answer:
@@ -307,13 +286,7 @@ class _Episodes(msgspec.Struct, frozen=True):
             return None
         if context.some_free_process() is None:
             return PENDING
-        if self._is_late(context.time_ns):
-            return None
-        if self.first:
-            opening, left = self.first[0], msgspec.structs.replace(self, first=self.first[1:])
-        else:
-            opening, *deck = self.deck or shuffled(context, self.kinds)
-            left = msgspec.structs.replace(self, deck=tuple(deck))
+        opening, *coming = self.coming or shuffled(context, self.kinds)
         steps = self.draw(opening, self.scope, context.random)
         value = {
             "steps": steps,
@@ -323,13 +296,7 @@ class _Episodes(msgspec.Struct, frozen=True):
         item = Operation(
             time_ns=context.time_ns, process=NEMESIS, type="info", f=EPISODE, value=value
         )
-        return item, left
-
-    def _is_late(self, time_ns: int) -> bool:
-        """Return whether the next episode may no longer begin, see `Scope.deck_end_ns`."""
-        if not 0 < self.scope.deck_end_ns <= time_ns:
-            return False
-        return not self.first or 0 < self.scope.end_ns <= time_ns
+        return item, msgspec.structs.replace(self, coming=tuple(coming))
 
     def update(self, context: Context, event: Operation) -> Generator:
         """See `Generator`."""
@@ -339,18 +306,17 @@ class _Episodes(msgspec.Struct, frozen=True):
 
 
 def episodes(
-    scope: Scope, deck: Sequence[str] = (), draw: Draw = draw_episode, first: Sequence[str] = ()
+    scope: Scope, kinds: Sequence[str] = (), draw: Draw = draw_episode, first: Sequence[str] = ()
 ) -> Package:
     """One episode after the other, by default with the openings that any program can have. The
-    openings `first` come before the deck, in their order.
+    openings `first` come before the random ones, in their order.
     """
     return Package(
         name=EPISODES,
         nemesis=EpisodeNemesis(),
-        generator=nemesis(_Episodes(scope, tuple(deck or openings(scope)), draw, tuple(first))),
+        generator=nemesis(_Episodes(scope, tuple(kinds or openings(scope)), draw, tuple(first))),
         needs=frozenset(VERBS[verb].needs for verb in scope.verbs) - {""},
         outlasts=True,
-        overrun=OVERRUN if scope.deck_end_ns else 1,
     )
 
 

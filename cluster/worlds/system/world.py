@@ -27,6 +27,7 @@ from cluster.systems.system import System, changes_members
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.process.event_loop import ending_nodes
+from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.system import readiness
 from cluster.worlds.system.abilities import abilities
 from cluster.worlds.system.assertions import events_of
@@ -82,6 +83,7 @@ class SystemWorld(Members):
         self._client_assertions = ClientAssertions(folder / "client-assertions")
         self._writes_go = asyncio.Event()
         self._writes_go.set()
+        self.signals = RunSignals()
         self.program = ""
         """What the program says about its version."""
         self.service_programs: dict[str, str] = {}

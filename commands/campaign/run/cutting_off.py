@@ -16,9 +16,8 @@ import msgspec
 
 from commands.campaign.run.shared_plan import Planned
 from commands.campaign.run.stages import StageTimes, listening
-from harness.checkers.checker import Checker
-from harness.checkers.run.cut_off import SAFETY, Unfinished, Wait
-from harness.verdict import is_user_defined
+from harness.checkers.run.cut_off import Unfinished, Wait
+from harness.verdict import safety_checkers
 
 LOOK_S: Final = 0.05
 """How often a run in real time looks whether its time is up."""
@@ -88,12 +87,10 @@ def cut_words(spent: str, *, is_first: bool) -> str:
 
 def for_safety(plan: AnyPlan, wait: Wait | None = None) -> AnyPlan:
     """Return `plan` for a run that was cut off during `wait`: it cannot pass, and keeps only the
-    checkers that need no end of the run. Nothing says that of a user's checker.
+    checkers that need no end of the run.
     """
     cut, now_s = _cuts[-1], time.time()
     words = cut_words(cut.times.words(now_s), is_first=cut.is_first and now_s >= cut.end_s)
-    kept: list[Checker] = [
-        one for one in plan.test.checkers if one.name in SAFETY and not is_user_defined(one)
-    ]
+    kept = safety_checkers(plan.test.checkers)
     test = msgspec.structs.replace(plan.test, checkers=(Unfinished(words, wait), *kept), stimuli={})
     return msgspec.structs.replace(plan, test=test)

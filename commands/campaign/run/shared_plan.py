@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.worlds.run_signals import RunSignals
 from harness.checkers.run.episode_facts import EpisodeFacts
 from harness.checkers.run.exact_faults import ExactFaults
 from harness.checkers.run.named_faults import NamedFaults
@@ -148,6 +149,7 @@ def make_test(
     before_faults: Sequence[Generatorish] = (),
     after_healing: Sequence[Generatorish] = (),
     ending: Generatorish = None,
+    signals: RunSignals | None = None,
 ) -> Test:
     """Return the test of `scenario`: load and faults, healing, final operations, and `ending`.
 
@@ -176,6 +178,8 @@ def make_test(
             closing=faults.closing,
             healing=[{"f": "resume"}, faults.final_generator, {"f": "start"}, *after_healing],
             ending=ending,
+            signals=signals,
+            waiting_hz=scenario.drawn.waiting_rate,
         ),
         checkers=(
             *workload.checkers,

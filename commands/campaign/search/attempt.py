@@ -32,6 +32,16 @@ class Attempt(msgspec.Struct, frozen=True):
     recorded: dict[str, list[int]] = {}
     may_be_longer: bool = False
 
+    @property
+    def is_trial(self) -> bool:
+        """Whether it tries joint workloads. Trials have the numbers -1, -2 ..."""
+        return self.number < 0
+
+    @property
+    def is_first(self) -> bool:
+        """Whether it begins however short the budget is."""
+        return self.number <= 0
+
     def longer(self) -> Attempt:
         """Return the attempt that replaces this one if it proved nothing."""
         time_limit_s = LONGER * self.scenario.time_limit_s

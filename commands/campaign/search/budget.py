@@ -26,7 +26,7 @@ class Budget(NamedTuple):
 
     def end_of(self, number: int) -> float:
         """Return the end for the run with this number."""
-        return self.end_s if number else self.first_end_s
+        return self.end_s if number > 0 else self.first_end_s
 
     @property
     def cut_s(self) -> float:

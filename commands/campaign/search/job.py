@@ -48,7 +48,7 @@ from harness.store import RunFolder, Store, open_run
 from reports.accounts import runs_phrase
 
 _LONG_SEARCH_SEEDS = 10
-"""A search of fewer seeds runs each as it is drawn, so that a single seed can be run again."""
+"""A search of fewer seeds has none to spare for a very short one."""
 
 _SHOWN = (
     "valid",
@@ -133,8 +133,7 @@ def run_seeds(
     repeated. Raises DidNotStart, unless a seed was invalid before.
     """
     cores = jobs or os.cpu_count() or 1
-    if scenario.simulated and (seeds is None or seeds >= _LONG_SEARCH_SEEDS):
-        mode = msgspec.structs.replace(mode, first_look=True)
+    mode = msgspec.structs.replace(mode, is_long=seeds is None or seeds >= _LONG_SEARCH_SEEDS)
     simulated = SimulatedRuns(
         self_check=mode.self_check,
         steered=mode.steered,
@@ -161,6 +160,7 @@ def run_seeds(
                 memory=msgspec.structs.replace(memory, spent_s=spent_s),
                 workers=workers,
                 runner=simulated if scenario.simulated else real,
+                say=say,
             )
         if not found.briefs:
             summary = Summary(valid="unknown", seeds=0).replace(**accounts_of([], found.aside))
@@ -208,12 +208,12 @@ def _of_simulation(
     if found.first is not None:
         run = found.first.run
     else:
-        run = runner.keep(_attempt_of(most_replayed(found.briefs), scenario, mode))
+        run = runner.keep(_attempt_of(most_replayed(found.briefs), scenario, found, mode))
     folder = open_run(Path(run))
     summary = _summed_summary(scenario, found, _summary(scenario, found, mode, folder))
     first = found.first
     if first is not None and first.valid is False and not (found.interrupted or first.is_trial):
-        failed = _attempt_of(first, scenario, mode).scenario
+        failed = _attempt_of(first, scenario, found, mode).scenario
         if losses := runner.losses_that_matter(failed, folder):
             summary = summary.replace(losses_that_matter=losses)
             _store_totals(summary, "losses_that_matter")
@@ -257,7 +257,7 @@ def _require_same_again(scenario: Scenario, found: Search, mode: SearchMode) -> 
     if first is not None and first.run and first.fingerprint:
         again = open_run(Path(first.run)).read_results().fingerprint
         if again != first.fingerprint:
-            failed = _attempt_of(first, scenario, mode).scenario
+            failed = _attempt_of(first, scenario, found, mode).scenario
             call = subject_of(scenario.system).searching.first_different_call(failed)
             problem = (
                 f"seed {first.seed} was not valid ({first.cause}), but its second run differs: "
@@ -291,8 +291,10 @@ def _store_totals(summary: Summary, *more: str) -> None:
     folder.write_results(folder.read_results().replace(search=totals))
 
 
-def _attempt_of(brief: RunBrief, scenario: Scenario, mode: SearchMode) -> Attempt:
-    attempt = fresh_attempt(scenario, brief.seed - scenario.seed, mode)
+def _attempt_of(brief: RunBrief, scenario: Scenario, found: Search, mode: SearchMode) -> Attempt:
+    number = brief.seed - scenario.seed
+    workload = found.workloads.get(number, scenario.workload)
+    attempt = fresh_attempt(msgspec.structs.replace(scenario, workload=workload), number, mode)
     return attempt.longer() if brief.longer else attempt
 
 

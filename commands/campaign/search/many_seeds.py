@@ -16,29 +16,32 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from collections.abc import Set as AbstractSet
 from contextlib import closing
-from itertools import count
+from math import inf
 from typing import Any
 
 import msgspec
 
 from cluster.reference.old_fields import OldFields
 from cluster.worlds.tape import Tape
-from commands.campaign.run.places import ignore
+from commands.campaign.run.places import Say, ignore
 from commands.campaign.run.worker_process import Workers, noted_interrupts
 from commands.campaign.search.accounts import is_stuck, kind_of
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import budget_from
+from commands.campaign.search.joint_workloads import WorkloadTurns
 from commands.campaign.search.parallel_runs import SeedRunner
 from commands.campaign.search.run_brief import (
     CUT_OFF,
     LATE,
     NOT_STARTED,
+    TRIAL,
     UNCHECKED,
     AttemptResult,
     RunBrief,
 )
 from commands.campaign.search.simulated_runs import SimulatedRuns
 from commands.campaign.search.steering import Steering
+from commands.campaign.seeds.seed_plan import Place, plan_trial
 from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.checker import Valid
 from harness.checkers.run.episode_facts import LAST_EPISODE
@@ -50,8 +53,6 @@ SELF_CHECK_SHARE = 0.01
 """Fraction of the runs that are carried out twice."""
 UNKNOWN_SHARE_MAX = 0.01
 """Fraction of runs that may prove nothing in a valid search."""
-EARLY_RUNS = 40
-"""So many runs may depend on those before them, so that a short search leaves nothing out."""
 _NOT_SUMMED = ("latency_ns", "ok_fraction", LAST_EPISODE)
 
 
@@ -61,8 +62,8 @@ class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True)
     `chosen` are the fields of the scenario that the user set; a `wide` search draws the others.
     With `profiles` each seed draws one of `commands.campaign.seeds.profiles`, unless the scenario
     names its faults. `self_check` is the fraction of runs that are carried out twice. Seeds take
-    turns at the `workloads`, if there are any, in place of the scenario's. With `first_look` the
-    subject may make the first run a shorter one.
+    turns at the `workloads`, if there are any, in place of the scenario's. For `is_long` see
+    `Place`.
     """
 
     steered: bool = False
@@ -71,7 +72,7 @@ class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True)
     chosen: AbstractSet[str] = frozenset()
     self_check: float = SELF_CHECK_SHARE
     workloads: tuple[str, ...] = ()
-    first_look: bool = False
+    is_long: bool = False
     said = property(lambda self: self.chosen)  # its old name
 
 
@@ -122,6 +123,8 @@ class Search(msgspec.Struct, frozen=True, kw_only=True):
     """Cell -> number of runs that reached it."""
     passed: dict[str, dict[str, Any]] = {}
     """Workload -> the checkers' verdicts on its newest run that passed."""
+    workloads: dict[int, str] = {}
+    """The number of a seed -> the workload whose turn it was, if they take turns."""
     wall_s: float
     cpu_s: float
     interrupted: bool
@@ -131,14 +134,13 @@ class _Progress:
     """The runs made so far; decides on the next one."""
 
     def __init__(
-        self, scenario: Scenario, seeds: int | None, mode: SearchMode, memory: SearchState
+        self, scenario: Scenario, seeds: int | None, mode: SearchMode, memory: SearchState, say: Say
     ) -> None:
-        self._scenario, self._mode = scenario, mode
+        self._scenario, self._mode, self._say = scenario, mode, say
         self.briefs = [brief for brief in memory.briefs if not brief.aside]
         self.aside = [brief for brief in memory.briefs if brief.aside]
-        drawn = [brief for brief in self.briefs if not brief.is_trial]
         # Seeds that were cut off have no verdict.
-        done = max([len(drawn), *(one.seed - scenario.seed + 1 for one in drawn)])
+        done = max([len(self.briefs), *(one.seed - scenario.seed + 1 for one in self.briefs)])
         self.passed: dict[str, dict[str, Any]] = {}
         self.failed = sum(brief.valid is not True for brief in self.briefs)
         self.stops = any(brief.valid is False for brief in self.briefs)
@@ -147,16 +149,33 @@ class _Progress:
         self._kept = Counter(brief.valid for brief in self.briefs if brief.run)
         self._examples = {kind_of(brief) for brief in self.aside if brief.run}
         self.steering = Steering(Tape(scenario.seed + done).stream("steering"))
-        for number, brief in enumerate(drawn):
+        for number, brief in enumerate(self.briefs):
             self.steering.remember(number, brief.opened)
-        self._numbers = count(done) if seeds is None else iter(range(done, seeds))
+        self._number = done
+        self._seeds = inf if seeds is None else seeds
+        self._turns = WorkloadTurns(mode.workloads, scenario.system)
+        self._trials: list[str] = []
+        self.workloads: dict[int, str] = {}
 
-    def decide(self) -> Attempt | None:
-        """Return the next attempt, None if there are no more."""
-        number = next(self._numbers, None)
-        if number is None:
+    def decide(self, left_s: float = inf) -> Attempt | None:
+        """See `Decide`."""
+        if self._number >= self._seeds:
             return None
-        fresh = fresh_attempt(self._scenario, number, self._mode)
+        workload = self._turns.workload(self._number)
+        given = msgspec.structs.replace(
+            self._scenario, workload=workload or self._scenario.workload
+        )
+        fresh = fresh_attempt(given, self._number, self._mode, left_s)
+        if fresh.scenario.time_limit_s > left_s and not fresh.is_first:
+            return None
+        if fresh.scenario.workload == self._turns.untried:
+            if workload in self._trials:
+                return None
+            self._trials.append(workload)
+            return Attempt(-len(self._trials), plan_trial(given))
+        if workload:
+            self.workloads[self._number] = workload
+        self._number += 1
         return self.steering.attempt(fresh) if self._mode.steered else fresh
 
     def take(
@@ -170,6 +189,10 @@ class _Progress:
         """Record any result and return its brief; `is_early` says that the search has stopped
         before the end of its budget.
         """
+        if reached.brief.aside == TRIAL:
+            return self._take_trial(reached, runner)
+        if reached.attempt.is_trial and reached.brief.is_failure:
+            self._turns.learn(reached, self._number)
         is_cut = reached.brief.aside in (CUT_OFF, UNCHECKED)
         if is_cut and not is_early and self._must_count(reached):
             reached = reached.with_brief(aside="", run=runner.keep_aside(reached))
@@ -182,11 +205,20 @@ class _Progress:
         keeps = not is_early or (bool(self.briefs) and not runner.is_exact)
         return self._set_aside(reached, runner, keeps=keeps)
 
+    def _take_trial(self, trial: AttemptResult, runner: SeedRunner) -> RunBrief:
+        if (apart := self._turns.learn(trial, self._number)) and not self.stops:
+            self._say(
+                f"seeds of their own for {', '.join(apart)}: a trial of "
+                f"{trial.attempt.scenario.workload} without faults did not pass; "
+                "perhaps they share keys or a table, or need more time"
+            )
+        return self._set_aside(trial, runner, keeps=bool(apart))
+
     def _must_count(self, cut: AttemptResult) -> bool:
         """Return whether a run that the budget cut off counts as an unknown seed: it was stuck, or
         it is the first and no other has a verdict.
         """
-        is_only = not self.briefs and not cut.attempt.number
+        is_only = not self.briefs and cut.attempt.is_first
         return is_only or is_stuck(cut.brief, [*self.briefs, *self.aside])
 
     def _set_aside(self, reached: AttemptResult, runner: SeedRunner, *, keeps: bool) -> RunBrief:
@@ -226,25 +258,15 @@ class _Progress:
         return brief
 
 
-def fresh_attempt(scenario: Scenario, number: int, mode: SearchMode) -> Attempt:
+def fresh_attempt(
+    scenario: Scenario, number: int, mode: SearchMode, left_s: float = inf
+) -> Attempt:
     """Return run `number` of a search of `scenario` that is not steered."""
-    drawn = _drawn(scenario, number, mode)
-    if mode.profiles and number < EARLY_RUNS:
-        earlier = (_drawn(scenario, one, mode) for one in range(number))
-        drawn = subject_of(scenario.system).searching.in_turn(drawn, earlier, mode.chosen)
-    return Attempt(number, drawn, may_be_longer=mode.profiles and "time_limit_s" not in mode.chosen)
-
-
-def _drawn(scenario: Scenario, number: int, mode: SearchMode) -> Scenario:
-    seed = scenario.seed + number
-    workload = mode.workloads[seed % len(mode.workloads)] if mode.workloads else scenario.workload
-    scenario = msgspec.structs.replace(scenario, seed=seed, workload=workload)
+    plan = msgspec.structs.replace(scenario, seed=scenario.seed + number)
     if mode.wide or mode.profiles:
-        searching, given = subject_of(scenario.system).searching, scenario
-        scenario = searching.draw_settings(given, mode.chosen, Tape(seed), wide=mode.wide)
-        if mode.first_look and not number:
-            scenario = searching.first_look(scenario, given, mode.chosen)
-    return scenario
+        place = Place(number, left_s, mode.is_long)
+        plan = subject_of(plan.system).searching.plan_seed(plan, mode.chosen, place, wide=mode.wide)
+    return Attempt(number, plan, may_be_longer=mode.profiles and "time_limit_s" not in mode.chosen)
 
 
 def search(
@@ -260,6 +282,7 @@ def search(
     memory: SearchState = NOTHING_YET,
     workers: Workers | None = None,
     runner: SeedRunner | None = None,
+    say: Say = ignore,
 ) -> Search:
     """Run until `seeds` runs are made, `budget_s` seconds have passed, or a run is invalid.
 
@@ -273,7 +296,7 @@ def search(
     """
     began_s = time.monotonic() - memory.spent_s
     budget = budget_from(time.time(), budget_s, memory.spent_s)
-    runs = _Progress(scenario, seeds, mode, memory)
+    runs = _Progress(scenario, seeds, mode, memory, say)
     runner = runner or SimulatedRuns(
         self_check=mode.self_check, steered=mode.steered, stop_at_first=stop_at_first
     )
@@ -355,6 +378,7 @@ def _summed(runs: _Progress, wall_s: float, *, interrupted: bool) -> Search:
         causes=grouped(briefs),
         cells=runs.steering.runs_by_cell(),
         passed=runs.passed,
+        workloads=runs.workloads,
         wall_s=wall_s,
         cpu_s=sum(brief.cpu_s for brief in briefs),
         interrupted=interrupted,

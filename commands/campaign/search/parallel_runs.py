@@ -74,11 +74,19 @@ def stored_unfinished(result: AttemptResult, store: Store, start_time: str) -> s
     if not result.brief.run:
         name = subject_of(attempt.scenario.system).run_name(attempt.scenario)
         folder = RunFolder(store.new_folder(name, start_time))
-    return store_unfinished(attempt.scenario, folder, result.spent, is_first=not attempt.number).run
+    return store_unfinished(attempt.scenario, folder, result.spent, is_first=attempt.is_first).run
 
 
 class OutOfTime(Exception):
     """The time of a search is up; an attempt that raises this has not begun."""
+
+
+class Decide(Protocol):
+    """Returns the next attempt, whose load may last `left_s`. With None the search waits for the
+    attempts that are under way and asks again, or is over if there are none.
+    """
+
+    def __call__(self, left_s: float = inf, /) -> Attempt | None: ...
 
 
 class SeedRunner(Protocol):
@@ -91,7 +99,7 @@ class SeedRunner(Protocol):
 
     def results(
         self,
-        decide: Callable[[], Attempt | None],
+        decide: Decide,
         jobs: int,
         budget: Budget,
         workers: Workers | None,
@@ -127,7 +135,7 @@ class _Worker(msgspec.Struct, frozen=True, kw_only=True):
 
     def simulate(self, attempt: Attempt) -> AttemptResult:
         """Return the result of `attempt`. Raises OutOfTime if it is too late to begin."""
-        _give_up_at(self.until if attempt.number else inf)
+        _give_up_at(inf if attempt.is_first else self.until)
         first = self._try(attempt, is_longer=False)
         if not (attempt.may_be_longer and first.wants_second_try()) or time.time() >= self.until:
             return first
@@ -140,7 +148,7 @@ class _Worker(msgspec.Struct, frozen=True, kw_only=True):
         if not subject_of(attempt.scenario.system).quick_seeds:  # its first report may come late
             times.add(Stage(START, "starting the simulator", time.time()))
         try:
-            with listening(times.add), cutting_off(self.until, is_first=not attempt.number):
+            with listening(times.add), cutting_off(self.until, is_first=attempt.is_first):
                 finished, held, took_s = self._finish(attempt, is_longer=is_longer)
         except (RunFailed, SystemFailed) as failure:
             return not_started(attempt, failure)
@@ -202,7 +210,7 @@ class _Worker(msgspec.Struct, frozen=True, kw_only=True):
         return searching.losses_that_matter(scenario, folder, self.until)
 
     def _is_held_failure(self, result: AttemptResult) -> bool:
-        return self.confirms and bool(result.held) and result.brief.valid is False
+        return self.confirms and bool(result.held) and result.brief.is_failure
 
 
 def _give_up_at(end_s: float) -> None:
@@ -223,7 +231,7 @@ def run_attempts(
     late: list[AttemptResult] | None = None,
 ) -> Generator[AttemptResult, None, None]:
     """Yield the results of attempts in order, but for slow seeds of a system; `decide` returns the
-    next attempt, None if there are no more.
+    next attempt, see `Decide`.
 
     They run on `jobs` processes of this machine, or on `workers`, which stop with the last. The
     caller must have recorded a result when it asks for the next one. Attempts of a `steered` search
@@ -251,7 +259,7 @@ def run_attempts(
             # One process decides as far ahead as several would, so that the attempts are the same.
             ahead = LAG if steered else max(LAG, 2 * (workers.jobs if workers else jobs))
             while not is_over and len(started) < ahead and (attempt := decide()) is not None:
-                is_over = bool(attempt.number) and time.time() >= budget.end_s
+                is_over = not attempt.is_first and time.time() >= budget.end_s
                 if not is_over:
                     started.append((attempt, pool.submit(call(attempt)) if pool else None))
             if not started:

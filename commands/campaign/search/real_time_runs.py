@@ -13,13 +13,11 @@ from collections.abc import Callable, Generator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-import msgspec
-
 from commands.campaign.run.cutting_off import cutting_off
 from commands.campaign.run.worker_process import Workers
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import Budget
-from commands.campaign.search.parallel_runs import stored_unfinished
+from commands.campaign.search.parallel_runs import Decide, stored_unfinished
 from commands.campaign.search.run_brief import (
     UNCHECKED,
     AttemptResult,
@@ -33,9 +31,8 @@ from harness.checkers.run.episode_facts import LAST_EPISODE
 from harness.errors import RunFailed
 from harness.generator import SECOND_NS
 from harness.run_result import Summary
-from harness.scenario import NO_NEMESIS, PROFILE, Scenario
+from harness.scenario import NO_NEMESIS, Scenario
 from harness.store import RunFolder, Store
-from nemesis.episodes.schedule import END, EPISODES
 
 BESIDES_LOAD_S: Final = 6.0
 """How much longer than its load a run takes, until that was measured."""
@@ -43,29 +40,10 @@ WINDING_DOWN: Final = 2.0
 """A run with episodes gets so many times `besides_load_s` to end: the episode that is under way
 still undoes its faults, and a run that is cut off cannot pass.
 """
-LOAD_MIN_S: Final = 2.0
-EPISODE_MAX_S: Final = 60.0
-"""With more time than this after its load, the episodes of a run get no end."""
+SHORT_S: Final = 5.0
+"""A shorter seed that proved nothing gets more time in its second run."""
 STOP_S: Final = 8.0
 """How long a search that stops at a failure or at Ctrl-C waits for the runs that it cuts off."""
-
-
-def fitted(scenario: Scenario, left_s: float, besides_s: float = 0.0) -> Scenario | None:
-    """Return `scenario` with a load of at most `left_s`; None if it cannot be that short. Only a
-    kind of run that a search drew is shortened. Its episodes, which may outlast the time limit, end
-    then too, or sooner if a run needs `besides_s` besides its load: see `WINDING_DOWN`.
-    """
-    has_episodes = PROFILE in scenario.options and EPISODES in scenario.nemesis
-    if has_episodes and LOAD_MIN_S <= left_s < EPISODE_MAX_S + scenario.time_limit_s:
-        # A short load has no time to give away.
-        left_s = max(left_s - (WINDING_DOWN - 1) * besides_s, min(left_s, besides_s), LOAD_MIN_S)
-        options = {END: round(left_s, 1), **scenario.options}
-        scenario = msgspec.structs.replace(scenario, options=options)
-    if scenario.time_limit_s <= left_s:
-        return scenario
-    if PROFILE not in scenario.options or left_s < LOAD_MIN_S:
-        return None
-    return msgspec.structs.replace(scenario, time_limit_s=round(left_s, 1))
 
 
 def besides_load_s(ran: Scenario, facts: Mapping[str, Any], took_s: float) -> float:
@@ -77,11 +55,14 @@ def besides_load_s(ran: Scenario, facts: Mapping[str, Any], took_s: float) -> fl
     return took_s - max(ran.time_limit_s, float(facts.get(LAST_EPISODE, 0)) / SECOND_NS)
 
 
-def _lower_quartile(measured_s: Sequence[float]) -> float:
-    """Return the usual time besides the load, or `BESIDES_LOAD_S` if none was measured. Some runs
-    wait long for a node, and the others must not be shortened for that.
+def left_for_load_s(left_s: float, measured_s: Sequence[float]) -> float:
+    """Return how long a load may last if its run must be over in `left_s`, and earlier runs have
+    needed `measured_s` besides their loads.
     """
-    return sorted(measured_s)[len(measured_s) // 4] if measured_s else BESIDES_LOAD_S
+    # Some runs wait long for a node, and the others must not be shortened for that.
+    usual_s = sorted(measured_s)[len(measured_s) // 4] if measured_s else BESIDES_LOAD_S
+    # A short load has no time to give away.
+    return round(max(left_s - WINDING_DOWN * usual_s, min(left_s - usual_s, usual_s)), 1)
 
 
 class RealTimeRuns:
@@ -104,7 +85,7 @@ class RealTimeRuns:
 
     def results(
         self,
-        decide: Callable[[], Attempt | None],
+        decide: Decide,
         jobs: int,
         budget: Budget,
         workers: Workers | None,
@@ -116,42 +97,30 @@ class RealTimeRuns:
         first of a search always begins, and has until `Budget.first_end_s` unless another is over.
         """
         hosts = seed_hosts(self._run, self._store, jobs, workers, budget)
-        attempt, ended = decide(), deque[AttemptResult]()
-        is_alone = attempt is not None and not attempt.number
-        """Whether the first attempt of the search runs, and no other has a verdict."""
+        ended = deque[AttemptResult]()
+        has_verdict = False
         wait_s = min(budget.cleanup_s, STOP_S)
         try:
-            while attempt is not None or hosts.running:
-                if attempt is not None and hosts.has_room():
-                    timed = self._fitted(attempt, budget.end_s)
-                    if timed is not None:
-                        self._start(hosts, timed, budget)
-                    attempt = decide() if timed else None
+            while True:
+                left_s = left_for_load_s(budget.end_s - time.time(), self._besides_s)
+                while hosts.has_room() and (attempt := decide(left_s)):
+                    self._start(hosts, attempt, budget)
+                if not hosts.running:
+                    return
+                first_end_s = 0.0 if has_verdict else budget.end_of(min(self._began_s))
+                if time.time() > max(budget.cut_s, first_end_s):
+                    wait_s = budget.cleanup_s
+                    return
                 for result in hosts.ended():
-                    is_alone = is_alone and bool(result.brief.aside and result.attempt.number)
+                    has_verdict = has_verdict or not result.brief.aside
                     ended += self._after(result, hosts, budget)
                 while ended:
                     yield ended.popleft()
-                if time.time() > max(budget.cut_s, budget.first_end_s if is_alone else 0.0):
-                    wait_s = budget.cleanup_s
-                    return
         finally:
             self.late += ended
             for result in hosts.close(wait_s):
                 self.late += self._with_first_try(result)
             self.late += self._first_tries.values()
-
-    def _fitted(self, attempt: Attempt, end_s: float) -> Attempt | None:
-        """Return `attempt` so that it should be over at `end_s`; None if it cannot be."""
-        usual_s = _lower_quartile(self._besides_s)
-        left_s = end_s - time.time() - usual_s
-        if attempt.number:
-            scenario = fitted(attempt.scenario, left_s, usual_s)
-        else:
-            scenario = (
-                fitted(attempt.scenario, max(left_s, LOAD_MIN_S), usual_s) or attempt.scenario
-            )
-        return msgspec.structs.replace(attempt, scenario=scenario) if scenario else None
 
     def _start(self, hosts: SeedHosts, attempt: Attempt, budget: Budget) -> None:
         self._began_s[attempt.number] = time.time()
@@ -167,9 +136,12 @@ class RealTimeRuns:
         if not result.brief.aside and attempt.scenario.nemesis != [NO_NEMESIS]:
             self._besides_s.append(besides_load_s(attempt.scenario, result.brief.facts, took_s))
         is_first_try = attempt.number not in self._first_tries
+        is_short = attempt.may_be_longer and attempt.scenario.time_limit_s < SHORT_S
+        again = attempt.longer() if is_short else attempt
+        end_s = now_s + took_s + again.scenario.time_limit_s - attempt.scenario.time_limit_s
         if is_first_try and result.wants_second_try() and now_s + took_s <= budget.end_s:
             self._first_tries[attempt.number] = result
-            self._start(hosts, attempt, budget)
+            self._start(hosts, again if end_s <= budget.end_s else attempt, budget)
             return []
         return self._with_first_try(result)
 
@@ -203,7 +175,7 @@ def newest_passed(briefs: Sequence[RunBrief]) -> list[Path]:
 def carry_out(run: Callable[[Scenario], Summary], attempt: Attempt, until: float) -> AttemptResult:
     """Run `attempt`; it is cut off at `until`."""
     try:
-        with cutting_off(until, is_first=not attempt.number):
+        with cutting_off(until, is_first=attempt.is_first):
             found = run(attempt.scenario)
     except RunFailed as failure:
         return not_started(attempt, failure)

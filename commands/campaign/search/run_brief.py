@@ -8,6 +8,7 @@ import msgspec
 
 from commands.campaign.search.attempt import Attempt, How
 from harness.checkers.checker import Valid
+from harness.checkers.finding_order import summary
 from harness.checkers.run.cut_off import BUDGET, WAITED
 from harness.generator import SECOND_NS
 from harness.records.cause_groups import cause_of
@@ -32,6 +33,8 @@ UNCHECKED: Final = "unchecked"
 _CUT_CAUSE: Final = f"{BUDGET}: unknown"
 _NO_MATTER_OF_TIME: Final = (HARNESS, "assertions", "simulation")
 """If these checkers return unknown, something has gone wrong that a second run would only hide."""
+_OF_THE_PROGRAM: Final = ("errors", "log", "assertions")
+"""The checkers whose findings do not depend on what clients take keys for."""
 
 
 class RunBrief(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -64,6 +67,11 @@ class RunBrief(msgspec.Struct, frozen=True, omit_defaults=True):
     first_start_s: float = 0.0
     waited_s: float = 0.0
     """If it was cut off: see `harness.checkers.run.cut_off.WAITED`."""
+
+    @property
+    def is_failure(self) -> bool:
+        """Whether it makes its search invalid."""
+        return self.valid is False and not self.aside
 
 
 class AttemptResult(msgspec.Struct, frozen=True):
@@ -115,7 +123,25 @@ def result_of(attempt: Attempt, results: RunResult) -> AttemptResult:
         first_start_s=results.first_start_ns / SECOND_NS,
         waited_s=results.facts.get(WAITED, 0.0),
     )
-    return AttemptResult(attempt, brief, [], {}, checkers=results.checkers)
+    result = AttemptResult(attempt, brief, [], {}, checkers=results.checkers)
+    return _as_trial(result, results) if attempt.is_trial else result
+
+
+def _as_trial(result: AttemptResult, results: RunResult) -> AttemptResult:
+    """Set a trial aside, unless it has a finding that shared keys cannot excuse."""
+    checkers, what = results.checkers, f"{results.workload} without faults"
+    result = result.with_brief(is_trial=True, fingerprint="")
+    if any(checkers[name].valid is False for name in _OF_THE_PROGRAM if name in checkers):
+        return result
+    if results.is_cut_off:
+        return result.with_brief(valid="unknown", aside=CUT_OFF, cause=_CUT_CAUSE)
+    if results.valid is not True:
+        found = "".join(f": {summary(one)}" for one in results.evidence[:1])
+        what += (
+            f"{found}. Check whether these workloads share keys or a table; if they do not, the "
+            "system fails when they run together"
+        )
+    return result.with_brief(aside=TRIAL, what=what)
 
 
 def not_started(attempt: Attempt, error: Exception) -> AttemptResult:

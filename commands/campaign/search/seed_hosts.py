@@ -41,7 +41,9 @@ from harness.scenario import Scenario
 from harness.store import RunFolder, Store
 
 LOOK_S: Final = 0.25
-JOBS_FOR_EACH_CORE: Final = 3
+JOBS_MIN: Final = 2
+"""So many seeds run also on a busy machine, because each mostly waits."""
+JOBS_FOR_EACH_CORE: Final = 4
 IDLE_MIN: Final = 0.3
 """Another seed begins only while the processors are idle for this share of the time."""
 IDLE_LOOKS: Final = 4
@@ -167,8 +169,8 @@ class _Processes:
         return len(self._processes)
 
     def has_room(self) -> bool:
-        if self._jobs or not self.running:
-            return self.running < max(1, self._jobs)
+        if self._jobs or self.running < JOBS_MIN:
+            return self.running < (self._jobs or JOBS_MIN)
         full = self.running >= JOBS_FOR_EACH_CORE * len(os.sched_getaffinity(0))
         looks = self._looks
         return not full and len(looks) > IDLE_LOOKS and idle_share(looks[0], looks[-1]) > IDLE_MIN

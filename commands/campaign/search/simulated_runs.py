@@ -12,7 +12,7 @@ import shutil
 import tempfile
 import time
 from collections import deque
-from collections.abc import Callable, Generator, Sequence
+from collections.abc import Generator, Sequence
 from math import inf
 from pathlib import Path
 
@@ -23,8 +23,13 @@ from commands.campaign.run.worker_process import Workers
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import FIRST_RUN_S, NO_BUDGET, Budget
 from commands.campaign.search.determinism_check import is_checked
-from commands.campaign.search.parallel_runs import has_time_again, run_attempts, stored_unfinished
-from commands.campaign.search.run_brief import NOT_STARTED, REPLACED, AttemptResult, RunBrief
+from commands.campaign.search.parallel_runs import (
+    Decide,
+    has_time_again,
+    run_attempts,
+    stored_unfinished,
+)
+from commands.campaign.search.run_brief import NOT_STARTED, REPLACED, TRIAL, AttemptResult, RunBrief
 from commands.campaign.subjects.catalogue import subject_of
 from harness.errors import RunFailed
 from harness.scenario import Scenario
@@ -67,7 +72,7 @@ class SimulatedRuns:
 
     def results(
         self,
-        decide: Callable[[], Attempt | None],
+        decide: Decide,
         jobs: int,
         budget: Budget,
         workers: Workers | None,
@@ -93,7 +98,7 @@ class SimulatedRuns:
         tries: deque[AttemptResult] = deque()
         try:
             for result in results:
-                if self._stop_at_first and result.brief.valid is False:
+                if self._stop_at_first and result.brief.is_failure:
                     results.close()  # other seeds would slow down the run that stores this one
                 tries += self._tries_of(result)
                 while tries:
@@ -116,7 +121,7 @@ class SimulatedRuns:
             return ""
         if result.held:
             return self._move_to_store(result)
-        if result.brief.aside == REPLACED:
+        if result.brief.aside in (REPLACED, TRIAL):
             return self._simulate_into_store(result.attempt)
         # It would take too long to simulate it again, so only the reason for the cut is kept.
         return stored_unfinished(result, self._store, self._start_time)

@@ -13,6 +13,7 @@ from commands.campaign.run.shared_plan import node_names
 from commands.campaign.run.simulation import simulate
 from commands.campaign.run.world_abilities import named_nemeses
 from commands.campaign.seeds.profiles import draw_profile
+from commands.campaign.seeds.seed_plan import Place
 from commands.campaign.seeds.swarm_config import draw_configuration
 from commands.campaign.subjects.searching import Searching
 from harness.scenario import PROFILE, Scenario
@@ -41,9 +42,10 @@ class ReferenceSearching(Searching):
             return named_nemeses(scenario, {"nodes": node_names(scenario.nodes)})
         return (*WORKLOADS[scenario.workload].nemeses, *(OF_PROFILES if profiles else ()))
 
-    def draw_settings(
-        self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool
+    def plan_seed(
+        self, scenario: Scenario, chosen: AbstractSet[str], place: Place, *, wide: bool
     ) -> Scenario:
+        tape = Tape(scenario.seed)
         if wide:
             return draw_configuration(scenario, chosen, tape.stream("widths"))
         return draw_profile(scenario, chosen, tape.stream("profile"))

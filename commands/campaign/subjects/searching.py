@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import Any, Protocol
 
-from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished
+from commands.campaign.seeds.seed_plan import Place
 from commands.campaign.systems.supported_workloads import Probe
 from harness.errors import UserMistake
 from harness.scenario import Scenario
@@ -43,27 +43,12 @@ class Searching(Protocol):
         """
         return {}
 
-    def draw_settings(
-        self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool
+    def plan_seed(
+        self, scenario: Scenario, chosen: AbstractSet[str], place: Place, *, wide: bool
     ) -> Scenario:
-        """Return `scenario` with what one seed of a search draws; the fields `chosen` by the user
-        stay.
+        """Return `scenario` with what its seed draws at this `place` of a search; the fields
+        `chosen` by the user stay.
         """
-        return scenario
-
-    def in_turn(
-        self, drawn: Scenario, earlier: Iterable[Scenario], chosen: AbstractSet[str]
-    ) -> Scenario:
-        """Return a run that was `drawn` early in a search, so that it makes up for what the
-        `earlier` ones lack. The fields `chosen` stay.
-        """
-        return drawn
-
-    def first_look(self, drawn: Scenario, given: Scenario, chosen: AbstractSet[str]) -> Scenario:
-        """Return the first run of a long search in simulation, in place of the one that was `drawn`
-        for the scenario `given`.
-        """
-        return drawn
 
     def simulate(
         self,

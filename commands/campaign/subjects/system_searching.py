@@ -3,17 +3,16 @@
 # ruff: noqa: PLC0415 - the simulator can be imported on Linux only
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import Any
 
 from cluster.systems.system import System
-from cluster.worlds.tape import Tape
 from commands.campaign.project.systems import load_system, with_options
 from commands.campaign.run.outcome import Finished
-from commands.campaign.seeds.kinds_of_run import draw_kind, first_look
+from commands.campaign.seeds.seed_plan import Place, plan_seed
 from commands.campaign.subjects.searching import Searching
-from commands.campaign.systems.faults import faults_left_out, in_turn
+from commands.campaign.systems.faults import faults_left_out
 from commands.campaign.systems.supported_workloads import Probe, supported_workloads
 from commands.campaign.systems.versions import set_versions
 from commands.campaign.systems.went_through import draws_episodes, left_out, went_through
@@ -59,18 +58,10 @@ class SystemSearching(Searching):
         set_versions(system, scenario)
         return system
 
-    def draw_settings(
-        self, scenario: Scenario, chosen: AbstractSet[str], tape: Tape, *, wide: bool
+    def plan_seed(
+        self, scenario: Scenario, chosen: AbstractSet[str], place: Place, *, wide: bool
     ) -> Scenario:
-        return draw_kind(scenario, load_system(self._name), chosen, tape.stream("kind of run"))
-
-    def in_turn(
-        self, drawn: Scenario, earlier: Iterable[Scenario], chosen: AbstractSet[str]
-    ) -> Scenario:
-        return in_turn(drawn, earlier, chosen)
-
-    def first_look(self, drawn: Scenario, given: Scenario, chosen: AbstractSet[str]) -> Scenario:
-        return first_look(drawn, given, chosen)
+        return plan_seed(scenario, self._system(scenario), chosen, place)
 
     def simulate(self, scenario: Scenario, **more: Any) -> Finished:
         from commands.campaign.systems.simulation import simulate_system

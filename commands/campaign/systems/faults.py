@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Sequence
 
 import msgspec
 
@@ -24,17 +24,16 @@ from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS
 from harness.runner.client import Nemesis
-from harness.scenario import ALL_NEMESES, NO_NEMESIS, PROFILE, Scenario
+from harness.scenario import ALL_NEMESES, NO_NEMESIS, Drawn, Scenario
 from nemesis.catalogue import NEMESES, REFERENCE_ONLY, strikes_of
 from nemesis.episodes.program_schedule import (
-    CLUSTER_HANDS,
-    SINGLE_HANDS,
-    first_openings,
+    OPENINGS,
     program_openings,
 )
-from nemesis.episodes.schedule import END, EPISODES, TURN, WRITES_MAX, Scope
+from nemesis.episodes.schedule import EPISODES, Scope
 from nemesis.episodes.steps import VERBS
 from nemesis.fault_arguments import check_word
+from nemesis.old_options import with_old_options
 from nemesis.package import Package
 from nemesis.upgrade import UpgradeNemesis
 
@@ -44,11 +43,6 @@ nemesis. Other nemeses keep their own pace; the option ``interval_s`` sets one f
 """
 _UNNAMED_S = {**INTERVALS_S, "disk": 4.0, "realtime": 4.0}
 """The same where no nemesis is named: these two must leave time for the others."""
-
-HAND_HZ_MAX = 300.0
-"""The highest rate of a run that is dealt a hand of openings. Such a run is long, and at a higher
-rate it leaves no processor for the runs with the other hands.
-"""
 
 _VERBS = {
     **{name: name for name in ("kill", "power", "pause", "damage")},
@@ -86,8 +80,8 @@ def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> Syste
     own = {"nodes": nodes, "versions": tuple(system.versions), "kinds": (*system.faults, *names)}
     options = {"disk_paths": ("",), "disk_reboots": not scenario.nemesis, **scenario.options, **own}
     if EPISODES in names:
-        options["scope"], names = _scope(scenario, system, names), [EPISODES]
-    named = () if PROFILE in options and EPISODES in names else scenario.nemesis
+        options["scope"], names = episode_scope(scenario, system), [EPISODES]
+    named = () if scenario.kind and EPISODES in names else scenario.nemesis
     if EPISODES in named and not further and not program_openings(options["scope"]):
         raise UserMistake(
             f"nemesis {EPISODES}: none can be made of these faults with so few nodes; "
@@ -103,28 +97,9 @@ def system_faults(scenario: Scenario, system: System, *ending: Nemesis) -> Syste
     return SystemFaults(names, package, strikes)
 
 
-def in_turn(drawn: Scenario, earlier: Iterable[Scenario], chosen: Collection[str]) -> Scenario:
-    """Return an early run of a search with the option `TURN`, if it has episodes of all kinds.
-
-    Clusters and single nodes have their own turns. The fields `chosen` stay.
-    """
-
-    def takes_turn(one: Scenario) -> bool:
-        is_alike = (one.nodes > 2) == (drawn.nodes > 2)
-        return is_alike and one.options.get(PROFILE) in (EPISODES, "one node", "more nodes")
-
-    if not takes_turn(drawn):
-        return drawn
-    options = {TURN: sum(map(takes_turn, earlier)), **drawn.options}
-    hands = CLUSTER_HANDS if drawn.nodes > 1 else SINGLE_HANDS  # two may have an arbiter
-    is_slowed = options[TURN] in range(len(hands)) and "rate" not in chosen
-    rate = min(drawn.rate, HAND_HZ_MAX) if is_slowed else drawn.rate
-    return msgspec.structs.replace(drawn, rate=rate, options=options)
-
-
 def _of_episodes(scenario: Scenario, system: System) -> tuple[str, ...]:
     """Return the faults that episodes are made of unless the scenario names some."""
-    if isinstance(system, Shipped) and PROFILE in scenario.options:
+    if isinstance(system, Shipped) and scenario.kind:
         return (*system.faults, *system.faults_in_searches)
     return (*system.faults,)
 
@@ -141,37 +116,40 @@ def faults_left_out(
         asked = msgspec.structs.replace(scenario, nemesis=nemesis, faults=[])
         return check_faults(asked, system.versions, usual, further=further)
 
-    searched = msgspec.structs.replace(scenario, options={PROFILE: EPISODES} if profiles else {})
+    searched = msgspec.structs.replace(
+        scenario, options={}, drawn=Drawn(kind=EPISODES if profiles else "")
+    )
     named = [name for name in scenario.nemesis if name != EPISODES]
     drawn = faults_with(named, _of_episodes(searched, system))
     kinds = [name for name in faults_with([ALL_NEMESES]) if name in (*_VERBS, "clients")]
     return drawn, [name for name in kinds if name not in drawn]
 
 
-def _scope(scenario: Scenario, system: System, names: Collection[str]) -> Scope:
+def episode_scope(scenario: Scenario, system: System) -> Scope:
     """Return what episodes may do: what the nemeses do that are named beside them, or else the
     system's own.
     """
     hooks, further = changes_members(type(system)), further_nodes(system)
     able = abilities(scenario.nodes, world=scenario.world, hooks=hooks, further=further)
+    names = check_faults(scenario, system.versions, system.faults, hooks=hooks, further=further)
     allowed = [name for name in names if name != EPISODES] or _of_episodes(scenario, system)
     verbs = [verb for name, verb in _VERBS.items() if name in allowed]
     verbs += ["stop", "remove"] if "kill" in allowed else []  # these end the node's process
-    kind = type(system)
+    kind, drawn = type(system), scenario.drawn
+    for name in drawn.episodes:
+        check_word("drawn.episodes:", name, OPENINGS)
     scope = Scope(
         nodes=own_nodes(system, scenario.nodes),
         verbs=("resume", *(verb for verb in [*verbs, *_HELPING] if VERBS[verb].needs in able)),
         maintenance=tuple(system.maintenance),
         tells_leader=kind.leader is not System.leader,
         starts_in_parts=kind.recover is System.recover and not system.in_order,
-        end_ns=round(scenario.options.get(END, 0) * SECOND_NS),
-        writes_max=scenario.options.get(WRITES_MAX, 0),
         among_services=bool(services_of(system)),
-        turn=scenario.options.get(TURN),
+        first=drawn.episodes,
+        writes_max=drawn.writes_max,
+        end_ns=round(scenario.time_limit_s * SECOND_NS) if drawn.stops_episode else 0,
     )
-    if len(first_openings(scope)) < 2:  # one always begins in time
-        return scope
-    return msgspec.structs.replace(scope, deck_end_ns=round(scenario.time_limit_s * SECOND_NS))
+    return with_old_options(scope, scenario.options)
 
 
 def check_faults(

@@ -11,7 +11,6 @@ from typing import Any, Final
 import msgspec
 
 from commands.campaign.run.plan import EXACT
-from harness.history.joint import JOINABLE
 from harness.scenario import Scenario, workloads_in
 from workloads.catalogue import WORKLOADS
 
@@ -57,13 +56,3 @@ def with_fewer_workloads(scenario: Scenario) -> Iterator[Scenario]:
         yield with_workloads(scenario, [name])
     for name in names if len(names) > 2 else ():
         yield with_workloads(scenario, [other for other in names if other != name])
-
-
-def joint_of(scenarios: Sequence[Scenario]) -> Scenario | None:
-    """Return the joint run of those `scenarios` that can be part of one, None for fewer than two.
-    They differ in nothing but their workloads.
-    """
-    names = sorted(one.workload for one in scenarios if one.workload in JOINABLE)
-    if len(names) < 2:
-        return None
-    return msgspec.structs.replace(scenarios[0], workload="+".join(names))

@@ -23,7 +23,7 @@ from harness.checkers.run.unused_disks import FILES
 from harness.errors import SystemFailed
 from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret
-from harness.scenario import Scenario
+from harness.scenario import TRIAL, Scenario
 from harness.store import RunFolder
 from workloads import antithesis
 
@@ -77,7 +77,9 @@ def observe(
             await world.up()
             methods.update(await _client_methods(world))
             is_up = True
-            plan = plan_system(scenario, tape, world.system, methods, world.first_start_ns)
+            plan = plan_system(
+                scenario, tape, world.system, methods, world.first_start_ns, signals=world.signals
+            )
             planned(plan)
             has_commands = scenario.workload == antithesis.TEST_COMMANDS
             goes_on = not has_commands or await antithesis.begin(plan.test, world, journal)
@@ -85,6 +87,7 @@ def observe(
             world.begin()
             if not goes_on:
                 return
+            _end_early_if_it_fails(plan, world, journal)
             watching = asyncio.create_task(beside(world)) if beside is not None else None
             await interpret(plan.test, world, journal, tape.stream("generator"))
             if watching is not None:
@@ -135,6 +138,16 @@ def _without_file(journal: Journal) -> Journal:
     kept.operations, kept.notes = journal.operations, journal.notes
     kept.facts, kept.first_error = journal.facts, journal.first_error
     return kept
+
+
+def _end_early_if_it_fails(plan: SystemPlan, world: SystemWorld, journal: Journal) -> None:
+    """Watch a seed of a search in real time. Listed faults are all carried out."""
+    if may_be_cut() and not plan.scenario.faults and plan.scenario.kind != TRIAL:
+        from harness.runner.early_failure import watch_for_failure  # noqa: PLC0415 - loads numpy
+
+        world.spawn(
+            watch_for_failure(plan.test, world, journal, world.signals, time.thread_time_ns)
+        )
 
 
 async def _watch_the_time(world: SystemWorld) -> None:

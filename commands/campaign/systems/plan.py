@@ -15,6 +15,7 @@ from cluster.systems.shipped import Shipped
 from cluster.systems.system import System
 from cluster.worlds.docker.compose_host import without_volumes
 from cluster.worlds.host.power_disk.power_disk import NameRule
+from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.tape import Tape
 from commands.campaign.project.systems import name_of, with_options
 from commands.campaign.run.images import IMAGE_OPTIONS
@@ -44,11 +45,12 @@ from harness.scenario import (
     NEWEST_RULES,
     PROFILE,
     SECONDS_MAX,
+    TRIAL,
     WORKLOAD_RULES,
     Scenario,
     workloads_in,
 )
-from nemesis.episodes.schedule import END, TURN, WRITES_MAX
+from nemesis.old_options import OLD_OPTIONS
 from nemesis.ready import ReadyNemesis
 from workloads.antithesis import TEST_COMMANDS
 from workloads.catalogue import WORKLOADS
@@ -67,9 +69,6 @@ from workloads.on_systems import (
 
 BURST = "burst"
 """The option for how many operations begin at once. They contend also at a low rate."""
-
-TRIAL = "trial"
-"""The profile of a run whose load lasts until the system has served for a second."""
 
 SIMULATED_READERS_SLOWER = 3
 """The readers of a joint run pause up to so many times as long in simulation, where each operation
@@ -141,8 +140,7 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
         **option_types(scenario.workload),
         BURST: Annotated[int, msgspec.Meta(ge=1, le=CONCURRENCY_MAX)],
         NAME_RULE: NameRule,
-        END: _Timeout,
-        **dict.fromkeys((WRITES_MAX, TURN), Annotated[int, msgspec.Meta(ge=0)]),
+        **OLD_OPTIONS,
         **dict.fromkeys(IMAGE_OPTIONS if scenario.world == "docker" else (), str),
         **TIMES,
         VERSIONS: Any,
@@ -171,6 +169,8 @@ def plan_system(
     system: System,
     methods: Collection[str],
     first_start_ns: int = 0,
+    *,
+    signals: RunSignals | None = None,
 ) -> SystemPlan:
     """Return the plan of `scenario` for a system whose client has `methods`, and whose first start
     took `first_start_ns`. Raises UserMistake.
@@ -187,7 +187,7 @@ def plan_system(
     make_load = partial(_load, tape=tape, system=system, timeouts=timeouts, limits=limits)
     is_joint = len(workloads_in(scenario.workload)) > 1
     asked = client_nodes(system, scenario.nodes)
-    burst = 1 if BURST in system.options else scenario.options.get(BURST, 1)
+    burst = (BURST not in system.options and scenario.options.get(BURST)) or scenario.drawn.burst
     has_commands = scenario.workload == TEST_COMMANDS
     if has_commands:
         load = _command_load(scenario, tape, system, timeouts, limits)
@@ -196,13 +196,13 @@ def plan_system(
     else:
         load = make_load(scenario, clients)
     workload = msgspec.structs.replace(load.workload, burst=burst)
-    is_drawn = PROFILE in scenario.options  # a search has other seeds to spend its time on
+    is_drawn = bool(scenario.kind)  # a search has other seeds to spend its time on
     ready = ReadyNemesis(lambda lost: timeouts.end_load(hopeless=lost and is_drawn))
     faults = system_faults(scenario, system, ready)
     # A stronger promise leaves no time to agree.
     settle_s = system.settle_s if "durable" in load.promises.values() else 0
     package = faults.package
-    if scenario.options.get(PROFILE) == TRIAL:
+    if scenario.kind == TRIAL:
         package = msgspec.structs.replace(package, outlasts=True)
     if (listed := _listed_load(scenario, system, load)) is not None:
         workload = msgspec.structs.replace(workload, generator=NOTHING, readers=NOTHING)
@@ -217,6 +217,7 @@ def plan_system(
             jump_needed=len(faults.names) <= 1 and not faults.package.outlasts, readable=False
         ),
         listed=listed,
+        signals=signals,
         before_faults=[] if has_commands else [{"f": AWAIT_SERVICE}],
         after_healing=[{"f": CATCH_UP}, sleep(round(settle_s * SECOND_NS))],
     )
@@ -358,9 +359,7 @@ def _options(scenario: Scenario, tape: Tape, variant: OnSystem, system: System) 
     others = {
         BURST,
         NAME_RULE,
-        END,
-        TURN,
-        WRITES_MAX,
+        *OLD_OPTIONS,
         EXACT,
         VERSIONS,
         FIRST_VERSIONS,

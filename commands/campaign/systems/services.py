@@ -132,7 +132,7 @@ def _scopes(system: System, own: Scope, verbs: Mapping[str, str]) -> Iterator[Sc
                 nodes=nodes_in(system, name),
                 verbs=tuple(verb for verb in own.verbs if verb not in {*spared, *_OWN_VERBS}),
                 maintenance=(),
-                turn=None,
+                first=(),
                 tells_leader=tells_leader(kind),
                 starts_in_parts=kind.recover is Service.recover and not kind.in_order,
             )

@@ -21,7 +21,8 @@ when it changes.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import cache, wraps
 from hashlib import sha256
 from importlib import import_module
@@ -56,6 +57,7 @@ compiling does."""
 PLAIN_ROWS_MAX = 100_000
 """Operations up to which a history is given to plain Python first."""
 
+QUICK_STEPS_MAX = PLAIN_STEPS_MAX // 5
 _STEPS_PER_ROW = 8
 """Steps that a key may take in any case for each of its operations; without backtracking it takes
 one.
@@ -76,6 +78,7 @@ class _State:
         self.is_broken = not COMPILED
         self.fetch: Callable[[], None] | None = None
         self.plain_steps = 0
+        self.gives_up = False
         self.parts: list[Callable[..., Any]] = []
         """All functions that kernels call."""
 
@@ -116,6 +119,8 @@ def compile_now() -> bool:
     """Use compiled code from now on. Return False if there is no compiler, or it cannot
     be loaded.
     """
+    if _state.gives_up:
+        raise TimeoutError("the history is too hard for a quick check")
     if can_compile():
         try:
             if _state.fetch:
@@ -127,6 +132,20 @@ def compile_now() -> bool:
         except Exception:  # noqa: BLE001 - installed, but unusable: a library is missing or does not fit
             _state.is_broken = True
     return _state.compiles
+
+
+@contextmanager
+def only_if_quick() -> Iterator[None]:
+    """Let searches in the block raise TimeoutError where they would be compiled, or have tried
+    `QUICK_STEPS_MAX` steps. Later searches are as if these had not been.
+    """
+    before = {**vars(_state)}
+    _state.gives_up, _state.compiles, _state.is_broken = True, False, False
+    _state.plain_steps = PLAIN_STEPS_MAX - QUICK_STEPS_MAX
+    try:
+        yield
+    finally:
+        vars(_state).update(before)
 
 
 def provide_compiler(fetch: Callable[[], None]) -> None:

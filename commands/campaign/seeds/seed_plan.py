@@ -1,0 +1,251 @@
+"""Plan one seed of a system's search, from the tables of `commands.campaign.seeds.kinds_of_run`.
+
+The seed's place in the search decides its kind of run, its length and its first episodes. Load and
+the system's safe settings are drawn from the seed itself. What the user chose stays.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from math import ceil, inf
+from typing import Any, Final, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.systems.system import System
+from cluster.worlds.tape import Stream, Tape
+from commands.campaign.seeds import kinds_of_run as kinds
+from commands.campaign.seeds.settings import pick
+from commands.campaign.systems.faults import episode_scope
+from commands.campaign.systems.joint_scenarios import with_workloads
+from harness.scenario import (
+    ALL_NEMESES,
+    NO_NEMESIS,
+    SURVIVABLE,
+    TRIAL,
+    Drawn,
+    Scenario,
+    workloads_in,
+)
+from nemesis.episodes.program_schedule import possible_openings
+from nemesis.episodes.schedule import EPISODES
+from nemesis.timed import TIMED
+
+LOAD_MIN_S: Final = 2.0
+"""No seed is made shorter than this to fit the budget."""
+EPISODE_MAX_S: Final = 60.0
+EPISODE_MAX_LENGTHS: Final = 5
+"""A seed completes its last episode if so many seconds, or times its length, are left for that."""
+PLANNED_EPISODES: Final = 3
+
+WAITING_HZ: Final = 50.0
+SIMULATED_WAITING_HZ: Final = 20.0
+"""See `Drawn.waiting_rate`."""
+LARGE_VALUES_HZ: Final = 100.0
+"""The highest rate with large values."""
+VALUE_BYTES: Final = (4096, 32768, 32768)
+BURSTS: Final = (1, 1, 3, 6)
+"""Without bursts most operations are over before the next begins, so that transactions, for one,
+would hardly ever meet at a key.
+"""
+CONTENDED_KEYS: Final = (2, 2, 3)
+"""The lists of transactions at full speed. Most anomalies of isolation need two."""
+JOINT_HZ_MIN: Final = 10.0
+"""The least rate for each workload of a joint run: with less, one of them may prove nothing."""
+JOINT_CLIENTS: Final = (1, 1, 2)
+"""Its clients at each node. Every one is a connection, and perhaps a process. Slow operations
+get one, or their queue would outlast the timeouts.
+"""
+TRIAL_HZ, TRIAL_S = 50.0, 2.0
+"""The rate of each workload in a trial, and the time in which most systems begin to serve."""
+TRIAL_TIMEOUTS: Final = {"recovery_timeout_s": 8.0, "final_timeout_s": 8.0}
+"""It has no fault to recover from, and a workload that never works must not use up the budget."""
+
+
+class Place(NamedTuple):
+    """Where a seed stands in its search: its `number` from 0, and the time that is left for its
+    load. A search that `is_long` can spare its first seed for a `kinds.CRASH`.
+    """
+
+    number: int
+    left_s: float = inf
+    is_long: bool = False
+
+
+def plan_seed(given: Scenario, system: System, chosen: AbstractSet[str], place: Place) -> Scenario:
+    """Return the plan of one seed; its `time_limit_s` is its deadline.
+
+    `given` has the seed and its workloads. Its options and its `chosen` fields stay. So do faults
+    that are listed or named one by one, and those of an upgrade.
+    """
+    if given.faults:
+        return given
+    draw = Tape(given.seed).stream("kind of run")
+    plan = given
+    if len(system.versions) < 2 and {*given.nemesis} <= {ALL_NEMESES, SURVIVABLE}:
+        kind, turn = _kind_at(place, given, system, chosen)
+        plan = _with_faults(given, system, kind, turn)
+        plan = _with_deadline(plan, place, is_chosen="time_limit_s" in chosen)
+        plan = _with_pace(plan, draw)
+    plan = _with_clients(_with_settings(plan, system, draw), draw)
+    kept = {name: getattr(given, name) for name in ("rate", "concurrency") if name in chosen}
+    return replace(plan, **kept)
+
+
+def plan_trial(given: Scenario) -> Scenario:
+    """Return a short run without faults that shows whether the workloads of `given` collide."""
+    return replace(
+        given,
+        nemesis=[NO_NEMESIS],
+        concurrency=max(2, given.nodes),
+        rate=TRIAL_HZ * len(workloads_in(given.workload)),
+        time_limit_s=TRIAL_S,
+        options={**TRIAL_TIMEOUTS, **given.options},
+        drawn=Drawn(kind=TRIAL),
+    )
+
+
+def in_turns(shares: Mapping[str, int]) -> list[str]:
+    """Return each name as often as its share says, spread evenly; earlier names come sooner."""
+    places = [
+        ((turn + row / (len(shares) + 1)) / share, name)
+        for row, (name, share) in enumerate(shares.items(), 1)
+        for turn in range(share)
+    ]
+    return [name for _, name in sorted(places)]
+
+
+def _sizes(scenario: Scenario) -> dict[str, kinds.Size]:
+    return {one.name: one.simulated if scenario.simulated else one.real_time for one in kinds.KINDS}
+
+
+def _kind_at(
+    place: Place, given: Scenario, system: System, chosen: AbstractSet[str]
+) -> tuple[str, int]:
+    """Return the kind of run at `place`, and how many seeds of that kind come before it."""
+    number = place.number
+    may_crash = not given.nemesis and not {"kill", "power"}.isdisjoint(system.faults)
+    if place.is_long and may_crash and not chosen & {"rate", "time_limit_s"}:
+        if not number:
+            return kinds.CRASH, 0
+        number -= 1
+    order = in_turns(_shares(given, system, chosen))
+    rounds, position = divmod(number, len(order))
+    kind = order[position]
+    return kind, rounds * order.count(kind) + order[:position].count(kind)
+
+
+def _shares(given: Scenario, system: System, chosen: AbstractSet[str]) -> dict[str, int]:
+    """Return the shares of the kinds of run that the system and the user's choices allow."""
+    sizes = () if "nodes" in chosen else system.sizes
+    is_possible = {
+        kinds.ONE_NODE: 1 in sizes,
+        kinds.MORE_NODES: max(sizes, default=0) > given.nodes,
+        kinds.DAMAGE: ALL_NEMESES in given.nemesis and given.nodes > 2,
+        kinds.FULL_SPEED: not given.nemesis,
+        TIMED: not given.nemesis,
+    }
+    shares = {
+        name: (size.cluster_share if given.nodes > 1 else size.single_share)
+        * is_possible.get(name, True)
+        for name, size in _sizes(given).items()
+    }
+    if given.nodes == 1 and given.workload == "append":
+        shares[kinds.FULL_SPEED] *= kinds.TRANSACTIONS_AT_FULL_SPEED
+    return shares
+
+
+def _with_faults(given: Scenario, system: System, kind: str, turn: int) -> Scenario:
+    """Return the nodes and the faults of a seed that has this `turn` among those of its `kind`."""
+    nodes = {kinds.ONE_NODE: 1, kinds.MORE_NODES: max(system.sizes, default=given.nodes)}
+    nemesis = {
+        kinds.DENSE: given.nemesis,
+        kinds.FULL_SPEED: [NO_NEMESIS],
+        kinds.DAMAGE: [EPISODES, kinds.DAMAGE],
+        TIMED: [TIMED],
+    }
+    plan = replace(
+        given,
+        nodes=nodes.get(kind, given.nodes),
+        nemesis=nemesis.get(kind, [EPISODES, *given.nemesis]),
+        drawn=Drawn(kind=kind),
+    )
+    if kind not in (EPISODES, kinds.ONE_NODE):
+        return plan
+    scope = episode_scope(plan, system)
+    order = kinds.CLUSTER_EPISODES if scope.fails_over else kinds.SINGLE_EPISODES
+    possible = possible_openings(scope)
+    first = _first_episodes([name for name in order if name in possible], turn)
+    return replace(plan, drawn=replace(plan.drawn, episodes=first))
+
+
+def _first_episodes(order: Sequence[str], turn: int) -> tuple[str, ...]:
+    """Return the episodes of a `turn`. They lie far apart in `order`, so that seeds with time for
+    all of them repeat none of each other's. Every second round is left to chance.
+    """
+    if not order or turn // len(order) % 2:
+        return ()
+    step = ceil(len(order) / PLANNED_EPISODES)
+    return tuple(order[(turn + ahead) % len(order)] for ahead in range(0, len(order), step))
+
+
+def _with_deadline(plan: Scenario, place: Place, *, is_chosen: bool) -> Scenario:
+    """Return `plan` with its time limit. This is the one place that decides how long a seed is."""
+    length_s = plan.time_limit_s
+    if not is_chosen:
+        length_s = _sizes(plan)[plan.kind].seconds
+        length_s *= min(kinds.GROWTH_MAX, 1 + place.number / kinds.GROWTH_SEEDS)
+        if plan.nodes == 1 and plan.kind in (EPISODES, kinds.ONE_NODE):
+            length_s *= kinds.SINGLE_NODE_LENGTH
+        length_s = min(round(length_s, 1), max(place.left_s, LOAD_MIN_S))
+    is_last = place.left_s - length_s < min(EPISODE_MAX_S, EPISODE_MAX_LENGTHS * length_s)
+    return replace(plan, time_limit_s=length_s, drawn=replace(plan.drawn, stops_episode=is_last))
+
+
+def _with_pace(plan: Scenario, draw: Stream) -> Scenario:
+    """Return `plan` with the rates and the workloads of its kind."""
+    load = _sizes(plan)[plan.kind].load
+    drawn = replace(
+        plan.drawn,
+        writes_max=pick(draw, *load.writes_max),
+        burst=pick(draw, *BURSTS),
+        waiting_rate=SIMULATED_WAITING_HZ if plan.simulated else WAITING_HZ,
+    )
+    plan = replace(plan, rate=pick(draw, *load.rates_hz), drawn=drawn)
+    names = workloads_in(plan.workload)
+    if plan.kind == kinds.CRASH and "set" in names and not plan.simulated:
+        names = ("set",)  # shows any lost write, and need not wait for the trial
+    elif plan.kind == kinds.FULL_SPEED and "append" in names and draw.below(3):
+        names = ("append",)
+    elif plan.kind in (kinds.FULL_SPEED, kinds.QUIET):
+        names = (pick(draw, *names),)
+    return with_workloads(plan, names)
+
+
+def _with_settings(plan: Scenario, system: System, draw: Stream) -> Scenario:
+    """Return `plan` with safe settings of the system, and perhaps large values or slow
+    operations.
+    """
+    options: dict[str, Any] = {name: pick(draw, *values) for name, values in system.draws.items()}
+    habit = "" if plan.kind == kinds.CRASH else pick(draw, "", "", "large", "slow")
+    if plan.kind == kinds.DAMAGE or (habit == "large" and plan.kind != kinds.FULL_SPEED):
+        options["value_bytes"] = pick(draw, *VALUE_BYTES)
+        plan = replace(plan, rate=min(plan.rate, LARGE_VALUES_HZ))
+    elif habit == "slow":
+        options["slow"] = True
+    contends = plan.kind == kinds.FULL_SPEED and plan.workload == "append"
+    if contends and "keys" not in system.options and draw.below(4):
+        options["keys"] = pick(draw, *CONTENDED_KEYS)
+    return replace(plan, options={**options, **plan.options})
+
+
+def _with_clients(plan: Scenario, draw: Stream) -> Scenario:
+    workloads = len(workloads_in(plan.workload))
+    if plan.kind == kinds.FULL_SPEED:
+        return replace(plan, concurrency=pick(draw, 10, 20))
+    if workloads == 1:
+        return replace(plan, concurrency=max(3, plan.nodes) * pick(draw, 2, 3, 4))
+    at_each = 1 if plan.options.get("slow") else pick(draw, *JOINT_CLIENTS)
+    rate = max(plan.rate, JOINT_HZ_MIN * workloads)
+    return replace(plan, concurrency=max(2, plan.nodes) * at_each, rate=rate)

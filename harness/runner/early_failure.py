@@ -1,0 +1,49 @@
+"""Check the history of a run in real time while it grows, to end a failing run early.
+
+These checks give no verdict. The run heals its faults and makes its last reads as any other, and is
+then judged by all checkers.
+"""
+
+from collections.abc import Callable
+from typing import Final
+
+from cluster.worlds.run_signals import RunSignals
+from cluster.worlds.world import World
+from harness.checkers.checker import Run, check_safely
+from harness.checkers.linearizable.compiled import only_if_quick
+from harness.generator import SECOND_NS
+from harness.history.journal import Journal
+from harness.runner.test import Test
+from harness.verdict import safety_checkers
+
+INTERVAL_NS: Final = SECOND_NS // 2
+PAUSE_IN_CHECKS: Final = 20
+"""Clients stand still during a check, so the next one waits for so many times its duration."""
+EVENTS_MAX: Final = 20_000
+"""A longer history is only checked at its end."""
+
+
+async def watch_for_failure(
+    test: Test, world: World, journal: Journal, signals: RunSignals, cpu_ns: Callable[[], int]
+) -> None:
+    """Set `RunSignals.has_failed` once the history in `journal` violates safety. `cpu_ns` tells
+    the processor time that was used so far.
+    """
+    checkers = safety_checkers(test.checkers)
+    await world.sleep(INTERVAL_NS)
+    while len(journal.operations) <= EVENTS_MAX:
+        began_ns = cpu_ns()
+        run = Run(
+            nodes=test.nodes,
+            history=[*journal.operations],
+            trace=[*world.trace()],
+            options=test.options,
+            final_state={},
+            is_cut_off=True,
+        )
+        with only_if_quick():
+            signals.has_failed = any(check_safely(one, run).valid is False for one in checkers)
+        if signals.has_failed:
+            journal.note(world.now_ns(), "the history is invalid, so no further fault begins")
+            return
+        await world.sleep(max(INTERVAL_NS, PAUSE_IN_CHECKS * (cpu_ns() - began_ns)))

@@ -1,0 +1,51 @@
+"""Generators that follow the `RunSignals` of their run."""
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.worlds.run_signals import RunSignals
+from harness.generator import PENDING, SECOND_NS, Answer, Context, Generator
+from harness.generator.base import Wrapper, retimed
+from harness.history.operation import Operation
+
+DENSE_NS: Final = SECOND_NS // 5
+"""How long the load keeps its rate in a wait: a fault or a new leader has just come then."""
+
+
+class UntilFailed(Wrapper, frozen=True):
+    """Ends `inner` once the run has failed."""
+
+    signals: RunSignals
+    inner: Generator
+
+    def operation(self, context: Context) -> Answer:
+        """See `Generator`."""
+        answer = None if self.signals.has_failed else self.inner.operation(context)
+        if answer is None or answer is PENDING:
+            return answer
+        return answer[0], UntilFailed(self.signals, answer[1])
+
+
+class ThinInWaits(Wrapper, frozen=True):
+    """Puts at least `gap_ns` between operations while the run waits. Most of them fail then, and
+    cost as much as those that prove something.
+    """
+
+    signals: RunSignals
+    gap_ns: int
+    inner: Generator
+    last_ns: int = 0
+
+    def operation(self, context: Context) -> Answer:
+        """See `Generator`."""
+        answer = self.inner.operation(context)
+        if answer is None or answer is PENDING:
+            return answer
+        item, left = answer
+        if type(item) is not Operation:
+            return item, replace(self, inner=left)
+        since_ns = self.signals.waiting_since_ns
+        if since_ns is not None and since_ns + DENSE_NS < item.time_ns < self.last_ns + self.gap_ns:
+            item = retimed(item, self.last_ns + self.gap_ns)
+        return item, ThinInWaits(self.signals, self.gap_ns, left, item.time_ns)

@@ -1,0 +1,49 @@
+"""The options in which stored scenarios may have what is now `harness.scenario.Drawn`."""
+
+from collections.abc import Mapping
+from typing import Annotated, Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.generator import SECOND_NS
+from harness.scenario import SECONDS_MAX, Count
+from nemesis.episodes.program_schedule import possible_openings
+from nemesis.episodes.schedule import Scope
+
+OLD_OPTIONS: Final = {
+    "episodes_end_s": Annotated[float, msgspec.Meta(gt=0, le=SECONDS_MAX)],
+    "episodes_writes_max": Count,
+    "episodes_turn": Count,
+}
+
+_CLUSTER_TURNS: Final = (
+    ("leader_cut_off", "clean_restarts", "state_transfer"),
+    ("failing_disk", *["elections"] * 3),
+    ("all_maintenance", "leader_frozen", "bare_majorities"),
+    ("wrong_clocks", "crash_at_step", "crashes_in_recovery"),
+    ("partial_partition", "member_replaced", "idle_clients", "late_messages"),
+    ("interrupted_failovers",),
+    ("elections",) * 3,
+)
+_SINGLE_TURNS: Final = (
+    ("all_maintenance", "clean_restarts", "crashes_in_recovery"),
+    ("wrong_clocks", "failing_disk", "crash_at_step"),
+)
+"""The first episodes of each turn. With a limit of writes, each of them was a turn of its own."""
+
+
+def with_old_options(scope: Scope, options: Mapping[str, Any]) -> Scope:
+    """Return `scope` with what `options` say about episodes."""
+    scope = replace(
+        scope,
+        end_ns=round(options.get("episodes_end_s", 0) * SECOND_NS) or scope.end_ns,
+        writes_max=options.get("episodes_writes_max", scope.writes_max),
+    )
+    if (turn := options.get("episodes_turn")) is None:
+        return scope
+    turns: list[tuple[str, ...]] = [*(_CLUSTER_TURNS if scope.fails_over else _SINGLE_TURNS)]
+    if scope.writes_max:
+        possible = possible_openings(scope)
+        turns = [(name,) for names in turns for name in dict.fromkeys(names) if name in possible]
+    return replace(scope, first=turns[turn] if turn < len(turns) else ())
