@@ -19,7 +19,7 @@ from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, FaultKind, check_word
 from nemesis.members import configuration_of, members_in
 from nemesis.package import ListedNemesis, Package, random_faults
-from nemesis.targets import leader_of, shuffled
+from nemesis.targets import leaders_of, shuffled
 
 Links = list[tuple[str, str]]
 
@@ -150,10 +150,9 @@ class PartitionNemesis(ListedNemesis):
         group = operation.value.get("group", 0)
         order = members_in(await configuration_of(world, group), operation.value["order"])
         if operation.value["around_leader"]:
-            leader = await leader_of(world, group, beside(order[0], world.nodes))
-            if leader in order:
-                order.remove(leader)
-                order.insert(0, leader)
+            leaders = await leaders_of(world, group, beside(order[0], world.nodes))
+            leader = next((node for node in order if node in leaders), "")
+            order.sort(key=lambda node: node != leader)
         links = links_of(operation.value["grudge"], order, world.nodes)
         await world.cut(links)
         return operation.completed("info", {**operation.value, "order": order})

@@ -44,19 +44,24 @@ def service_word(word: str) -> tuple[str, str]:
 
 
 async def leader_of(world: World, group: int = 0, among: Sequence[str] | None = None) -> str:
-    """Return the running leader of `group` with the highest term, or ``""``; only nodes `among`
-    these are asked.
+    """Return one of `leaders_of`, or ``""``."""
+    return next(iter(await leaders_of(world, group, among)), "")
+
+
+async def leaders_of(world: World, group: int = 0, among: Sequence[str] | None = None) -> list[str]:
+    """Return the running leader of `group` with the highest term, or the leaders that a system
+    names; only nodes `among` these are asked.
     """
     among = world.nodes if among is None else among
     if "logs" in world.capabilities:
-        return await cast("Programs", world).leader(among)
+        return await cast("Programs", world).leaders(among)
     best = ("", -1)
     for node in among:
         if world.running(node):
             state = await world.inspect(node, group)
             if state is not None and state["role"] == "leader" and state["term"] > best[1]:
                 best = (node, state["term"])
-    return best[0]
+    return [best[0]] if best[0] else []
 
 
 async def resolve(world: World, target: str, order: Sequence[str], group: int = 0) -> list[str]:
@@ -71,10 +76,9 @@ async def resolve(world: World, target: str, order: Sequence[str], group: int = 
         members_in(configuration, first_service(order)), key=lambda node: not world.running(node)
     )
     if target in ("leader", "follower"):
-        leader = await leader_of(world, group, asked)
-        if target == "leader":
-            return [leader or order[0]]
-        return [next((node for node in order if node != leader), leader)]
+        leaders = await leaders_of(world, group, asked)
+        fitting = [node for node in order if (node in leaders) == (target == "leader")]
+        return (fitting or (leaders if len(leaders) == 1 else order))[:1]
     if target in ("minority", "majority"):
         order = voters_in(configuration, order)
     count = len(order)

@@ -180,7 +180,10 @@ class Service(ABC):
         """Create what the clients need, such as tables, once, when all nodes are ready."""
 
     def leader(self, nodes: Sequence[Node]) -> Any:
-        """Return the name of the leader among the running `nodes`, or ``""``; faults aim at it."""
+        """Return the name of the leader among the running `nodes`, or ``""``; faults aim at it.
+
+        A system with shards returns a list, with the leader of each shard that has one.
+        """
         return ""
 
     def recover(self, nodes: Sequence[Node]) -> Any:

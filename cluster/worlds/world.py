@@ -341,8 +341,10 @@ class Programs(Protocol):
     def keep_down(self, node: str) -> None:
         """Do not start a node again if its present process ends by itself."""
 
-    async def leader(self, among: Sequence[str]) -> str:
-        """Return the node of `among` that leads, as the system tells it, or ``""``."""
+    async def leaders(self, among: Sequence[str]) -> list[str]:
+        """Return the nodes of `among` that lead, as the system tells it: each as often as it is
+        named, which may be once for each of its shards.
+        """
 
     def give_up(self, nodes: Iterable[str]) -> None:
         """Note that `nodes` did not come back in time, so that nothing waits for them again."""

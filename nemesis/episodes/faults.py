@@ -1,5 +1,6 @@
 """The faults in force during an episode, and the nodes that its roles stand for."""
 
+from collections import Counter
 from collections.abc import Sequence
 from itertools import permutations
 from typing import Final, Literal, cast
@@ -21,7 +22,7 @@ from nemesis.episodes.steps import EIO_ONCE, FULL
 from nemesis.members import configuration_of, members_in
 from nemesis.partition import Links, between, links_of
 from nemesis.process import at_once, start_all
-from nemesis.targets import leader_of, resolve_all, service_words
+from nemesis.targets import leader_of, leaders_of, resolve_all, service_words
 
 DRIFT_PPM: Final = 500_000
 """How much slower a slow clock runs, and how much faster all others."""
@@ -53,6 +54,8 @@ class Faults:
         """A leader that was replaced while it was out, and may not know it yet."""
         self.group = 0
         self.newest_leader = self._former_leader = ""
+        self.other_leaders: Counter[str] = Counter()
+        """The leaders of the other shards, if the system names several."""
         self._cuts: dict[str, Links] = {}
         self._slow_links = False
         self._drifting: list[str] = []
@@ -64,6 +67,9 @@ class Faults:
     async def begin(self, order: Sequence[str], group: int) -> None:
         """Begin an episode about the Raft `group`, or the service with which `order` begins."""
         self.hit, self.group, self.members = {}, group, first_service(order)
+        if self.other_leaders:  # the new order chooses a shard
+            self.newest_leader = self.deposed = ""
+            self.other_leaders.clear()
         service = service_of(order[0])
         self.elsewhere = [one for one in self.world.nodes if service_of(one) != service]
         await self.follow_members()
@@ -90,12 +96,22 @@ class Faults:
         if self.deposed in serving and not await leader_of(self.world, self.group, [self.deposed]):
             self.deposed = ""
         among = [node for node in serving if node != self.deposed]
-        leader = await leader_of(self.world, self.group, among)
+        leader = self._followed(Counter(await leaders_of(self.world, self.group, among)))
         if leader and leader != self.newest_leader:
             self.deposed = (
                 self.newest_leader if self.out.get(self.newest_leader, "down") != "down" else ""
             )
             self._former_leader, self.newest_leader = self.newest_leader, leader
+        return leader
+
+    def _followed(self, leaders: Counter[str]) -> str:
+        """Return the one of `leaders` that the episode is about. It follows one shard, so the
+        successor of its leader is a node that leads more than it did before.
+        """
+        gained = leaders - self.other_leaders
+        leader = next((one for one in (self.newest_leader, *self.members) if one in gained), "")
+        if leader:
+            self.other_leaders = leaders - Counter([leader])
         return leader
 
     async def nodes_in(self, role: str) -> list[str]:
@@ -114,6 +130,7 @@ class Faults:
         if role in ("leader", "follower", "former-leader", "minority"):
             leader = await self.leader()
             rest = [one for one in serving if one != leader]
+            rest.sort(key=lambda one: one in self.other_leaders)
             former = self._former_leader if leader else self.newest_leader
             # A service of one or two nodes has no minority, but the others must do without one.
             few = max((count - 1) // 2, 1 if self.elsewhere else 0)

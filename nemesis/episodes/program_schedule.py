@@ -116,18 +116,18 @@ class _ProgramAuthor(Author):
     def between_rounds(self) -> Steps:
         """Messages are slow, so most operations are between two rounds of them, as in a quorum
         write or a two-phase commit. A node is then lost; perhaps it has reached only some of its
-        peers. Clients read what is half done from other majorities, before they write again.
+        peers. Clients read what is half done, with that node and without it.
         """
         steps = [f"slow-motion {LINK_DELAY_MS}"]
+        two_rounds = f"sleep {6 * LINK_DELAY_MS}"
         for node in self.in_any_order(*self.scope.nodes * TURNS)[: TURNS + 1]:
             steps += ["restore all", "await-writes 5", self.moment(4 * LINK_DELAY_MS)]
             if len(self.scope.nodes) > 2 and self._random.below(2):
                 shape = self.pick("one-link", "one-link", "deaf")
-                steps += [f"cut {node} {shape}", f"sleep {4 * LINK_DELAY_MS}"]
-            steps += [f"{self.verb('kill', 'power', 'cut')} {node}", "hold-writes"]
+                steps += [f"cut {node} {shape}", two_rounds]
+            steps += [f"{self.verb('kill', 'power', 'cut')} {node}"]
             steps += [f"sleep {self.pick(*ROUND_OUTAGES_MS)}", f"restore {node}"]
-            for other in self.in_any_order(*self.scope.nodes)[: 2 * self.scope.fails_over]:
-                steps += [f"cut {other}", f"sleep {6 * LINK_DELAY_MS}", f"restore {other}"]
+            steps += [two_rounds, f"cut {node}", two_rounds]
         return steps
 
     def late_messages(self) -> Steps:

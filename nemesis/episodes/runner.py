@@ -411,6 +411,7 @@ class _Runner:
                 self._lost_ns = -1  # perhaps there was no failover
         else:
             self._patience.in_vain()
+            self._faults.other_leaders.clear()  # its shard has no successor, so follow another
 
     async def await_writes(self, count: str) -> bool:
         """Wait for a write that begins from now on, and then for the rest; return whether there was

@@ -74,10 +74,8 @@ def test_a_failure_is_shown_checked_and_replayed() -> None:
     assert main(["replay", run]) == 0
 
 
-@pytest.mark.parametrize(
-    ("flaw", "turns"), [("none", ALL), ("one-table", "append+counter+queue+register, set")]
-)
-def test_a_search_keeps_apart_what_collides(flaw: str, turns: str, capsys) -> None:
+@pytest.mark.parametrize(("flaw", "first"), [("none", ALL), ("one-table", "set")])
+def test_a_search_keeps_apart_what_collides(flaw: str, first: str, capsys) -> None:
     """A client whose `elements` also lists what `write` has stored gets no false alarm. The trial
     that failed is kept.
     """
@@ -86,7 +84,8 @@ def test_a_search_keeps_apart_what_collides(flaw: str, turns: str, capsys) -> No
     code = main([*words.split(), "--system", flawed_memory.__file__])
 
     printed = capsys.readouterr()
-    assert (code, f"searching {turns} on" in printed.err) == (0, True)
+    assert (code, printed.out.split(" on ")[0]) == (0, f"VALID  {first.replace('+', ', ')}")
+    assert ("seeds of their own for set:" in printed.err) == (flaw != "none")
     kept = re.findall(r"kept: (\S+)", printed.out)
     verdicts = [json.loads(Path(run, "results.json").read_text())["valid"] for run in kept]
     assert verdicts == ([] if flaw == "none" else [False])

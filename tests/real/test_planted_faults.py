@@ -1,4 +1,4 @@
-"""Each kind of fault shows a planted bug, in the episode that a search deals for it.
+"""Each kind of fault shows a planted bug, in the episode that a search plans for it.
 
 benchmarks/planted_faults.py finds them by whole searches.
 """
@@ -10,22 +10,21 @@ from pathlib import Path
 import pytest
 
 import reprise
+from harness.store import RunFolder
 from tests.support.fragile import system as fragile
+from tests.support.quorum import system as quorum
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
-TURNS = {"clean_restarts": 1, "crashes_in_recovery": 2, "wrong_clocks": 3, "failing_disk": 4}
-"""Opening -> the brief run of a search that begins with it."""
-
 
 def run(store: Path, opening: str, mistake: str) -> reprise.Result:
-    options = {"mistake": mistake, "episodes_turn": TURNS[opening], "episodes_writes_max": 5}
     return reprise.run(
         "register" if opening == "wrong_clocks" else "set",
         system=fragile.__file__,
         world="sim",
         nemesis=["episodes"],
-        options=options,
+        options={"mistake": mistake},
+        drawn={"episodes": [opening], "writes_max": 5},
         rate=30.0,
         concurrency=2,
         time_limit_s=0.7,
@@ -59,3 +58,50 @@ def test_the_store_without_a_bug_passes(
 
     assert result.valid is True, result.data["evidence"]
     assert result.data["facts"][table][fact] > 0
+
+
+def run_quorum(store: Path, **fields) -> reprise.Result:
+    usual = {"world": "sim", "rate": 30.0, "time_limit_s": 0.7, "seed": 1, "store": store}
+    return reprise.run("register", system=quorum.__file__, **usual, **fields)
+
+
+@pytest.mark.parametrize("mistake", ["none", "a half-done write has failed"])
+def test_a_fault_falls_between_the_two_rounds_of_a_quorum_write(tmp_path: Path, mistake) -> None:
+    """The store without the bug passes."""
+    drawn = {"episodes": ["between_rounds"]}
+
+    result = run_quorum(tmp_path, nemesis=["episodes"], drawn=drawn, options={"mistake": mistake})
+
+    assert result.valid is (mistake == "none")
+
+
+def test_an_episode_follows_one_of_several_leaders(tmp_path: Path) -> None:
+    """The leader of another shard is neither its successor nor a follower."""
+    steps = ["resume follower", "kill leader", "await-leader", "await-calm"]
+    value = {"steps": steps, "order": ["n2", "n1", "n3"]}
+    fault = {"f": "episode", "when": {"kind": "at", "time_s": 0.5}, "value": value}
+
+    result = run_quorum(tmp_path, faults=[fault])
+
+    history = RunFolder(result.path).read_history().operations
+    seen = [one for one in history if one.f == "episode"][-1].value["seen"]
+    assert [note.partition(": ")[2] for note in seen[:3]] == ["resume n3", "kill n2", "n3 leads"]
+
+
+def test_several_leaders_are_no_change_of_the_leader(tmp_path: Path) -> None:
+    """A pass would seem to rest on failovers."""
+    assert run_quorum(tmp_path, nemesis=["none"]).data["facts"]["leader_changes"] == 0
+
+
+def test_the_load_is_thin_only_while_an_episode_waits(tmp_path: Path) -> None:
+    """No write succeeds while messages take longer than a round may."""
+    value = {"steps": ["slow-motion 400", "await-writes 1", "sleep 1000", "await-calm"]}
+    fault = {"f": "episode", "when": {"kind": "at", "time_s": 0.5}, "value": value}
+    options = {"failover_timeout_s": 2}
+
+    result = run_quorum(tmp_path, faults=[fault], options=options, drawn={"waiting_rate": 4})
+
+    history = RunFolder(result.path).read_history().operations
+    seconds = [round(one.time_ns / 1e9) for one in history if one.type == "invoke"]
+    assert seconds.count(2) == 4
+    assert seconds.count(3) > 12

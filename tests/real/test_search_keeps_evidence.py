@@ -66,3 +66,24 @@ def test_a_later_seed_that_does_not_start_ends_the_search(tmp_path, where):
     assert found["runs"]["not_started"] >= 1
     assert found["runs"]["valid"] >= 1
     assert "panic: index out of range" in text
+
+
+def test_a_search_that_goes_on_has_its_seeds_after_a_panic_in_the_trial(tmp_path):
+    """The trial counts beside them."""
+    words = f"-o bug=panics-on-mix --keep-going --seeds 2 --world sim --nemesis none {SHORT}"
+
+    code, found, _ = search(tmp_path, words)
+
+    assert (code, found["seeds"], found["runs"]["invalid"]) == (1, 3, 1)
+
+
+@pytest.mark.parametrize("faults", ["none", "episodes,kill"])
+def test_a_seed_in_real_time_ends_once_its_history_is_invalid(tmp_path, faults):
+    """It would last for ten minutes. It is not cut off, so all checkers judge it."""
+    words = f"register+set -o bug=loses-on-mix --seeds 1 --time-limit 600 --nemesis {faults}"
+
+    code, found, _ = search(tmp_path, f"{words} --rate 50")
+
+    assert (code, "budget" in found["checkers"]) == (1, False)
+    assert found["duration_ns"] < 300 * 10**9
+    assert found["checkers"]["rejoin"]["valid"] is True

@@ -60,17 +60,17 @@ class SimulatedWorld(SystemWorld):
     _client_writes: Sequence[Write] = ()
     """Those until `down`; what comes later differs from run to run."""
 
-    async def leader(self, among: Sequence[str]) -> str:
+    async def leaders(self, among: Sequence[str]) -> list[str]:
         """See `Programs`. An election is mostly silence, and each question costs connections. So
         nodes without a leader are asked again only after a message between nodes, or after a while.
         """
         now = ([*among], SUPERVISOR.network.messages_between_nodes())
         if now == self._no_leader[:2] and time.monotonic_ns() < self._no_leader[2]:
-            return ""
+            return []
         until_ns = time.monotonic_ns() + _SILENT_NS
-        leader = await super().leader(among)
-        self._no_leader = (*now, 0 if leader else until_ns)
-        return leader
+        leaders = await super().leaders(among)
+        self._no_leader = (*now, 0 if leaders else until_ns)
+        return leaders
 
     async def up(self) -> None:
         """See `World`."""

@@ -5,7 +5,7 @@ faults that aim at the leader or wait for a new one.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from cluster.systems.services import tells_leader
 from cluster.trace import RoleChanged
@@ -16,6 +16,13 @@ _TIMEOUT_S = 0.5
 _INTERVAL_S = 0.5
 
 
+def names_of(answer: object) -> list[str]:
+    """Return the names in an answer of `System.leader`: none, one, or one for each shard."""
+    if isinstance(answer, str) or not isinstance(answer, Iterable):
+        return [str(answer)] if answer else []
+    return sorted(str(name) for name in answer if name)
+
+
 class Leadership:
     """Asks a service for its leader, and records changes."""
 
@@ -24,46 +31,50 @@ class Leadership:
         self._service = slots[0].service
         self._slots = {slot.node.name: slot for slot in slots}
         self._record = record
-        self._known: tuple[str, int] | None = None
-        """The last node that led, and its incarnation."""
-        self._newest = ""
+        self._known: dict[str, int] = {}
+        """The nodes that led last, with their incarnations."""
+        self._newest: list[str] = []
         self._ended = False
 
-    async def leader(self, among: Collection[str] | None = None) -> str:
-        """Return the name of the leader; ``""`` if no node, or none `among` these, says that it
-        leads.
+    async def leaders(self, among: Collection[str] | None = None) -> list[str]:
+        """Return the nodes, of all or of those `among` these, that say that they lead.
 
         The newest leader is asked first: one that was cut off may still believe that it leads.
         """
         asked = self._slots if among is None else among
-        names = sorted(asked, key=lambda name: name != self._newest)
+        names = sorted(asked, key=lambda name: name not in self._newest)
         nodes = [self._slots[name].node for name in names if self._slots[name].running]
         thread = CallThread()
         try:
             async with asyncio.timeout(_TIMEOUT_S):
-                leader = str(await call(thread, self._service.leader, nodes) or "")
+                named = names_of(await call(thread, self._service.leader, nodes))
         except Exception:  # noqa: BLE001 - during faults nobody may know the leader
-            return ""
+            return []
         finally:
             thread.close()
-        return leader if leader in asked else ""
+        return [name for name in named if name in asked]
 
     def end(self) -> None:
         """Record nothing more: the nodes are stopped now."""
         self._ended = True
 
-    async def update(self, among: Collection[str] | None = None) -> str:
-        """Return `leader`, and record a change."""
-        leader = await self.leader(among)
-        if self._ended or (among is not None and not leader):
-            return leader
-        now = (leader, len(self._slots[leader].incarnations)) if leader else None
-        before, self._known, self._newest = self._known, now, leader or self._newest
-        if now != before and before and self._slots[before[0]].running:
-            self._record(role_of(before[0], len(self._slots[before[0]].incarnations), "follower"))
-        if now != before and now:
-            self._record(role_of(*now, "leader"))
-        return leader
+    async def update(self, among: Collection[str] | None = None) -> list[str]:
+        """Return `leaders`, and record what has changed."""
+        leaders = await self.leaders(among)
+        if self._ended or (among is not None and not leaders):
+            return leaders
+        before = self._known
+        self._known = {name: len(self._slots[name].incarnations) for name in leaders}
+        if among is not None and len(before) > 1:  # those that were not asked lead other shards
+            self._known |= {name: before[name] for name in before if name not in among}
+        self._newest = leaders or self._newest
+        for name, incarnation in before.items():
+            if self._known.get(name) != incarnation and self._slots[name].running:
+                self._record(role_of(name, len(self._slots[name].incarnations), "follower"))
+        for name, incarnation in self._known.items():
+            if before.get(name) != incarnation:
+                self._record(role_of(name, incarnation, "leader"))
+        return leaders
 
     async def watch(self) -> None:
         """Update again and again, if the service tells who leads."""

@@ -251,7 +251,7 @@ class SystemWorld(Members):
             self.system, slot.node, slot.serve, self._writes_go, self.fail, service=slot.service
         )
 
-    async def leader(self, among: Sequence[str]) -> str:
+    async def leaders(self, among: Sequence[str]) -> list[str]:
         """See `Programs`."""
         service = service_of(among[0]) if among else OWN
         return await self._leaderships[service].update(first_service(among))
@@ -319,8 +319,8 @@ class SystemWorld(Members):
 
     async def inspect(self, node: str, group: int = 0) -> dict[str, Any] | None:
         """Return the role of a node as the system tells it; None if it has no leader."""
-        leader = await self._leaderships[service_of(node)].leader() if self.running(node) else ""
-        return {"role": "leader" if leader == node else "follower", "term": 0} if leader else None
+        leaders = await self._leaderships[service_of(node)].leaders() if self.running(node) else []
+        return {"role": "leader" if node in leaders else "follower", "term": 0} if leaders else None
 
     def ledgers(self) -> Mapping[str, Iterable[LedgerPart]]:
         """Return no ledgers: nothing says which write belongs to which operation."""

@@ -15,9 +15,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from cluster.systems.catalogue import SHIPPED
-from cluster.worlds.tape import Stream
 from commands.campaign.search.run_brief import AttemptResult
-from commands.campaign.seeds.seed_plan import in_turns
+from commands.campaign.seeds.seed_plan import in_turns, turn_of
 from harness.checkers.run.joint import WORKLOAD
 from harness.history.joint import JOINABLE, workload_of
 from harness.scenario import workloads_in
@@ -46,10 +45,7 @@ class WorkloadTurns:
     def workload(self, number: int) -> str:
         """Return the workload of the seed with this number; ``""`` if there are no turns."""
         order = in_turns({name: len(workloads_in(name)) for name in self._workloads}) or [""]
-        rounds, position = divmod(number, len(order))
-        # Later rounds begin anywhere, so that each workload meets each kind of run.
-        start = Stream("workloads", rounds).below(len(order)) if rounds else 0
-        return self._due.get(number, order[(start + position) % len(order)])
+        return self._due.get(number) or turn_of(order, number, "workloads")
 
     def learn(self, trial: AttemptResult, next_number: int) -> Sequence[str]:
         """Take the result of a trial, and return the workloads that run alone from now on."""

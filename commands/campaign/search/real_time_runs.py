@@ -102,13 +102,14 @@ class RealTimeRuns:
         wait_s = min(budget.cleanup_s, STOP_S)
         try:
             while True:
-                left_s = left_for_load_s(budget.end_s - time.time(), self._besides_s)
+                now_s = time.time()
+                left_s = left_for_load_s(budget.end_s - now_s, self._besides_s)
                 while hosts.has_room() and (attempt := decide(left_s)):
                     self._start(hosts, attempt, budget)
                 if not hosts.running:
                     return
                 first_end_s = 0.0 if has_verdict else budget.end_of(min(self._began_s))
-                if time.time() > max(budget.cut_s, first_end_s):
+                if now_s > max(budget.cut_s, first_end_s):
                     wait_s = budget.cleanup_s
                     return
                 for result in hosts.ended():

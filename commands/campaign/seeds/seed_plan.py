@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from math import ceil, inf
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
@@ -31,6 +31,8 @@ from harness.scenario import (
 from nemesis.episodes.program_schedule import possible_openings
 from nemesis.episodes.schedule import EPISODES
 from nemesis.timed import TIMED
+
+Item = TypeVar("Item")
 
 LOAD_MIN_S: Final = 2.0
 """No seed is made shorter than this to fit the budget."""
@@ -114,6 +116,15 @@ def in_turns(shares: Mapping[str, int]) -> list[str]:
         for turn in range(share)
     ]
     return [name for _, name in sorted(places)]
+
+
+def turn_of(items: Sequence[Item], number: int, name: str) -> Item:
+    """Return the item with turn `number`. Each round has all `items`. Later rounds begin anywhere,
+    so that they meet all items of turns with another `name`.
+    """
+    rounds, position = divmod(number, len(items))
+    start = Stream(name, rounds).below(len(items)) if rounds else 0
+    return items[(start + position) % len(items)]
 
 
 def _sizes(scenario: Scenario) -> dict[str, kinds.Size]:
@@ -227,7 +238,7 @@ def _with_settings(plan: Scenario, system: System, draw: Stream) -> Scenario:
     """Return `plan` with safe settings of the system, and perhaps large values or slow
     operations.
     """
-    options: dict[str, Any] = {name: pick(draw, *values) for name, values in system.draws.items()}
+    options = {name: turn_of(values, plan.seed, name) for name, values in system.draws.items()}
     habit = "" if plan.kind == kinds.CRASH else pick(draw, "", "", "large", "slow")
     if plan.kind == kinds.DAMAGE or (habit == "large" and plan.kind != kinds.FULL_SPEED):
         options["value_bytes"] = pick(draw, *VALUE_BYTES)
@@ -235,7 +246,7 @@ def _with_settings(plan: Scenario, system: System, draw: Stream) -> Scenario:
     elif habit == "slow":
         options["slow"] = True
     contends = plan.kind == kinds.FULL_SPEED and plan.workload == "append"
-    if contends and "keys" not in system.options and draw.below(4):
+    if contends and "keys" not in system.options:
         options["keys"] = pick(draw, *CONTENDED_KEYS)
     return replace(plan, options={**options, **plan.options})
 

@@ -25,6 +25,7 @@ from cluster.worlds.isolated.hosts import IsolatedHosts
 from cluster.worlds.isolated.namespaces import NETWORK
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.connection import SystemConnection
+from cluster.worlds.system.leadership import names_of
 from cluster.worlds.system.reply_cutter import ReplyCutter
 from cluster.worlds.system.world import SystemWorld
 from harness.user_files import mistake_in_file, words_of
@@ -417,4 +418,4 @@ async def _leader(system: System, nodes: Sequence[Node]) -> int:
             name = await call(thread, system.leader, nodes)
     finally:
         thread.close()
-    return next((place for place, node in enumerate(nodes) if node.name == name), 0)
+    return next((place for place, node in enumerate(nodes) if node.name in names_of(name)), 0)

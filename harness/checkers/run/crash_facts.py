@@ -86,11 +86,11 @@ class CrashFacts:
         counts = Counter(dict.fromkeys(_FACTS, 0))
         points: Counter[str] = Counter()
         faults: Counter[str] = Counter()
-        leaders: dict[tuple[str, int], tuple[str, int]] = {}
         started: dict[tuple[str, int], int] = {}
         changed: dict[tuple[int, int], None] = {}
         joining = dict(joined_by_change(run.trace))
         events = rare_events(run.trace)
+        counts["leader_changes"] = _leader_changes(events)
         for event in events:
             if isinstance(event, HitPoint):
                 points[event.point] += 1
@@ -101,11 +101,6 @@ class CrashFacts:
                 counts["restarts"] += event.incarnation != first and event.group == 0
                 counts["restores"] += event.restored
                 counts["torn_tails_cut"] += event.torn_bytes > 0
-            elif isinstance(event, RoleChanged):
-                group = (service_of(event.node), event.group)
-                if event.role == "leader" and leaders.get(group) != (event.node, event.term):
-                    counts["leader_changes"] += group in leaders
-                    leaders[group] = (event.node, event.term)
             elif isinstance(event, SnapshotTaken):
                 counts["snapshots"] += 1
             elif isinstance(event, Installed):
@@ -150,3 +145,21 @@ _FACTS = (
     "snapshots",
     "torn_tails_cut",
 )
+
+
+def _leader_changes(events: Iterable[Event]) -> int:
+    """Count the new leaders. A system has no terms, and may have several leaders from its start; so
+    one is new only after a node of its service has stopped or stepped down.
+    """
+    changes = 0
+    leaders: dict[tuple[str, int], tuple[str, int]] = {}
+    disturbed: set[str] = set()
+    for event in events:
+        if isinstance(event, RoleChanged) and event.role == "leader":
+            service, leader = service_of(event.node), (event.node, event.term)
+            is_other = leaders.get((service, event.group), leader) != leader
+            changes += is_other and (event.term > 0 or service in disturbed)
+            leaders[service, event.group] = leader
+        elif isinstance(event, RoleChanged | Stopped):
+            disturbed.add(service_of(event.node))
+    return changes

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import Any
 
-import msgspec
 import pytest
-from generator_runs import Draws
 
 from cluster.systems.etcd import Etcd
 from cluster.systems.tarantool import Tarantool
@@ -15,21 +12,19 @@ from cluster.trace import Event, Fault
 from cluster.worlds.host.power_disk.device import Device, DeviceFault
 from cluster.worlds.system.node import started
 from cluster.worlds.tape import Stream
-from commands.campaign.search.many_seeds import MIXED, SearchMode, fresh_attempt
-from commands.campaign.systems.faults import faults_left_out, system_faults
+from commands.campaign.search.many_seeds import MIXED, fresh_attempt
+from commands.campaign.systems.faults import episode_scope, faults_left_out, system_faults
 from commands.campaign.systems.went_through import left_out
 from harness.checkers.checker import Run
 from harness.checkers.run.rejoin import Rejoin, broken_at
-from harness.generator import generator, new_context
+from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
-from harness.scenario import Scenario
+from harness.scenario import Drawn, Scenario
 from nemesis.episodes.program_schedule import (
     draw_program_episode,
-    first_openings,
-    last_episode,
     program_openings,
 )
-from nemesis.episodes.schedule import TURN, Scope
+from nemesis.episodes.schedule import Scope
 from tests.unit.nemesis.test_episodes import FAULTS, NODES, drawn
 
 KINDS = {
@@ -45,72 +40,42 @@ def etcd(**fields: Any) -> Scenario:
     return Scenario(**{"workload": "set", "system": "etcd", "nodes": 3, **fields})
 
 
-@pytest.mark.parametrize("first_seed", range(13))
-def test_the_first_seeds_of_a_search_deal_every_kind_of_fault(first_seed: int) -> None:
-    """Wherever the search begins in the round of kinds."""
-    runs = [fresh_attempt(etcd(seed=first_seed), number, MIXED).scenario for number in range(11)]
-    turns = [one.options[TURN] for one in runs if TURN in one.options and one.nodes > 2]
-    scopes = [Scope(nodes=NODES, verbs=FAULTS, maintenance=("compact",), turn=one) for one in turns]
-
-    dealt = {name for scope in scopes for name in first_openings(scope)}
-
-    assert dealt >= {*KINDS, "state_transfer", "member_replaced", "elections"}
+def planned(count: int, **fields: Any) -> list[tuple[str, ...]]:
+    """Return the first episodes of those of so many seeds that are of the kind episodes."""
+    runs = [fresh_attempt(etcd(**fields), number, MIXED).scenario for number in range(count)]
+    return [one.drawn.episodes for one in runs if one.kind == "episodes"]
 
 
-def test_a_hand_repeats_its_elections_but_brief_runs_do_not() -> None:
-    """These have one opening each, and the later kinds would come too late."""
-    scope = Scope(nodes=NODES, verbs=FAULTS, turn=1)
-    brief = [msgspec.structs.replace(scope, turn=turn, writes_max=5) for turn in range(8)]
+@pytest.mark.parametrize("world", ["local", "sim"])
+def test_the_first_seeds_of_a_search_have_every_kind_of_fault(world: str) -> None:
+    """Where failovers are so slow that a seed has one episode, that takes more seeds."""
+    wanted = {*KINDS, "state_transfer", "member_replaced", "elections", "between_rounds"}
 
-    assert first_openings(scope).count("elections") == 3
-    assert [*map(first_openings, brief)].count(["elections"]) == 1
-
-
-def test_the_runs_with_the_first_hands_leave_processors_for_each_other() -> None:
-    """Later runs have the highest rate too, and a rate that the user chose stays."""
-    real = partial(etcd, world="local")
-    runs = [fresh_attempt(real(seed=seed), 0, MIXED).scenario for seed in range(60)]
-    later = [fresh_attempt(real(seed=seed), 30, MIXED).scenario for seed in range(60)]
-    chosen = SearchMode(profiles=True, chosen=frozenset({"rate"}))
-    given = [fresh_attempt(real(seed=seed, rate=900.0), 0, chosen).scenario for seed in range(60)]
-
-    assert max(one.rate for one in runs if TURN in one.options) == 300
-    assert max(one.rate for one in later if one.options.get(TURN, 0) > 6) == 1000
-    assert {one.rate for one in given} == {900}
+    assert {name for names in planned(11, world=world) for name in names} >= wanted
+    assert {names[0] for names in planned(32, world=world) if names} >= wanted
 
 
 @pytest.mark.parametrize(
-    ("end_s", "now_s", "has_one"), [(0, 50, True), (40, 41, True), (40, 43, False), (5, 8, True)]
+    ("options", "first"),
+    [
+        ({"episodes_turn": 1}, ("failing_disk", *["elections"] * 3)),
+        ({"episodes_turn": 2, "episodes_writes_max": 5}, ("state_transfer",)),
+        ({"episodes_turn": 7}, ()),
+    ],
 )
-def test_a_long_run_that_is_late_leaves_out_its_last_episode(end_s, now_s, has_one) -> None:
-    """A short one has little else."""
-    closing = last_episode(Scope(nodes=NODES, end_ns=end_s * 10**9))
-    context = msgspec.structs.replace(new_context(1, Draws()), time_ns=now_s * 10**9)
+def test_the_options_of_stored_seeds_keep_their_episodes(options, first) -> None:
+    """They also keep their end."""
+    stored = etcd(nemesis=["episodes"], options={"episodes_end_s": 12.0, **options})
 
-    assert (generator(closing).operation(context) is not None) == has_one
+    scope = episode_scope(stored, Etcd())
 
-
-def begun_at(episode_s: int, **options: float) -> list[int]:
-    """Return the seconds at which the episodes of the first run of a search begin, if each takes
-    `episode_s`.
-    """
-    scenario = etcd(nemesis=["episodes"], time_limit_s=10.0, options={TURN: 0, **options})
-    package = system_faults(scenario, Etcd()).package
-    schedule, seconds = package.generator, []
-    while (now_s := episode_s * len(seconds)) < package.overrun * scenario.time_limit_s:
-        context = msgspec.structs.replace(new_context(1, Draws()), time_ns=now_s * 10**9)
-        if (answer := generator(schedule).operation(context)) is None:
-            break
-        schedule = answer[1]
-        seconds.append(now_s)
-    return seconds
+    assert (scope.first, scope.end_ns) == (first, 12 * 10**9)
 
 
-def test_a_run_plays_its_whole_hand_also_if_failovers_are_slow() -> None:
-    """But no further episode begins after the time limit, and none after the search's budget."""
-    assert begun_at(2) == [0, 2, 4, 6, 8]
-    assert begun_at(8) == [0, 8, 16]
-    assert begun_at(8, episodes_end_s=12.0) == [0, 8]
+def test_a_misspelt_kind_of_episode_is_refused() -> None:
+    """It would be left out in silence."""
+    with pytest.raises(UserMistake, match=r"drawn\.episodes: .*elections"):
+        episode_scope(etcd(nemesis=["episodes"], drawn=Drawn(episodes=("election",))), Etcd())
 
 
 def test_a_crash_comes_in_each_maintenance_operation() -> None:
@@ -124,11 +89,10 @@ def test_a_crash_comes_in_each_maintenance_operation() -> None:
 
 
 def test_failovers_are_interrupted_at_different_syncs() -> None:
-    """The sixth run with episodes begins with that; each crash is followed by another failover."""
-    scope = Scope(nodes=NODES, verbs=FAULTS, turn=5)
-    [opening] = first_openings(scope)
+    """Each crash is followed by another failover."""
+    scope = Scope(nodes=NODES, verbs=FAULTS)
 
-    steps = draw_program_episode(opening, scope, Stream("episode", 0))
+    steps = draw_program_episode("interrupted_failovers", scope, Stream("episode", 0))
 
     armed = [place for place, step in enumerate(steps) if step.startswith("arm-disk")][:3]
     assert len({steps[place].split()[-1] for place in armed}) == 3
@@ -136,13 +100,10 @@ def test_failovers_are_interrupted_at_different_syncs() -> None:
 
 
 def test_a_single_node_has_every_kind_in_two_runs_and_maintenance_first() -> None:
-    """Later runs have only the shuffled deck."""
-    first, second, third = (
-        first_openings(Scope(nodes=NODES[:1], verbs=FAULTS, maintenance=("compact",), turn=turn))
-        for turn in range(3)
-    )
+    """They lack those that need a cluster."""
+    first, second = planned(3, nodes=1)
 
-    assert (first[0], third) == ("all_maintenance", [])
+    assert first[0] == "all_maintenance"
     assert {*first, *second} >= KINDS
 
 

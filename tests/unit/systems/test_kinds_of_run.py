@@ -4,8 +4,11 @@ went through.
 
 from __future__ import annotations
 
+import tomllib
+from math import inf
 from typing import Any
 
+import msgspec
 import pytest
 
 from cluster.systems.attributes import check_attributes
@@ -13,51 +16,104 @@ from cluster.systems.etcd import Etcd
 from cluster.systems.redis import Redis
 from cluster.systems.services import further_nodes
 from cluster.worlds.tape import Stream
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.joint_workloads import WorkloadTurns, joined
 from commands.campaign.search.many_seeds import SearchMode, fresh_attempt
-from commands.campaign.seeds.kinds_of_run import (
-    CLUSTER_ROUND,
-    SIMULATED_ROUND,
-    SINGLE_ROUND,
-    draw_kind,
-)
+from commands.campaign.search.run_brief import AttemptResult, RunBrief
+from commands.campaign.seeds.seed_plan import Place, in_turns, plan_seed
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.systems.faults import check_faults, system_faults
+from commands.campaign.systems.faults import check_faults, episode_scope, system_faults
 from commands.campaign.systems.went_through import went_through
 from harness.errors import UserMistake
-from harness.scenario import Scenario
+from harness.scenario import Scenario, dump_scenario
 from nemesis.episodes.program_schedule import draw_program_episode
-from nemesis.episodes.schedule import TURN, WRITES_MAX, Scope
+from nemesis.episodes.schedule import Scope
 
 WORKLOADS = ("register", "set")
 
 
-def seeds(system: str, count: int, **chosen: Any) -> list[Scenario]:
-    size = {**subject_of(system).usual_size("local"), **chosen}
-    scenario = Scenario(workload="set", system=system, world="local", **size)
-    mode = SearchMode(profiles=True, chosen=frozenset(chosen), workloads=WORKLOADS)
-    return [fresh_attempt(scenario, number, mode).scenario for number in range(count)]
+CLUSTER_KINDS = {"episodes", "full speed", "one node", "dense", "more nodes", "much data", "quiet"}
 
 
-@pytest.mark.parametrize(("system", "kinds"), [("etcd", CLUSTER_ROUND), ("redis", SINGLE_ROUND)])
-def test_every_workload_meets_every_kind_of_run(system: str, kinds: Any) -> None:
-    """Each is a scenario that the system accepts."""
-    drawn = seeds(system, 2 * len(kinds))
+def seeds(system: str, count: int, *, left_s=inf, is_long=False, **chosen: Any) -> list[Scenario]:
+    world = chosen.get("world", "local")
+    size = {"workload": "set", "world": world, **subject_of(system).usual_size(world), **chosen}
+    mode = SearchMode(profiles=True, chosen=frozenset(chosen), is_long=is_long)
+    scenario = Scenario(system=system, **size)
+    return [fresh_attempt(scenario, number, mode, left_s).scenario for number in range(count)]
+
+
+@pytest.mark.parametrize(
+    ("system", "world", "kinds"),
+    [
+        ("etcd", "local", CLUSTER_KINDS),
+        ("etcd", "sim", CLUSTER_KINDS | {"timed"}),
+        ("redis", "local", CLUSTER_KINDS - {"one node", "more nodes"}),
+    ],
+)
+def test_twenty_seeds_have_every_kind_of_run(system: str, world: str, kinds: set[str]) -> None:
+    """Each is a scenario that the system accepts, and that a file holds whole."""
+    drawn = seeds(system, 20, world=world)
     for scenario in drawn:
         subject_of(system).check(scenario)
+        assert msgspec.convert(tomllib.loads(dump_scenario(scenario)), Scenario) == scenario
 
-    assert {(one.workload, one.options["profile"]) for one in drawn} == {
-        (workload, kind) for workload in WORKLOADS for kind in kinds
-    }
+    assert {one.kind for one in drawn} == kinds
+
+
+def test_every_workload_meets_every_kind_of_run() -> None:
+    """Also where the number of workloads divides that of the kinds."""
+    turns, drawn = WorkloadTurns(WORKLOADS, "redis"), seeds("redis", 100)
+
+    met = {(turns.workload(number), one.kind) for number, one in enumerate(drawn)}
+
+    assert met == {(workload, one.kind) for workload in WORKLOADS for one in drawn}
+
+
+def test_turns_are_spread_evenly() -> None:
+    """A name without a share has none."""
+    assert "".join(in_turns({"a": 4, "b": 1, "c": 0, "d": 2})) == "aabdaad"
+
+
+def test_a_workload_that_fails_the_trial_gets_the_next_seed_and_the_rest_another_trial() -> None:
+    """The clients of shipped systems need no trial."""
+    workloads = joined(["append", "register", "set", "own.py"])
+    turns = WorkloadTurns(workloads, "system.py")
+    checkers = {"set": {"valid": False, "evidence": [{"workload": "set"}]}}
+    attempt = Attempt(-1, Scenario(workload=turns.untried))
+
+    apart = turns.learn(AttemptResult(attempt, RunBrief(0, False, "", {}, 0), [], {}, checkers), 4)
+
+    assert (apart, turns.workload(4), turns.untried) == (["set"], "set", "append+register")
+    assert {*map(turns.workload, range(5, 20))} == {"append+register", "set", "own.py"}
+    assert not WorkloadTurns(workloads, "etcd").untried
 
 
 def test_transactions_on_a_single_node_mostly_run_at_full_speed() -> None:
     """Isolation fails under contention; they still meet faults."""
-    scenario = Scenario(workload="append", system="postgresql", world="local", nodes=1)
-    drawn = [fresh_attempt(scenario, n, SearchMode(profiles=True)).scenario for n in range(7)]
+    kinds = [one.kind for one in seeds("postgresql", 7, workload="append")]
 
-    kinds = sorted(one.options["profile"] for one in drawn)
-    assert kinds == ["dense", *["episodes"] * 2, *["full speed"] * 4]
+    assert (kinds.count("full speed"), kinds.count("episodes")) == (5, 2)
+
+
+@pytest.mark.parametrize(("left_s", "length_s"), [(inf, 14), (20, 14), (7.3, 7.3), (-5, 2)])
+def test_only_a_drawn_length_is_shortened_to_fit_the_budget(left_s, length_s) -> None:
+    """A length that the user gave stays, and so does that of faults which the user named."""
+    [drawn] = seeds("etcd", 1, left_s=left_s)
+    [given] = seeds("etcd", 1, left_s=left_s, time_limit_s=30.0)
+    [named] = seeds("etcd", 1, left_s=left_s, nemesis=["kill"])
+
+    assert [one.time_limit_s for one in (drawn, given, named)] == [length_s, 30, 10]
+    assert "recovery_timeout_s" not in drawn.options
+
+
+@pytest.mark.parametrize(("left_s", "end_s"), [(600, 0), (20, 14), (7, 7)])
+def test_an_episode_near_the_end_of_the_budget_stops_at_the_deadline(left_s, end_s) -> None:
+    """With time to spare it is completed."""
+    [drawn] = seeds("etcd", 1, left_s=left_s)
+
+    assert episode_scope(drawn, Etcd()).end_ns == end_s * 10**9
 
 
 def test_seeds_draw_the_sizes_and_safe_settings_of_the_system() -> None:
@@ -81,11 +137,11 @@ def test_what_the_user_chose_stays() -> None:
 
 def test_all_nemeses_become_episodes_with_damage() -> None:
     """No seed is without faults then, and a single node is never damaged."""
-    faults = [(one.nodes, check_faults(one)) for one in seeds("etcd", 13, nemesis=["all"])]
+    faults = [(one.nodes, check_faults(one)) for one in seeds("etcd", 27, nemesis=["all"])]
 
     assert all(("damage" in names) == (nodes > 1) for nodes, names in faults)
-    assert sum("episodes" in names for _, names in faults) == 12
-    assert sum(names == ["episodes", "damage"] for _, names in faults) == 5
+    assert sum("episodes" in names for _, names in faults) == 26
+    assert sum(names == ["episodes", "damage"] for _, names in faults) == 9
 
 
 def test_episodes_refuse_a_nemesis_that_they_cannot_be_made_of() -> None:
@@ -115,7 +171,7 @@ def test_names_that_a_system_uses_for_itself_stay_its_own() -> None:
     assert further_nodes(Own) == ()
     for seed in range(30):
         given = Scenario(workload="append+set", system="redis", world="local", nodes=1, seed=seed)
-        drawn = draw_kind(given, Own, frozenset(), Stream("kinds", seed))
+        drawn = plan_seed(given, Own(), frozenset(), Place(seed))
         assert not {"burst", "keys"} & drawn.options.keys()
 
 
@@ -144,23 +200,20 @@ def test_a_search_says_that_maintenance_was_called_and_failed() -> None:
     assert may_come["defragment was called once and failed"] is True
 
 
-def test_most_simulated_seeds_are_brief_and_some_of_each_kind_are_not() -> None:
-    """Their episodes wait for few writes. A length that the user chose makes none brief."""
-    size = subject_of("etcd").usual_size("sim")
-    scenario = Scenario(workload="set", system="etcd", world="sim", **size)
-    drawn = [fresh_attempt(scenario, n, SearchMode(profiles=True)).scenario for n in range(800)]
-    chosen = SearchMode(profiles=True, chosen={"time_limit_s"})
-    episodes = [one for one in drawn if one.options["profile"] == "episodes"]
-    brief = [one for one in episodes if WRITES_MAX in one.options]
-    subject_of("etcd").check(brief[0])
+@pytest.mark.parametrize("world", ["local", "sim"])
+def test_later_seeds_are_longer(world: str) -> None:
+    """They grow up to three times the length of the first."""
+    lengths = [one.time_limit_s for one in seeds("etcd", 50, world=world) if one.kind == "episodes"]
 
-    assert 0.8 < len(brief) / len(episodes) < 0.95
-    assert max(one.rate * one.time_limit_s for one in brief) <= 600
-    for kind in SIMULATED_ROUND:
-        assert len({one.time_limit_s for one in drawn if one.options["profile"] == kind}) > 1
-    assert all(
-        WRITES_MAX not in fresh_attempt(scenario, n, chosen).scenario.options for n in range(20)
-    )
+    assert lengths == sorted(lengths)
+    assert lengths[-1] == 3 * lengths[0]
+
+
+def test_most_simulated_seeds_wait_for_few_writes() -> None:
+    """Some do not, for bugs that need much data."""
+    drawn = [one for one in seeds("etcd", 100, world="sim") if "episodes" in one.nemesis]
+
+    assert 0.8 < sum(0 < one.drawn.writes_max <= 100 for one in drawn) / len(drawn) < 0.96
 
 
 def test_an_episode_waits_for_no_more_writes_than_its_scope_allows() -> None:
@@ -175,25 +228,18 @@ def test_an_episode_waits_for_no_more_writes_than_its_scope_allows() -> None:
 
 
 @pytest.mark.parametrize("chosen", [{}, {"rate": 7.0}, {"nemesis": ["kill"]}])
-def test_a_long_simulated_search_begins_with_a_first_look(chosen: dict[str, Any]) -> None:
-    """Later seeds are as they are drawn, and so are all if the user has chosen rate or faults."""
-    size = {**subject_of("etcd").usual_size("sim"), **chosen}
-    for seed in range(len(SIMULATED_ROUND)):
-        scenario = Scenario(workload="set", system="etcd", world="sim", seed=seed, **size)
-        usual, looking = (
-            [fresh_attempt(scenario, number, mode).scenario for number in (0, 1)]
-            for look in (False, True)
-            for mode in [SearchMode(profiles=True, chosen={*chosen}, first_look=look)]
-        )
-        subject_of("etcd").check(looking[0])
+@pytest.mark.parametrize("world", ["local", "sim"])
+def test_a_long_search_begins_with_a_moment_of_load_and_a_crash(world, chosen) -> None:
+    """It does not if the user has chosen rate or faults."""
+    usual = seeds("etcd", 2, world=world, **chosen)
+    first, second = seeds("etcd", 2, world=world, is_long=True, **chosen)
+    subject_of("etcd").check(first)
 
-        for second in (looking[1], usual[1]):  # a first look takes no turn at the first openings
-            second.options.pop(TURN, None)
-        assert looking[1] == usual[1]
-        if chosen:
-            assert looking[0] == usual[0]
-        else:
-            assert (looking[0].time_limit_s, looking[0].nemesis) == (0.5, ["episodes"])
+    if chosen:
+        assert [first, second] == usual
+    else:
+        assert (first.time_limit_s, first.nemesis) == (0.5, ["episodes"])
+        assert second.drawn.episodes == usual[0].drawn.episodes
 
 
 def test_a_joint_run_meets_every_fault_and_transactions_contend_in_a_cluster() -> None:
@@ -201,13 +247,13 @@ def test_a_joint_run_meets_every_fault_and_transactions_contend_in_a_cluster() -
     size = subject_of("etcd").usual_size("local")
     scenario = Scenario(workload="append+register+set", system="etcd", world="local", **size)
     drawn = [fresh_attempt(scenario, n, SearchMode(profiles=True)).scenario for n in range(130)]
-    for one in drawn[: len(CLUSTER_ROUND)]:
+    for one in drawn[:20]:
         subject_of("etcd").check(one)
 
     alone = [one for one in drawn if one.workload != scenario.workload]
-    assert {one.options["profile"] for one in alone} == {"full speed", "quiet"}
+    assert {one.kind for one in alone} == {"full speed", "quiet"}
     assert any(one.workload == "append" and one.options.get("keys", 9) <= 2 for one in alone)
-    assert {one.options["burst"] for one in drawn} > {1}
+    assert {one.drawn.burst for one in drawn} > {1}
 
 
 def test_shrinking_first_tries_each_workload_alone_with_its_options() -> None:

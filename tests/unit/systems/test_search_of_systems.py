@@ -15,7 +15,7 @@ from commands.campaign.search import job, real_time_runs
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import budget_from
 from commands.campaign.search.many_seeds import SearchState
-from commands.campaign.search.real_time_runs import besides_load_s, fitted
+from commands.campaign.search.real_time_runs import besides_load_s, left_for_load_s
 from commands.campaign.search.run_brief import AttemptResult, RunBrief, unchecked
 from commands.campaign.search.seed_hosts import idle_share
 from commands.cli import main
@@ -218,44 +218,9 @@ def test_a_seed_stays_unknown_if_its_second_run_is_cut_off(found: Any) -> None:
     assert (summary["valid"], summary["cut_off"], kept) == ("unknown", 1, [5, 6, 6])
 
 
-def test_only_a_drawn_kind_of_run_is_shortened_to_fit_the_budget() -> None:
-    """Faults that the user named or listed need the time that the scenario gives them."""
-    drawn = Scenario(workload="set", time_limit_s=15, options={"profile": "episodes"})
-
-    assert [
-        fitted(drawn, left_s) and fitted(drawn, left_s).time_limit_s for left_s in (20, 7, 1)
-    ] == [15, 7, None]
-    assert fitted(SCENARIO, 7) is None
-
-
-def test_episodes_near_the_end_of_the_budget_are_told_when_to_end() -> None:
-    """They outlast the time limit."""
-    drawn = Scenario(
-        workload="set", nemesis=["episodes"], time_limit_s=10, options={"profile": "x"}
-    )
-
-    assert [fitted(drawn, left_s).options.get("episodes_end_s") for left_s in (600, 20, 7)] == [
-        None,
-        20,
-        7,
-    ]
-
-
-def test_episodes_end_early_enough_for_their_run_to_be_judged() -> None:
-    """But a short load is not made shorter for that."""
-    drawn = Scenario(
-        workload="set", nemesis=["episodes"], time_limit_s=10, options={"profile": "x"}
-    )
-
-    fits = [fitted(drawn, left_s, besides_s=6) for left_s in (50, 14, 9, 3)]
-
-    assert [(one.options["episodes_end_s"], one.time_limit_s) for one in fits] == [
-        (44, 10),
-        (8, 8),
-        (6, 6),
-        (3, 3),
-    ]
-    assert fitted(drawn, 2.5, besides_s=1).time_limit_s == 2
+def test_a_load_ends_early_enough_for_its_run_to_be_judged() -> None:
+    """But a short load is not made shorter for that, and none for one run that ended slowly."""
+    assert [left_for_load_s(left_s, [6, 40]) for left_s in (56, 20, 15, 9)] == [44, 8, 6, 3]
 
 
 def test_episodes_beyond_the_time_limit_do_not_make_a_run_seem_slow_to_end() -> None:
@@ -351,9 +316,9 @@ def timed_results(monkeypatch, tmp_path, attempts, endings, budget_s):
     monkeypatch.setattr(real_time_runs, "seed_hosts", lambda *_: hosts)
     monkeypatch.setattr(real_time_runs, "time", SimpleNamespace(time=lambda: next(clock)))
     runner = real_time_runs.RealTimeRuns(job.run_seed, Store(tmp_path))
-    decide = iter([*attempts, None]).__next__
+    left = iter(attempts)
 
-    results = [*runner.results(decide, 0, budget_from(100.0, budget_s), None)]
+    results = [*runner.results(lambda _: next(left, None), 0, budget_from(100.0, budget_s), None)]
     return SimpleNamespace(results=results, late=runner.late, end_s=next(clock), started=started)
 
 
