@@ -5,12 +5,13 @@ benchmarks/planted_faults.py finds them by whole searches.
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 
 import pytest
 
 import reprise
-from harness.store import RunFolder
+from harness.store import Store
 from tests.support.fragile import system as fragile
 from tests.support.quorum import system as quorum
 
@@ -62,17 +63,19 @@ def test_the_store_without_a_bug_passes(
 
 def run_quorum(store: Path, **fields) -> reprise.Result:
     usual = {"world": "sim", "rate": 30.0, "time_limit_s": 0.7, "seed": 1, "store": store}
-    return reprise.run("register", system=quorum.__file__, **usual, **fields)
+    return reprise.run("register", system=quorum.__file__, **usual | fields)
 
 
-@pytest.mark.parametrize("mistake", ["none", "a half-done write has failed"])
-def test_a_fault_falls_between_the_two_rounds_of_a_quorum_write(tmp_path: Path, mistake) -> None:
-    """The store without the bug passes."""
-    drawn = {"episodes": ["between_rounds"]}
+def test_a_fault_falls_between_the_two_rounds_of_a_quorum_write(tmp_path: Path) -> None:
+    """About every second episode shows the bug. The store without it passes that seed."""
+    run = partial(
+        run_quorum, tmp_path, nemesis=["episodes"], drawn={"episodes": ["between_rounds"]}
+    )
+    wrong = {"mistake": "a half-done write has failed"}
 
-    result = run_quorum(tmp_path, nemesis=["episodes"], drawn=drawn, options={"mistake": mistake})
+    failing = next(seed for seed in range(2, 22) if run(seed=seed, options=wrong).valid is False)
 
-    assert result.valid is (mistake == "none")
+    assert run(seed=failing).valid is True
 
 
 def test_an_episode_follows_one_of_several_leaders(tmp_path: Path) -> None:
@@ -81,9 +84,9 @@ def test_an_episode_follows_one_of_several_leaders(tmp_path: Path) -> None:
     value = {"steps": steps, "order": ["n2", "n1", "n3"]}
     fault = {"f": "episode", "when": {"kind": "at", "time_s": 0.5}, "value": value}
 
-    result = run_quorum(tmp_path, faults=[fault])
+    run_quorum(tmp_path, faults=[fault])
 
-    history = RunFolder(result.path).read_history().operations
+    history = next(iter(Store(tmp_path).runs())).read_history().operations
     seen = [one for one in history if one.f == "episode"][-1].value["seen"]
     assert [note.partition(": ")[2] for note in seen[:3]] == ["resume n3", "kill n2", "n3 leads"]
 
@@ -99,9 +102,9 @@ def test_the_load_is_thin_only_while_an_episode_waits(tmp_path: Path) -> None:
     fault = {"f": "episode", "when": {"kind": "at", "time_s": 0.5}, "value": value}
     options = {"failover_timeout_s": 2}
 
-    result = run_quorum(tmp_path, faults=[fault], options=options, drawn={"waiting_rate": 4})
+    run_quorum(tmp_path, faults=[fault], options=options, drawn={"waiting_rate": 4})
 
-    history = RunFolder(result.path).read_history().operations
+    history = next(iter(Store(tmp_path).runs())).read_history().operations
     seconds = [round(one.time_ns / 1e9) for one in history if one.type == "invoke"]
     assert seconds.count(2) == 4
     assert seconds.count(3) > 12

@@ -8,13 +8,12 @@ from typing import Literal
 import msgspec
 
 from commands.campaign.run.outcome import Finished
+from commands.campaign.seeds.seed_plan import plan_second_run
 from commands.campaign.subjects.catalogue import subject_of
 from harness.scenario import Scenario
 
 How = Literal["fresh", "again", "altered"]
 """How a search chose an attempt."""
-LONGER = 5
-"""A drawn run that proved nothing is replaced by one that is so many times as long."""
 
 
 class Attempt(msgspec.Struct, frozen=True):
@@ -44,9 +43,7 @@ class Attempt(msgspec.Struct, frozen=True):
 
     def longer(self) -> Attempt:
         """Return the attempt that replaces this one if it proved nothing."""
-        time_limit_s = LONGER * self.scenario.time_limit_s
-        scenario = msgspec.structs.replace(self.scenario, time_limit_s=time_limit_s)
-        return msgspec.structs.replace(self, scenario=scenario)
+        return msgspec.structs.replace(self, scenario=plan_second_run(self.scenario))
 
 
 def finish(attempt: Attempt, interrupt: Callable[[], None] | None = None) -> Finished:

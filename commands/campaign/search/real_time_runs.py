@@ -40,8 +40,6 @@ WINDING_DOWN: Final = 2.0
 """A run with episodes gets so many times `besides_load_s` to end: the episode that is under way
 still undoes its faults, and a run that is cut off cannot pass.
 """
-SHORT_S: Final = 5.0
-"""A shorter seed that proved nothing gets more time in its second run."""
 STOP_S: Final = 8.0
 """How long a search that stops at a failure or at Ctrl-C waits for the runs that it cuts off."""
 
@@ -137,8 +135,7 @@ class RealTimeRuns:
         if not result.brief.aside and attempt.scenario.nemesis != [NO_NEMESIS]:
             self._besides_s.append(besides_load_s(attempt.scenario, result.brief.facts, took_s))
         is_first_try = attempt.number not in self._first_tries
-        is_short = attempt.may_be_longer and attempt.scenario.time_limit_s < SHORT_S
-        again = attempt.longer() if is_short else attempt
+        again = attempt.longer() if attempt.may_be_longer else attempt
         end_s = now_s + took_s + again.scenario.time_limit_s - attempt.scenario.time_limit_s
         if is_first_try and result.wants_second_try() and now_s + took_s <= budget.end_s:
             self._first_tries[attempt.number] = result

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
+from cluster.systems.services import all_nodes
 from cluster.systems.system import System
 from cluster.worlds.tape import Stream, Tape
 from commands.campaign.seeds import kinds_of_run as kinds
@@ -31,6 +32,7 @@ from harness.scenario import (
 from nemesis.episodes.program_schedule import possible_openings
 from nemesis.episodes.schedule import EPISODES
 from nemesis.timed import TIMED
+from workloads.antithesis import TEST_COMMANDS
 
 Item = TypeVar("Item")
 
@@ -39,6 +41,9 @@ LOAD_MIN_S: Final = 2.0
 EPISODE_MAX_S: Final = 60.0
 EPISODE_MAX_LENGTHS: Final = 5
 """A seed completes its last episode if so many seconds, or times its length, are left for that."""
+SECOND_RUN_MIN_S: Final = 8.0
+SIMULATED_SECOND_RUN: Final = 5
+"""A simulation would only repeat itself, so its second run is so many times as long."""
 PLANNED_EPISODES: Final = 3
 
 WAITING_HZ: Final = 50.0
@@ -88,7 +93,7 @@ def plan_seed(given: Scenario, system: System, chosen: AbstractSet[str], place: 
     if len(system.versions) < 2 and {*given.nemesis} <= {ALL_NEMESES, SURVIVABLE}:
         kind, turn = _kind_at(place, given, system, chosen)
         plan = _with_faults(given, system, kind, turn)
-        plan = _with_deadline(plan, place, is_chosen="time_limit_s" in chosen)
+        plan = _with_deadline(plan, system, place, is_chosen="time_limit_s" in chosen)
         plan = _with_pace(plan, draw)
     plan = _with_clients(_with_settings(plan, system, draw), draw)
     kept = {name: getattr(given, name) for name in ("rate", "concurrency") if name in chosen}
@@ -106,6 +111,13 @@ def plan_trial(given: Scenario) -> Scenario:
         options={**TRIAL_TIMEOUTS, **given.options},
         drawn=Drawn(kind=TRIAL),
     )
+
+
+def plan_second_run(first: Scenario) -> Scenario:
+    """Return the run that replaces one which proved nothing, and whose length was drawn."""
+    factor = SIMULATED_SECOND_RUN if first.simulated else 1
+    least_s = SECOND_RUN_MIN_S if first.drawn.kind else 0.0
+    return replace(first, time_limit_s=max(least_s, factor * first.time_limit_s))
 
 
 def in_turns(shares: Mapping[str, int]) -> list[str]:
@@ -131,13 +143,18 @@ def _sizes(scenario: Scenario) -> dict[str, kinds.Size]:
     return {one.name: one.simulated if scenario.simulated else one.real_time for one in kinds.KINDS}
 
 
+def _is_single(scenario: Scenario, system: System) -> bool:
+    return len(all_nodes(system, scenario.nodes)) == 1
+
+
 def _kind_at(
     place: Place, given: Scenario, system: System, chosen: AbstractSet[str]
 ) -> tuple[str, int]:
     """Return the kind of run at `place`, and how many seeds of that kind come before it."""
     number = place.number
     may_crash = not given.nemesis and not {"kill", "power"}.isdisjoint(system.faults)
-    if place.is_long and may_crash and not chosen & {"rate", "time_limit_s"}:
+    may_be_short = given.workload != TEST_COMMANDS and not chosen & {"rate", "time_limit_s"}
+    if place.is_long and may_crash and may_be_short:
         if not number:
             return kinds.CRASH, 0
         number -= 1
@@ -151,18 +168,18 @@ def _shares(given: Scenario, system: System, chosen: AbstractSet[str]) -> dict[s
     """Return the shares of the kinds of run that the system and the user's choices allow."""
     sizes = () if "nodes" in chosen else system.sizes
     is_possible = {
-        kinds.ONE_NODE: 1 in sizes,
+        kinds.ONE_NODE: 1 in sizes and given.nodes > 1,
         kinds.MORE_NODES: max(sizes, default=0) > given.nodes,
         kinds.DAMAGE: ALL_NEMESES in given.nemesis and given.nodes > 2,
-        kinds.FULL_SPEED: not given.nemesis,
+        kinds.FULL_SPEED: not given.nemesis and given.workload != TEST_COMMANDS,
         TIMED: not given.nemesis,
     }
     shares = {
-        name: (size.cluster_share if given.nodes > 1 else size.single_share)
+        name: (size.single_share if _is_single(given, system) else size.cluster_share)
         * is_possible.get(name, True)
         for name, size in _sizes(given).items()
     }
-    if given.nodes == 1 and given.workload == "append":
+    if _is_single(given, system) and given.workload == "append":
         shares[kinds.FULL_SPEED] *= kinds.TRANSACTIONS_AT_FULL_SPEED
     return shares
 
@@ -201,13 +218,13 @@ def _first_episodes(order: Sequence[str], turn: int) -> tuple[str, ...]:
     return tuple(order[(turn + ahead) % len(order)] for ahead in range(0, len(order), step))
 
 
-def _with_deadline(plan: Scenario, place: Place, *, is_chosen: bool) -> Scenario:
+def _with_deadline(plan: Scenario, system: System, place: Place, *, is_chosen: bool) -> Scenario:
     """Return `plan` with its time limit. This is the one place that decides how long a seed is."""
     length_s = plan.time_limit_s
     if not is_chosen:
         length_s = _sizes(plan)[plan.kind].seconds
         length_s *= min(kinds.GROWTH_MAX, 1 + place.number / kinds.GROWTH_SEEDS)
-        if plan.nodes == 1 and plan.kind in (EPISODES, kinds.ONE_NODE):
+        if _is_single(plan, system) and plan.kind in (EPISODES, kinds.ONE_NODE):
             length_s *= kinds.SINGLE_NODE_LENGTH
         length_s = min(round(length_s, 1), max(place.left_s, LOAD_MIN_S))
     is_last = place.left_s - length_s < min(EPISODE_MAX_S, EPISODE_MAX_LENGTHS * length_s)

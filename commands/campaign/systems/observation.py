@@ -111,10 +111,7 @@ def observe(
         first_start_ns=world.first_start_ns if is_up else 0,
         journal=_without_file(journal),
         trace=[*world.trace()],
-        state={
-            name: {"0": {FILES: _has_files(folder.path / "nodes" / name / "data")}}
-            for name in world.nodes
-        },
+        state=_final_state(world, folder),
         draws=tape.draws(),
         began_ns=world.start_ns,
         duration_ns=world.now_ns(),
@@ -161,6 +158,11 @@ def _wait_of(world: SystemWorld) -> Wait | None:
         return None
     nodes = ", ".join(f"{node} ({reason})" for node, reason in world.awaited.items())
     return Wait(nodes, world.now_ns() - world.awaited_since_ns)
+
+
+def _final_state(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
+    disks = {name: folder.path / "nodes" / name / "data" for name in world.nodes}
+    return {name: {"0": {FILES: _has_files(disk)}} for name, disk in disks.items()}
 
 
 def _has_files(disk: Path) -> bool:

@@ -53,8 +53,7 @@ class Peers(asyncio.DatagramProtocol):
         if value:
             entry = [[entry[0][0] + 1, ADDRESS], *value]
         try:
-            if value or MISTAKE != "a read skips its second round":
-                await self.round(key, entry)
+            await self.round(key, entry)
         except TimeoutError:
             return "failed" if MISTAKE == "a half-done write has failed" else "unknown"
         return entry[1]

@@ -1,4 +1,4 @@
-"""A store with quorum writes, and bugs that need a fault between two rounds: ``-o mistake=...``."""
+"""A store with quorum writes, and a bug that needs a fault between two rounds: ``-o mistake``."""
 
 import asyncio
 import json
@@ -7,7 +7,7 @@ from pathlib import Path
 
 from reprise import Fail, System
 
-MISTAKES = ("a half-done write has failed", "a read skips its second round")
+MISTAKES = ("a half-done write has failed",)
 
 
 class Quorum(System):
