@@ -14,8 +14,9 @@ import pytest
 
 import reports
 import reprise
-from commands.campaign import extensions, extras
+from commands.campaign import extras
 from commands.campaign.nightly.plan import PlanContext, load_plan
+from commands.campaign.project import extensions
 from commands.cli import main
 from commands.cli.options import known
 from commands.cli.scenarios import USUAL
