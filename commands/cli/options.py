@@ -216,8 +216,10 @@ def _changes(values: Mapping[str, Any], base: Scenario) -> dict[str, Any]:
         from harness.scenario import PROFILE
 
         changes["nemesis"] = list(values["nemesis"])
-        if base.kind:  # the faults are no longer those that a search drew
+        # The faults are no longer those that a search drew.
+        if base.drawn.kind:
             changes["drawn"] = msgspec.structs.replace(base.drawn, kind="")
+        if PROFILE in base.options:
             options = {name: value for name, value in base.options.items() if name != PROFILE}
             changes["options"] = options
             base = msgspec.structs.replace(base, options=options)
