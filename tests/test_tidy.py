@@ -57,6 +57,7 @@ EDGES = {
     "cluster/worlds/host/files.py": "real files",
     "cluster/worlds/host/guard.py": "waits for the end of another process",
     "cluster/worlds/host/limits.py": "limits of real processes and disks",
+    "cluster/worlds/host/orphans.py": "ends real processes",
     "cluster/worlds/host/packet_queue.py": "starts the daemon that holds packets",
     "cluster/worlds/host/packet_queue_daemon.py": "packets of the kernel, in real time",
     "cluster/worlds/host/programs.py": "runs programs of the host",

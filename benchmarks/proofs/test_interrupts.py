@@ -6,7 +6,6 @@ children of the test, and its containers and packet rules are known by their lab
 
 from __future__ import annotations
 
-import ctypes
 import itertools
 import os
 import random
@@ -27,8 +26,8 @@ import ssh_lab
 
 from cluster.worlds.docker.cleanup import HARNESS, RUN
 from cluster.worlds.docker.daemon import connect
+from cluster.worlds.host.orphans import adopt_orphans, children
 from cluster.worlds.host.programs import LocalRunner
-from commands.cli.leftover_processes import _PR_SET_CHILD_SUBREAPER, _children
 from harness.toml_writer import dumps
 from tests.real.test_ssh_links import held
 from tests.real.test_systems_in_containers import containers_of
@@ -72,14 +71,14 @@ def command(draw: random.Random, subject: str, world: str, folder: Path) -> list
 @pytest.fixture
 def processes() -> Iterator[Callable[[], list[tuple[int, str]]]]:
     """Lists the new children of this process, among them all orphans of theirs."""
-    before = dict(_children())
+    before = dict(children())
 
     def new() -> list[tuple[int, str]]:
-        return [child for child in _children() if child[0] not in before]
+        return [child for child in children() if child[0] not in before]
 
-    ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+    adopt_orphans()
     yield new
-    ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)
+    adopt_orphans(adopts=False)
     for pid, _ in new():
         os.kill(pid, signal.SIGKILL)
 

@@ -1,12 +1,7 @@
-"""Run a program to its end, and end every process that it leaves behind.
-
-This process becomes the parent of orphans (Linux, see prctl(2), ``PR_SET_CHILD_SUBREAPER``), so
-that it finds them whatever session or group they made for themselves.
-"""
+"""Run a program to its end, and end every process that it leaves behind."""
 
 from __future__ import annotations
 
-import ctypes
 import os
 import signal
 import subprocess
@@ -19,9 +14,9 @@ from types import FrameType
 
 import click
 
+from cluster.worlds.host.orphans import adopt_orphans, kill_children, wait_for
 from commands.cli.exit_codes import Exit
 
-_PR_SET_CHILD_SUBREAPER = 36
 _GRACE_S = 10.0
 """Time for processes that clean up after their parent."""
 _POLL_S = 0.05
@@ -35,7 +30,7 @@ def run_to_end(command: Sequence[str], folder: Path) -> int:
     that this process ignored stay without effect on the program itself.
     """
     if sys.platform == "linux":
-        ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+        adopt_orphans()
     apart = not sys.stdin.isatty()
     interrupted = False
     process: subprocess.Popen[bytes] | None = None
@@ -52,18 +47,10 @@ def run_to_end(command: Sequence[str], folder: Path) -> int:
         ignored = signal.getsignal(number) is signal.SIG_IGN
         signal.signal(number, (lambda *_: None) if ignored else interrupt)
     process = subprocess.Popen(command, cwd=folder, start_new_session=apart)
-    status = _wait_for(process.pid)
+    status = wait_for(process.pid)
     process.returncode = os.waitstatus_to_exitcode(status)
     _end_leftovers()
     return Exit.INTERRUPTED if interrupted else process.returncode
-
-
-def _wait_for(pid: int) -> int:
-    """Wait for the child `pid` and return its status; reap orphans on the way."""
-    while True:
-        ended, status = os.waitpid(-1, 0)
-        if ended == pid:
-            return status
 
 
 def _end_leftovers() -> None:
@@ -73,21 +60,5 @@ def _end_leftovers() -> None:
         while time.monotonic() < end_s:
             if os.waitpid(-1, os.WNOHANG) == (0, 0):
                 time.sleep(_POLL_S)
-        # The children of a killed process become ours: repeat until there are none.
-        while True:
-            for pid, command in _children():
-                click.echo(f"reprise: killed what the tests left: {pid} {command}", err=True)
-                os.kill(pid, signal.SIGKILL)
-            os.waitpid(-1, 0)
-
-
-def _children() -> list[tuple[int, str]]:
-    """Return the running children of this process, each with its command."""
-    found = []
-    for folder in Path("/proc").glob("[0-9]*"):
-        with suppress(OSError):
-            state, parent = (folder / "stat").read_text().rpartition(")")[2].split()[:2]
-            if int(parent) == os.getpid() and state != "Z":
-                words = (folder / "cmdline").read_bytes().replace(b"\0", b" ")
-                found.append((int(folder.name), words.decode(errors="replace").strip()[:200]))
-    return found
+    for pid, command in kill_children().items():
+        click.echo(f"reprise: killed what the tests left: {pid} {command}", err=True)
