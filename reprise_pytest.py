@@ -52,6 +52,9 @@ class Chaos:
     ) -> ChaosResult:
         """Check every crash state of `run`; the arguments are those of `reprise.explore`."""
         expected, steps = _expected(expect), {"run": run, "check": check, "prepare": prepare}
+        if given.get("accept") and not Path(given["accept"]).exists():
+            beside = self._folder / given["accept"]
+            given["accept"] = beside if beside.parent.is_dir() else given["accept"]
         answer = explore({"store": self._defaults["store"], **steps, **given})
         return _as_expected("exploration", expected, answer)
 

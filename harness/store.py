@@ -342,6 +342,19 @@ def _is_link(folder: Path) -> bool:
     return folder.is_symlink() or folder.parent.is_symlink()
 
 
+def link_or_copy(file: str | Path, copy: str | Path) -> None:
+    """Make a hard link, which takes no space, or a copy where that is not possible."""
+    try:
+        Path(copy).hardlink_to(file)
+    except OSError:
+        shutil.copy2(file, copy)
+
+
+def link_tree(folder: Path, copy: Path) -> None:
+    """Do that for all in `folder`."""
+    shutil.copytree(folder, copy, symlinks=True, copy_function=link_or_copy, dirs_exist_ok=True)
+
+
 def write_atomically(path: Path, content: bytes) -> None:
     """Write a file so that readers see all of the new content or none of it."""
     with replacing(path) as temporary:

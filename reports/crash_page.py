@@ -25,11 +25,21 @@ def render_crash_page(found: Exploration) -> str:
         "crash_states.html",
         found=found,
         verdict=verdict_word(found.valid),
-        headline=f"{found.name}: {exploration_headline(found)}",
+        headline=f"{found.name}: {main_finding(found) or exploration_headline(found)}",
+        counts=exploration_headline(found) if main_finding(found) else "",
         tried=tried_phrase(found),
         command=as_called(found.command),
         causes=causes,
     )
+
+
+def main_finding(found: Exploration) -> str:
+    """Return the first cause that is not accepted, in one sentence; ``""`` if there is none."""
+    for cause in (one for one in found.causes if not one.accepted):
+        story = " ".join(f"{line.label} {line.operation}" for line in cause.story)
+        where = f" ({cause.lines[0]})" if cause.lines else ""
+        return f"{cause.kind}{where}; it fails {story}"
+    return ""
 
 
 def exploration_headline(found: Exploration) -> str:
@@ -38,7 +48,9 @@ def exploration_headline(found: Exploration) -> str:
     if not found.causes:
         return f"{states}, none fails"
     fail = f"{found.failures:,} {'fails' if found.failures == 1 else 'fail'}"
-    return f"{states}, {fail}, {counted(len(found.causes), 'cause')}"
+    accepted = sum(cause.accepted for cause in found.causes)
+    causes = counted(len(found.causes), "cause") + (f", {accepted} accepted" if accepted else "")
+    return f"{states}, {fail}, {causes}"
 
 
 def tried_phrase(found: Exploration) -> str:
@@ -51,7 +63,8 @@ def tried_phrase(found: Exploration) -> str:
         if found.tried.get(kind)
     ]
     rule = found.disk_rule if found.zeros else f"{found.disk_rule} without zeros"
-    return f"{', '.join(parts) or 'nothing'}; by the rules of {rule}"
+    how = "only kills, no power losses" if found.only_kills else f"by the rules of {rule}"
+    return f"{', '.join(parts) or 'nothing'}; {how}"
 
 
 def cause_remarks(cause: CrashCause, *, prepared: bool) -> list[str]:

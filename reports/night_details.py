@@ -39,7 +39,8 @@ def shrunk_page(run: RunLine) -> Path:
 def details(run: RunLine) -> RunDetails:
     """Return the details of a run."""
     with suppress(HarnessError, OSError):
-        return _read(run, shrunk=shrunk_page(run).exists())
+        if not run.explored:
+            return _read(run, shrunk=shrunk_page(run).exists())
     return RunDetails(finding=run.words, command=portable_command(run.command), results=RunResult())
 
 

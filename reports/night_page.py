@@ -124,6 +124,8 @@ def can_shrink(run: RunLine) -> bool:
 
 def _shrink_command(run: RunLine) -> str:
     """Return the command that shrinks a run, or goes on doing so; an empty string if none does."""
+    if run.explored:
+        return ""
     if run.valid is False and run.world == "sim":
         return portable_command(shlex.join([REPRISE, "shrink", str(Path(run.report).parent)]))
     return shrink_command(RunResult(valid=run.valid, command=run.command))
@@ -230,7 +232,7 @@ def _junit_result(row: NightRow) -> str:
 
 
 def _describe_run(run: RunLine) -> str:
-    where = f"{run.world}, seed {run.seed}"
+    where = "crash states" if run.explored else f"{run.world}, seed {run.seed}"
     return (
         f"{verdict_of(run)} on {where}: {_in_store(run)} (reproduce: "
         f"{portable_command(run.command)})"

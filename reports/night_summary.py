@@ -176,6 +176,8 @@ def _words(step: Step, outcome: Outcome | None) -> str:
     scope = ", ".join(run.world for run in outcome.runs)
     if step.kind == "search":
         scope = counted(seeds, "seed")
+    elif step.kind == "explore":
+        scope = outcome.runs[0].words
     gaps = [
         f"; not exercised on {run.world}: {', '.join(run.not_exercised)}"
         for run in outcome.runs

@@ -36,6 +36,10 @@ from tests.property.raft.test_membership_random import (
     test_random_changes_of_members_keep_every_invariant,
 )
 from tests.real.test_cuts_of_ext4 import ext4, test_the_model_can_leave_what_ext4_leaves
+from tests.real.test_newer_calls_beside_ext4 import (
+    loop,
+    test_ext4_keeps_what_the_recording_calls_durable,
+)
 from tests.unit.nemesis.test_membership_nemesis import test_random_changes_break_no_promise
 from tests.unit.storage.conftest import deadly
 from tests.unit.storage.test_sqlite_crashes import (

@@ -28,6 +28,7 @@ def explore(given: dict[str, Any]) -> int:
     """Run ``explore`` with the arguments of `reprise.explore`, and return its exit code."""
     _begin()
     from commands.cli.error_handling import run_command
+    from commands.cli.explore import OF_A_PROGRAM
     from harness.errors import UserMistake
 
     def values() -> dict[str, Any]:
@@ -36,7 +37,9 @@ def explore(given: dict[str, Any]) -> int:
         if not isinstance(zeros := given.pop("zeros", True), bool):
             raise UserMistake(f"zeros: give True or False, not {zeros!r}")
         named["no_zeros"] = not zeros
-        for name in given.keys() - {"run", "check", "prepare", "depth", "errors", "store"}:
+        if isinstance(given.get("exempt"), str | Path):
+            given["exempt"] = [given["exempt"]]
+        for name in given.keys() - {*OF_A_PROGRAM, "store"}:
             raise UserMistake(f"explore has no argument {name!r}")
         # Click calls a value that is a function, and takes its result.
         wrapped = {name: lambda one=one: one for name, one in given.items() if one is not None}

@@ -11,19 +11,23 @@ from harness.records.crash_causes import NO_RECOVERY, CrashCause, Exploration
 from reports.crash_page import cause_remarks, exploration_headline, tried_phrase
 
 _CAUSES_SHOWN: Final = 5
+_CALLERS_SHOWN: Final = 2
 
 
 def exploration_lines(found: Exploration) -> list[str]:
     """Return the verdict, the causes, and what was tried."""
     lines = [f"{verdict_word(found.valid).upper()}  {found.name}: {exploration_headline(found)}"]
-    for cause in found.causes[:_CAUSES_SHOWN]:
+    failing = [cause for cause in found.causes if not cause.accepted]
+    for cause in failing[:_CAUSES_SHOWN]:
         lines += cause_lines(cause, "check", prepared="prepare" in found.steps)
         lines.append(f"    image:     {cause.image}")
         lines.append(f"    reproduce: {CALLED} replay {shlex.quote(cause.image)}")
-    if more := len(found.causes[_CAUSES_SHOWN:]):
+    if more := len(failing[_CAUSES_SHOWN:]):
         lines.append(f"  ! and {more} more in the report")
     return [
         *lines,
+        *(f"  accepted:  {cause.entry}" for cause in found.causes if cause.accepted),
+        *(f"  stale:     {entry}; it no longer occurs" for entry in found.stale),
         *(f"  unknown:   {reason}" for reason in found.unknown if found.valid is not False),
         f"  tried:     {tried_phrase(found)}",
         *(f"  left out:  {reason}" for reason in found.unknown if found.valid is False),
@@ -38,10 +42,14 @@ def cause_lines(cause: CrashCause, who: str, *, prepared: bool = True) -> list[s
     who = "run" if cause.kind == NO_RECOVERY else who
     label = max(len(line.label) for line in cause.story)
     width = max(len(line.operation) for line in cause.story)
-    rows = [
-        f"    {line.label:{label}}  {line.operation:{width}}  {''.join(line.source[:1])}".rstrip()
-        for line in cause.story
-    ]
+    rows = []
+    for line in cause.story:
+        start = f"    {line.label:{label}}  {line.operation:{width}}  "
+        rows.append(f"{start}{line.named_line}".rstrip())
+        if line.named_line in cause.lines:
+            around = [f"through {line.source[0]}"] if line.named else []
+            around += [f"from {one}" for one in line.source[line.named + 1 :][:_CALLERS_SHOWN]]
+            rows += [f"{'':{len(start)}}  {one}" for one in around]
     return [
         f'  ! {who}: "{cause.symptom}"' if who else f"  ! {cause.symptom}",
         *rows,

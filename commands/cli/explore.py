@@ -45,6 +45,11 @@ if TYPE_CHECKING:
 
 
 PHASES: Final = ("start", "load", "cluster", "rejoin")
+OF_A_PROGRAM: Final = (
+    *("run", "check", "prepare", "depth", "errors"),
+    *("only", "accept", "accept_all", "exempt"),
+)
+"""The options that only ``--run`` has."""
 USUAL_WORKLOAD: Final = "registry"
 USUAL_IMAGES: Final = 4096
 USUAL_PASSES: Final = 4
@@ -87,7 +92,26 @@ _number_option: Final = partial(click.option, show_default=True, metavar="N")
 @click.option(
     "--errors",
     is_flag=True,
-    help="With --run: also let each write and sync fail in turn, with EIO or ENOSPC.",
+    help="With --run: also let each write and sync fail in turn: EIO, ENOSPC or a short write.",
+)
+@click.option(
+    "--only",
+    type=click.Choice(["kills"]),
+    help="With --run: try no power losses, for a program that promises no more.",
+)
+@click.option(
+    "--accept",
+    type=click.Path(dir_okay=False, path_type=Path),
+    metavar="FILE",
+    help="With --run: the causes in this file are listed, but do not fail.",
+)
+@click.option("--accept-all", is_flag=True, help="With --accept: write today's causes to its file.")
+@click.option(
+    "--exempt",
+    multiple=True,
+    metavar="PATH",
+    help="With --run: this file, folder or pattern outside {data} needs no crash test, though "
+    "--run writes it and --check reads it; repeatable.",
 )
 @click.option(
     "--system",
@@ -149,8 +173,8 @@ def command(
     reprise explore --prepare './db init {data}' --run './db load {data}' \\
         --check './db verify {data} {output}'
     """  # noqa: D301 - click reads the backspace
-    of_program = {name: how.pop(name) for name in ("run", "check", "prepare", "depth", "errors")}
-    given = next((f"--{name}" for name, value in of_program.items() if value), "")
+    of_program = {name: how.pop(name) for name in OF_A_PROGRAM}
+    given = next((f"--{name.replace('_', '-')}" for name, value in of_program.items() if value), "")
     how["zeros"] = not how.pop("no_zeros")
     if context.invoked_subcommand is not None:
         if not how["zeros"]:

@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-import os
 import platform
 import re
-import runpy
 import shlex
-import sys
-import tempfile
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -17,17 +13,15 @@ import msgspec
 
 from cluster.command_name import CALLED, REPRISE, as_called
 from cluster.worlds.platforms import linux_obstacle
+from commands.campaign.explore.program.accepted import Accepted
 from commands.campaign.explore.program.exploration import Explorer, Request
 from commands.campaign.explore.program.steps import Step, Steps, words_for
-from commands.campaign.explore.program.trials import HANG_MIN_S, Trials
-from commands.campaign.explore.program.workers import Workers
-from commands.campaign.explore.program.workplace import Ending, new_place
 from commands.cli.exit_codes import Exit, exit_for
 from commands.cli.options import check_store
 from commands.cli.progress import progress
 from commands.cli.timestamps import start_time_now
 from harness.errors import UserMistake
-from harness.records.crash_causes import NO_RECOVERY, StoredCause, read_cause
+from harness.records.crash_causes import Exploration, read_cause
 from harness.store import Store, folder_name, write_atomically
 
 BUDGET_S: Final = 120.0
@@ -36,11 +30,20 @@ _STARTERS: Final = re.compile(
     r"(python|node|ruby|perl|java|(ba|da|z)?sh|env|exec|uv|run|cd|set|for|in|do|while|echo|.)?[\d.]*"
 )
 """Words of a command that do not name its program."""
-_HANG_MAX_S: Final = 120.0
-"""How long `replay` waits for a check, unless the cause was a hang."""
 
 
-def explore_program(
+def explore_program(*, store: Path, json: bool, quiet: bool, **given: Any) -> int:
+    """Explore, store and print what was found; return the exit code."""
+    found = explored(request_for(**given), store, quiet=quiet)
+    from commands.cli.crash_causes import exploration_lines
+    from commands.cli.output import print_result
+
+    text = "\n".join(exploration_lines(found))
+    print_result(text, msgspec.to_builtins(found), json=json, quiet=quiet)
+    return exit_for(found.valid, interrupted=found.interrupted)
+
+
+def request_for(
     *,
     run: Step | None,
     check: Step | None,
@@ -50,17 +53,21 @@ def explore_program(
     zeros: bool,
     options: Mapping[str, Any],
     budget_s: float | None,
-    store: Path,
-    json: bool,
-    quiet: bool,
-) -> int:
-    """Explore, store and print what was found; return the exit code."""
-    steps = _checked_steps(run=run, check=check, prepare=prepare)
+    only: str | None,
+    accept: Path | None,
+    accept_all: bool,
+    exempt: Sequence[str],
+) -> Request:
+    """Return what the options of the command ask for. Raises UserMistake."""
+    if accept_all and not accept:
+        raise UserMistake("--accept-all needs --accept FILE, the file to write")
+    if not all(exempt):
+        raise UserMistake("--exempt is empty; give a file, a folder or a pattern")
+    steps = _checked_steps(exempt, run=run, check=check, prepare=prepare)
     rule = options.get("names", "ext4")
     if options.keys() - {"names"} or rule not in _DISK_RULES:
         raise UserMistake("with --run, the only options are -o names=ext4 and -o names=posix")
     _require_machine()
-    check_store(store)
     request = Request(
         steps=steps,
         name=_name_of(steps.run),
@@ -70,64 +77,54 @@ def explore_program(
         errors=errors,
         disk_rule=rule,
         zeros=zeros,
+        only_kills=only == "kills",
+        accepted=Accepted(accept, renewed=accept_all) if accept else None,
     )
-    request = msgspec.structs.replace(request, command=_command_for(request))
+    return msgspec.structs.replace(request, command=_command_for(request))
+
+
+def explored(request: Request, store: Path, *, quiet: bool) -> Exploration:
+    """Explore, and store the result with its page."""
+    check_store(store)
     folder = Store(store).new_folder(folder_name(f"explore-{request.name}"), start_time_now())
     explorer = Explorer(request, folder)
     with explorer.workers, progress("crash states", 0, quiet=quiet) as bar:
         found = explorer.explore(bar.at)
         # Imported this late, because every module makes each fork of a check slower.
-        from commands.cli.crash_causes import exploration_lines
-        from commands.cli.output import print_result
         from reports.crash_page import render_crash_page
 
         found.report = str(folder / "report.html")
         results = msgspec.json.format(msgspec.json.encode(found))
         write_atomically(folder / "results.json", results + b"\n")
         write_atomically(Path(found.report), render_crash_page(found).encode())
-    text = "\n".join(exploration_lines(found))
-    print_result(text, msgspec.to_builtins(found), json=json, quiet=quiet)
-    return exit_for(found.valid, interrupted=found.interrupted)
+    return found
 
 
 def replay_cause(folder: Path, *, json: bool, quiet: bool) -> int:
     """Check the image in `folder` again, and print the outcome; return the exit code."""
+    from commands.campaign.explore.program.stored_causes import check_again
     from commands.cli.crash_causes import cause_lines
     from commands.cli.output import print_result
 
     folder = folder.resolve()
     stored = read_cause(folder)
-    if not (folder / "data").is_dir() or not (folder / "output").is_file():
-        raise UserMistake(f"{folder} is damaged: its data or its output is missing")
     _require_machine()
-    if Path(stored.folder).is_dir():
-        os.chdir(stored.folder)
-    check = stored.check if stored.check_is == "command" else _function_of(stored)
-    hang = re.fullmatch(r"no end within (\d+) s", stored.cause.symptom)
-    limit_s = max(HANG_MIN_S, float(hang[1])) if hang else _HANG_MAX_S
-    with tempfile.TemporaryDirectory() as scratch:
-        Path(scratch, "kept").touch()  # `Trials` removes empty folders around its own
-        steps = Steps(run="", check=check)
-        trials = Trials(steps, new_place(stored.place), Path(scratch, "unused"), ext4=True)
-        with Workers(trials, 1) as workers:
-            with_output = stored.cause.kind != NO_RECOVERY
-            ending: Ending = workers.ask(Trials.check_kept, folder, limit_s, with_output)
-    if ending.code in (126, 127) and ending.symptom != stored.cause.symptom:
-        raise UserMistake(f"the check cannot be started here: {ending.symptom}")
+    ending, copy = check_again(folder, stored)
     lines = ["not reproduced: the check accepts this image now"]
     if ending.symptom:
         again = msgspec.structs.replace(
             stored.cause, symptom=ending.symptom, before_first_output=False
         )
         lines = [ending.log.rstrip(), "reproduced:", *cause_lines(again, "check")]
+    lines += copy.describe()
     if stored.command:
         lines.append(f"  the image is of the old run; after a fix: {as_called(stored.command)}")
     results = {"again": bool(ending.symptom), "symptom": ending.symptom, "image": str(folder)}
-    print_result("\n".join(filter(None, lines)), results, json=json, quiet=quiet)
+    print_result("\n".join(filter(None, lines)), results | copy.summary(), json=json, quiet=quiet)
     return Exit.VALID if ending.symptom else Exit.UNKNOWN
 
 
-def _checked_steps(**given: Step | None) -> Steps:
+def _checked_steps(exempt: Sequence[str], **given: Step | None) -> Steps:
     for name, step in given.items():
         if not step and name != "prepare":
             raise UserMistake(f"explore: --{name} is missing; see {CALLED} explore --help")
@@ -135,7 +132,7 @@ def _checked_steps(**given: Step | None) -> Steps:
             raise UserMistake(f"{name}: give a command or a function, not {type(step).__name__}")
         if step and isinstance(step, str) and "{data}" not in step:
             raise UserMistake(f"--{name} does not name {{data}}, the folder for its files")
-    return Steps(**{name: step for name, step in given.items() if step})
+    return Steps(exempt=tuple(exempt), **{name: step for name, step in given.items() if step})
 
 
 def _require_machine() -> None:
@@ -164,22 +161,10 @@ def _command_for(request: Request) -> str:
         words += [f"--{name}", step] if step else []
     words += ["--depth", "2"] if request.depth > 1 else []
     words += ["--errors"] if request.errors else []
+    words += ["--only", "kills"] if request.only_kills else []
+    words += ["--accept", str(request.accepted.file)] if request.accepted else []
+    words += [word for path in request.steps.exempt for word in ("--exempt", path)]
     words += ["-o", "names=posix"] if request.disk_rule != "ext4" else []
     words += [] if request.zeros else ["--no-zeros"]
     words += ["--budget", f"{request.budget_s:g}s"] if request.budget_s != BUDGET_S else []
     return f"{REPRISE} {shlex.join(words)}"
-
-
-def _function_of(stored: StoredCause) -> Step:
-    file, _, name = stored.check.rpartition(":")
-    if not name.isidentifier() or not Path(file).is_file():
-        raise UserMistake(
-            f"the check {stored.check} is no function at the top of a file that exists; "
-            "call it yourself on a copy of data and output"
-        )
-    sys.path[:0] = [str(Path(file).parent), os.getcwd()]  # noqa: PTH109 - the path holds text
-    try:
-        function: Step = runpy.run_path(file, run_name=Path(file).stem)[name]
-    except Exception as error:  # noqa: BLE001 - the user's file
-        raise UserMistake(f"the check {stored.check} cannot be loaded: {error!r}") from None
-    return function

@@ -67,8 +67,8 @@ _EXITS: Final[dict[str, Exit]] = {
 @store_option
 @output_options
 def command(plan: Path, scheduler: str, store: Path, json: bool, quiet: bool) -> int:
-    """Run PLAN, a list of searches and runs with a time budget each. Continue it if it was
-    interrupted.
+    """Run PLAN, a list of searches, runs and explorations with a time budget each. Continue it if
+    it was interrupted.
 
     Write an index page, JUnit XML and a text summary to STORE/nights. The exit code is that of the
     worst entry.
@@ -85,6 +85,7 @@ def command(plan: Path, scheduler: str, store: Path, json: bool, quiet: bool) ->
 
 def _load(plan: Path, text: str) -> NightPlan:
     from commands.campaign.nightly.plan import PlanContext, load_plan
+    from commands.cli.nightly_exploration import request_of
     from commands.cli.scenarios import USUAL
 
     about = PlanContext(
@@ -94,9 +95,13 @@ def _load(plan: Path, text: str) -> NightPlan:
         folder=plan.parent,
     )
     try:
-        return load_plan(text, about)
+        loaded = load_plan(text, about)
+        for step in loaded.steps:
+            if step.explore is not None:
+                request_of(step)
     except UserMistake as mistake:
         raise UserMistake(f"{plan}: {mistake}") from None
+    return loaded
 
 
 def _run_entries(
@@ -195,7 +200,7 @@ def _run_entry(step: Step, seed: int, store: Path, folder: Path, scheduler: str)
     from commands.cli.nightly_entry import ERROR_FILE, run_entry
 
     began_s = time.monotonic()
-    limit_s = step.budget_s + (SEARCH_GRACE_S if step.kind == "search" else 0.0)
+    limit_s = step.budget_s + (0.0 if step.kind == "run" else SEARCH_GRACE_S)
     context = multiprocessing.get_context("spawn")
     arguments = (step, seed, store.absolute(), folder, scheduler)
     with closing(ProcessNote()) as note:
@@ -210,21 +215,21 @@ def _run_entry(step: Step, seed: int, store: Path, folder: Path, scheduler: str)
         finally:
             _stop(process, cleanup_s)
         error = folder / ERROR_FILE
-        system = step.scenarios[0].system
+        system = step.scenarios[0].system if step.scenarios else ""
         if not late and not error.exists() and is_python_file(system):
             exited = str(note.crash(system, process.exitcode or 0))
         else:
             exited = f"the process exited with {process.exitcode}; see steps/{folder.name}/log.txt"
     found = read_runs(folder)
+    planned = 1 if step.explore else len(step.scenarios)
     finished = sum(not run.interrupted for run in found.values())
     runs = tuple(found[number] for number in sorted(found))
     wall_s = round(took_s(step, time.monotonic() - began_s, runs), 3)
-    if finished == len(step.scenarios):
+    if finished == planned:
         return Outcome(state="done", wall_s=wall_s, runs=runs)
     if late:
         words = (
-            f"timed out after {step.budget_s:g} s; "
-            f"{finished} of {len(step.scenarios)} runs were finished"
+            f"timed out after {step.budget_s:g} s; {finished} of {planned} runs were finished"
         ) + (f" ({times})" if times else "")
         return Outcome(state="late", wall_s=wall_s, runs=runs, words=words)
     words = error.read_text(encoding="utf-8") if error.exists() else exited

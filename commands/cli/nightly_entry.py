@@ -38,6 +38,7 @@ from commands.campaign.search.many_seeds import PLAIN, SearchMode, SearchState
 from commands.campaign.subjects.catalogue import subject_of, subject_of_run
 from commands.campaign.subjects.single_run import prepare, run_seed
 from commands.cli.isolation import ensure_isolation
+from commands.cli.nightly_exploration import explore_entry
 from commands.cli.options import known_in
 from commands.cli.output import account_lines, cause_lines
 from commands.cli.progress import progress
@@ -77,6 +78,9 @@ def run_entry(
     _lead_session(folder / LOG_FILE)
     began_s = began_s or time.time()
     try:
+        if step.explore is not None:
+            write_run(folder, 0, explore_entry(step, store))
+            return
         runs_here = step.kind == "run" or scheduler in ("", LOCAL)
         isolates = any(subject_of(one.system).needs_namespaces(one.world) for one in step.scenarios)
         if runs_here and isolates:

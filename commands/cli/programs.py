@@ -91,7 +91,8 @@ def explore(
 
     Each step is a command, or a function that gets the folder of the data; `check` also gets the
     text of the output, and fails by raising an exception or returning False. Functions run in
-    forked children. `given` are `depth`, `errors`, `budget`, `names` and `store`.
+    forked children. `given` are `depth`, `errors`, `only`, `accept`, `accept_all`, `exempt`,
+    `budget`, `names`, `zeros` and `store`.
     """
     return _answered(explore_in_fork({"run": run, "check": check, "prepare": prepare, **given}))
 

@@ -7,6 +7,9 @@ STORE/explore-NAME/TIME/
         output       what the program had printed until the crash
         check.log    what the check has printed
         cause.json   the cause, and the check for `replay`
+        beside/      what lay beside the folder, if anything
+        undamaged/   data and output without a crash, on which the check must pass
+        project/     copies of the user's files, with project.json
 """
 
 from pathlib import Path
@@ -23,6 +26,7 @@ REORDERED: Final = "reordered"
 NOT_ATOMIC: Final = "not atomic"
 NOT_HANDLED: Final = "error not handled"
 NO_RECOVERY: Final = "no recovery"
+CAUSE_KINDS: Final = (NOT_SYNCED, REORDERED, NOT_ATOMIC, NOT_HANDLED, NO_RECOVERY)
 
 STATE_KINDS: Final = {
     "kill": "of a kill or with everything kept",
@@ -36,6 +40,7 @@ STATE_KINDS: Final = {
 }
 """The kinds of crash state, as keys of `Exploration.tried` and in words."""
 
+UNDAMAGED: Final = "undamaged"
 _CAUSE_FILE: Final = "cause.json"
 
 
@@ -48,6 +53,13 @@ class Line(msgspec.Struct, frozen=True):
     source: list[str] = []
     number: int = 0
     """Its place in the recording, from 1."""
+    named: int = 0
+    """The index of the first line of `source` that is no wrapper of I/O."""
+
+    @property
+    def named_line(self) -> str:
+        """That line, or ``""``."""
+        return self.source[self.named] if self.source else ""
 
 
 class CrashCause(msgspec.Struct, kw_only=True):
@@ -72,6 +84,11 @@ class CrashCause(msgspec.Struct, kw_only=True):
     """Those around the crash: durable, kept, lost, torn, failed or output."""
     image: str = ""
     """Its folder."""
+    lines: list[str] = []
+    """The named lines of the operations that are to blame."""
+    entry: str = ""
+    """What stands for it in the file of ``--accept``. It has no line numbers."""
+    accepted: bool = False
 
 
 class Exploration(msgspec.Struct, kw_only=True):
@@ -94,6 +111,9 @@ class Exploration(msgspec.Struct, kw_only=True):
     disk_rule: str = "ext4"
     zeros: bool = False
     """Whether states with zeros were among those to try."""
+    only_kills: bool = False
+    stale: list[str] = []
+    """The entries of ``--accept`` that no longer occur."""
     steps: dict[str, str] = {}
     """The commands or functions: prepare, run and check."""
     command: str = ""

@@ -17,7 +17,6 @@ from __future__ import annotations
 import fcntl
 import os
 import re
-import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import takewhile
@@ -29,7 +28,7 @@ import msgspec
 from harness.errors import UserMistake
 from harness.records.night_progress import Began, Line, Progress, RunLine, fold
 from harness.records.project import COPIES
-from harness.store import write_atomically
+from harness.store import link_or_copy, link_tree, write_atomically
 
 GOES_ON_FOR_S = 20 * 3600
 """A killed nightly run continues if it is started again within this time; after that a new one
@@ -79,17 +78,18 @@ class NightFolder:
         for file in run.rglob("*"):
             name = file.relative_to(run)
             of_a_node = "nodes" in takewhile(lambda part: part != COPIES, name.parts)
+            copy = self.runs / run.parent.name / run.name / name
+            if name.parts[0].startswith("cause-"):  # an image needs its links and empty folders
+                if len(name.parts) == 1 and not copy.exists():
+                    link_tree(file, copy)
+                continue
             if of_a_node or file.is_symlink() or not file.is_file():
                 continue
-            copy = self.runs / run.parent.name / run.name / name
             if copy.exists() and copy.samefile(file):
                 continue
             copy.parent.mkdir(parents=True, exist_ok=True)
             copy.unlink(missing_ok=True)
-            try:
-                copy.hardlink_to(file)
-            except OSError:
-                shutil.copy2(file, copy)
+            link_or_copy(file, copy)
 
     @contextmanager
     def writing(self) -> Iterator[_Journal]:

@@ -9,11 +9,26 @@ from harness.scenario import Scenario
 Expected = Literal["valid", "invalid", "unknown"]
 
 
+class Explore(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The options of ``explore --run``."""
+
+    run: str
+    check: str
+    prepare: str = ""
+    depth: Literal[1, 2] = 1
+    errors: bool = False
+    only: Literal["kills"] | None = None
+    accept: str = ""
+    exempt: tuple[str, ...] = ()
+    names: Literal["ext4", "posix"] = "ext4"
+    zeros: bool = True
+
+
 class Step(msgspec.Struct, frozen=True, kw_only=True):
     """A checked entry with its scenarios, one for each world."""
 
     name: str
-    kind: Literal["search", "run"]
+    kind: Literal["search", "run", "explore"]
     budget_s: float
     expect: Expected
     keep_going: bool
@@ -22,6 +37,10 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
     scenarios: tuple[Scenario, ...]
     chosen: frozenset[str] | None = None
     """The fields of the scenario that the plan sets; None if a scenario file sets all."""
+    explore: Explore | None = None
+    """In place of scenarios."""
+    folder: str = ""
+    """That of the plan, in which the commands of `explore` run."""
 
 
 class NightPlan(msgspec.Struct, frozen=True, kw_only=True):

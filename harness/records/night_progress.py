@@ -58,6 +58,8 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     set_aside: list[dict[str, Any]] = []
     thin: dict[str, Any] = {}
     """Of a search: as in its `Summary`."""
+    explored: bool = False
+    """Whether it is an exploration of crash states, whose `workload` is the program."""
 
     def __hash__(self) -> int:
         """Pages cache the details of a line, whose tables have no hash."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import mmap
 import os
 import re
@@ -17,9 +16,10 @@ from contextlib import suppress
 from pathlib import Path
 
 import pytest
+from explored_programs import LONG, command, explored
 
 import reprise
-from commands.campaign.explore.program import trials, workers, workplace
+from commands.campaign.explore.program import first_run, workers, workplace
 from harness.errors import UserMistake
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -27,26 +27,6 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 ROOT = Path(__file__).parents[2]
 EXAMPLE = ROOT / "examples" / "crash_states" / "db.py"
 PAGE = 4096
-LONG = "600h"
-"""A budget that no test reaches, however busy the machine is."""
-
-
-def command(*words, folder):
-    return subprocess.run(
-        [sys.executable, "-P", ROOT / "commands/cli/__main__.py", *map(str, words)],
-        cwd=folder,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-
-
-def explored(folder, run, check, *more):
-    """The result of exploring two commands, with the exit code."""
-    words = ["--run", run, "--check", check, "--budget", LONG, "--json", "--quiet", *more]
-    done = command("explore", *words, folder=folder)
-    assert done.stdout, done.stderr
-    return {**json.loads(done.stdout), "code": done.returncode}
 
 
 @pytest.fixture
@@ -268,7 +248,9 @@ def log_program(*, repairs=True, retries=False, size=5000):
         if repairs:
             os.ftruncate(log, whole)
         for number in range(whole, whole + 2):
-            os.write(log, f"{number}".encode().ljust(size) + b"\n")
+            rest = f"{number}".encode().ljust(size) + b"\n"
+            while rest:
+                rest = rest[os.write(log, rest) :]
             try:
                 os.fsync(log)
             except OSError:
@@ -300,14 +282,14 @@ def test_a_second_crash_finds_what_recovery_has_not_repaired(explore):
 
 
 def test_a_sync_that_is_tried_again_loses_its_data(explore):
-    """A program that stops at an error passes; each write and sync has got both errors."""
+    """A program that stops at an error passes; each write and sync has got all its errors."""
     found = explore(*log_program(retries=True), errors=True)
 
     assert [(kind, story[0]) for kind, story in stories(found)] == [
         ("error not handled", "fsync log")
     ]
     stopping = explore(*log_program(), errors=True)
-    assert (stopping["valid"], stopping["error_runs"]) == (True, 8)
+    assert (stopping["valid"], stopping["error_runs"]) == (True, 12)
 
 
 @pytest.mark.parametrize(("synchronous", "valid"), [("FULL", True), ("NORMAL", False)])
@@ -360,8 +342,8 @@ def test_a_failure_in_the_creation_is_marked(explore):
 
 def test_a_check_that_hangs_has_failed(explore, monkeypatch):
     """Its process is ended."""
-    monkeypatch.setattr(trials, "HANG_MIN_S", 2.0)
-    monkeypatch.setattr(trials, "SLOWER", 2)
+    monkeypatch.setattr(first_run, "HANG_MIN_S", 2.0)
+    monkeypatch.setattr(first_run, "SLOWER", 2)
 
     def check(data, _):
         if (data / "db").exists() and not (data / "db").read_text():
@@ -425,6 +407,10 @@ WRITES = "echo a > {data}/db; echo done; sync"
         (["--run", f"mkdir {{data}}/new && {{ {WRITES}; }}", "--depth", "2"], "--depth 2 starts"),
         (["--power"], "--run and --power exclude each other"),
         (["-o", "names=xfs"], "the only options are"),
+        (["--accept-all"], "--accept-all needs --accept FILE"),
+        (["--accept", "known"], "known is missing; --accept-all writes it"),
+        (["--run", "rmdir {data}"], "refused to remove or rename {data} itself: give"),
+        (["--run", "grep -q TracerPid:.0 /proc/$$/status # {data}"], "traces it with ptrace"),
     ],
 )
 def test_bad_input_gets_one_line_and_leaves_nothing(tmp_path, words, line):

@@ -4,6 +4,7 @@
 `crash_states`         pure: the states of a recording, in the order in which they are tried
 `checked_states`       pure: tries each image once, and keeps the failures
 `causes`               pure: reduces failures to the fewest lost operations, and groups them
+`callers`              pure: which line of a stack is named
 `cause_stories`        pure: a cause in words, with the operations around it
 `program`              all of that for any program: ``explore --run``
 `operation_crashes`    for a `single_node` of a system

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import errno
 import re
-from collections.abc import Callable, Hashable
+from collections.abc import Hashable, Sequence
 
 from cluster.ledger import legible
 from cluster.worlds.host.crash_images.losses import CrashState, image_of, needs_zeros
 from cluster.worlds.host.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.host.recording.operations import SYNCS, UNSEEN, Operation, Stack
+from cluster.worlds.host.recording.operations import SHIFTS, SYNCS, UNSEEN, Operation
+from commands.campaign.explore.callers import Callers, function_of
 from commands.campaign.explore.causes import Reduced
 from harness.records.crash_causes import (
     NO_RECOVERY,
@@ -30,21 +31,28 @@ _ZEROS = Line("and leaves", "zeros in its place")
 
 
 class Stories:
-    """Words for the operations of `disk`; `source_of` returns the lines of a stack."""
+    """Words for the operations of `disk`."""
 
-    def __init__(self, disk: ReplayedDisk, source_of: Callable[[Stack], list[str]]) -> None:
-        self._disk, self._operations, self._source_of = disk, disk.operations, source_of
+    def __init__(self, disk: ReplayedDisk, callers: Callers) -> None:
+        self._disk, self._operations, self._callers = disk, disk.operations, callers
         self._programs = {stack.program for stack in disk.recording.stacks} - {""}
+        exclusive = {one.path for one in self._operations if one.exclusive}
+        self._renamed_to = {
+            one.source: one.path
+            for one in self._operations
+            if one.kind in ("rename", "exchange") and one.source in exclusive
+        }
+        """A temporary file may have any name, so it is known by the one that it gets."""
 
     def kind_of(self, index: int) -> Hashable:
         """Return what operations have in common that the same code makes on such a file."""
-        return (*self.rough_kind_of(index), *self._source(index)[:1])
+        return (*self.rough_kind_of(index), self.line("", index).named_line)
 
     def rough_kind_of(self, index: int) -> tuple[str, str]:
         """Return the same without looking up the source."""
-        return self._operations[index].kind, file_kind(
-            _DRAWN_NAME.sub("0", self._operations[index].path)
-        )
+        path = self._operations[index].path
+        file = file_kind(_DRAWN_NAME.sub("0", self._renamed_to.get(path, path)))
+        return self._operations[index].kind, f"new {file}" if path in self._renamed_to else file
 
     def cause(self, reduced: Reduced, lead: str = "after") -> CrashCause:
         """Return the story of a failure, which begins with the word `lead`."""
@@ -70,6 +78,8 @@ class Stories:
             story=story,
             advice=advice,
             failures=reduced.failures,
+            lines=self._lines(self._blamed(state)),
+            entry=f"{kind}: {self._in_short(state)}",
             before_first_output=reduced.before_first_output,
             minimal=reduced.minimal,
             needs_zeros=needs_zeros(self._disk, state),
@@ -80,6 +90,7 @@ class Stories:
         """Return the story of a failure in a run that began on the image of the `first` crash."""
         cause = self.cause(reduced, "then, in the next run,")
         cause.story[:0] = first
+        cause.entry += ", in a second run"
         cause.needs_zeros |= _ZEROS in first
         if not reduced.state.lost:
             cause.advice = (
@@ -94,6 +105,8 @@ class Stories:
             kind=NO_RECOVERY,
             symptom=symptom,
             story=self.crash(state),
+            lines=self._lines(self._blamed(state)),
+            entry=f"{NO_RECOVERY}: {self._in_short(state)}",
             advice="the check accepts this image, but the program cannot go on with it",
             operations=self.around(state),
             before_first_output=not self._disk.output,
@@ -103,10 +116,20 @@ class Stories:
     def after_error(self, reduced: Reduced, failed: int) -> CrashCause:
         """Return the story of a failure that needs the error of the operation `failed`."""
         cause, operation = self.cause(reduced), self._operations[failed]
-        error = self.line(f"after {errno.errorcode[operation.error]} at", failed)
+        if operation.short:
+            error, how = self.line("after the short", failed), "short"
+        else:
+            error, how = self.line(f"after {errno.errorcode[operation.error]} at", failed), "failed"
+        cause.entry = f"{NOT_HANDLED}: {how} {self._without_numbers(failed)}"
+        cause.lines = self._lines([failed])
         cause.kind, cause.story = NOT_HANDLED, [error, *self.crash(reduced.state, "then")]
         cause.advice = "acknowledge nothing that rests on a failed write"
-        if operation.kind in SYNCS:
+        if operation.short:
+            cause.advice = (
+                "a write may store only a part, as on a full disk: "
+                "check its count, and write the rest or take the part back"
+            )
+        elif operation.kind in SYNCS:
             cause.advice = (
                 "a failed sync loses its data, and a later one does not store it: "
                 "write it again, or stop"
@@ -149,7 +172,8 @@ class Stories:
             text = legible(" / ".join(printed.splitlines()))
             text = text if len(text) <= _OUTPUT_SHOWN else f"{text[:_OUTPUT_SHOWN]}..."
             words = f'output "{text}"'
-        return Line(label, words, self._source(index), index + 1 - self._disk.recording.start)
+        source, number = self._source(index), index + 1 - self._disk.recording.start
+        return Line(label, words, source, number, self._callers.named(source))
 
     def around(self, state: CrashState, since: int | None = None) -> list[Line]:
         """Return the operations before a crash, each with what has become of it."""
@@ -163,7 +187,7 @@ class Stories:
 
         def fate(index: int) -> str:
             operation = self._operations[index]
-            if operation.error:
+            if operation.error or operation.short:
                 return "failed"
             if index in undone:
                 return "torn" if state.part and index in state.lost else "lost"
@@ -173,11 +197,32 @@ class Stories:
 
         return [self.line(fate(index), index) for index in shown]
 
+    def _blamed(self, state: CrashState) -> Sequence[int]:
+        at_start = state.point == self._disk.recording.first_point
+        return state.lost or ([] if at_start else [state.point - 1])
+
+    def _lines(self, indexes: Sequence[int]) -> list[str]:
+        return [*dict.fromkeys(filter(None, (self.line("", one).named_line for one in indexes)))]
+
+    def _in_short(self, state: CrashState) -> str:
+        """Return a crash in words that stay the same if lines move, or the load gets longer."""
+        how = "torn" if state.part else "lost" if state.lost else "crash after"
+        what = " and ".join(sorted({*map(self._without_numbers, self._blamed(state))}))
+        zeros = ", with zeros" if needs_zeros(self._disk, state) else ""
+        return f"{how} {what or 'the start'}{zeros}"
+
+    def _without_numbers(self, index: int) -> str:
+        words = legible(" ".join(self.rough_kind_of(index)).strip())
+        line = self.line("", index).named_line
+        return f"{words} ({function_of(line)})" if line else words
+
     def _of_loss(self, state: CrashState) -> tuple[str, str]:
         last, lost = self._operations[state.point - 1], self._operations[state.lost[-1]]
         between = self._operations[state.lost[-1] : state.point]
         reason = "no sync lies between them"
-        if any(operation.kind in SYNCS for operation in between):
+        if last is lost:
+            reason = "it is not synced yet"
+        elif any(operation.kind in SYNCS for operation in between):
             reason = "the syncs between them cover something else"
         cure = f"sync {_to_sync(lost)} after the {lost.kind}"
         kind = NOT_SYNCED if last.kind == "output" else REORDERED
@@ -195,13 +240,13 @@ class Stories:
     def _source(self, index: int) -> list[str]:
         """Return the lines of an operation; without any, its program if there are several."""
         stack = self._disk.recording.stacks[self._operations[index].stack]
-        return self._source_of(stack) or (
+        return self._callers.source_of(stack) or (
             [f"in {stack.program}"] if stack.program and len(self._programs) > 1 else []
         )
 
 
 def _to_sync(operation: Operation) -> str:
     """Return the file or folder whose sync would have stored `operation`."""
-    if operation.kind in ("write", "truncate"):
+    if operation.kind in ("write", "truncate", *SHIFTS):
         return legible(operation.path)
     return f"the folder {legible(operation.path.rpartition('/')[0]) or '{data}'}"

@@ -28,6 +28,8 @@ class Reduced(msgspec.Struct, kw_only=True):
     failures: int = 0
     before_first_output: bool = True
     minimal: bool = True
+    guessed: bool = False
+    """Whether time ran out, so that failures were counted for it by their symptom alone."""
     mended_at: int = 0
     """If it needs no loss: the first later point that passes; 0: none is known."""
 
@@ -47,6 +49,7 @@ def find_causes(
     causes = finder.causes
     for kinds, early in [*causes]:
         if early and (later := causes.get((kinds, False))):  # the same cure, and a better example
+            later.guessed |= causes[kinds, early].guessed
             later.failures += causes.pop((kinds, early)).failures
     return sorted(causes.values(), key=lambda cause: cause.before_first_output)
 
@@ -78,6 +81,7 @@ class _Finder:
             cause.symptom = cause.symptom or symptom
             self._by_symptom.setdefault(symptom, cause)
             self._by_symptom.setdefault(cause.symptom, cause)
+        cause.guessed |= not self._go_on()
         cause.failures += 1
         cause.before_first_output &= state.point <= self._first_output
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from cluster.worlds.host.crash_images.losses import CrashState, image_of
 from cluster.worlds.host.crash_images.replayed_disk import ReplayedDisk
-from commands.campaign.explore.crash_states import Candidate
+from commands.campaign.explore.crash_states import Candidate, kills_among
 
 Check = Callable[[Iterator[CrashState]], Iterator[tuple[CrashState, str]]]
 """Yields each state with what is wrong with it, or ``""``, in any order."""
@@ -20,8 +20,8 @@ _OVERDUE_MAX = 100
 class CheckedStates:
     """The states of `disk` that were tried. Two are equal if image and output are."""
 
-    def __init__(self, disk: ReplayedDisk, check: Check) -> None:
-        self.disk = disk
+    def __init__(self, disk: ReplayedDisk, check: Check, *, only_kills: bool = False) -> None:
+        self.disk, self._only_kills = disk, only_kills
         self.tried: Counter[str] = Counter()
         self.failures: list[tuple[CrashState, str]] = []
         self.passed: list[Candidate] = []
@@ -37,7 +37,7 @@ class CheckedStates:
         def new_states() -> Iterator[CrashState]:
             nonlocal complete
             overdue = 0
-            for kind, state in candidates:
+            for kind, state in kills_among(candidates) if self._only_kills else candidates:
                 key = self._key(state)
                 is_new = key not in self._symptoms and all(key != k for k, _ in waiting.values())
                 if not go_on() and (is_new or (overdue := overdue + 1) > _OVERDUE_MAX):

@@ -79,6 +79,11 @@ def partial_losses(disk: ReplayedDisk, points: Sequence[int]) -> Iterator[Candid
             yield from _single_losses(disk, point, since)
 
 
+def kills_among(candidates: Iterable[Candidate]) -> Iterator[Candidate]:
+    """Yield a kill for each of the `candidates` that loses nothing."""
+    return ((kind, CrashState(state.point)) for kind, state in candidates if not state.lost)
+
+
 def torn_writes(disk: ReplayedDisk) -> list[Candidate]:
     """Return only these of the basic states."""
     return [one for point in crash_points(disk.recording) for one in _torn(disk, point)]

@@ -6,7 +6,6 @@ then starts on the image of each crash state. It must serve again, with every ac
 
 from __future__ import annotations
 
-import asyncio
 import math
 import time
 from collections import Counter
@@ -28,8 +27,10 @@ from cluster.worlds.host.power_disk.power_disk import NameRule
 from cluster.worlds.host.recording.operations import UNSEEN, Recording
 from cluster.worlds.host.recording.source_lines import SourceLines
 from cluster.worlds.isolated.hosts import IsolatedHosts
+from cluster.worlds.process.blocking_work import BlockingWork
 from cluster.worlds.system.client_programs import end_clients
 from cluster.worlds.world import DiskCrash
+from commands.campaign.explore.callers import Callers
 from commands.campaign.explore.cause_stories import Stories
 from commands.campaign.explore.causes import find_causes
 from commands.campaign.explore.checked_states import CheckedStates
@@ -51,7 +52,13 @@ losses of everything. A large server has tens of thousands of them.
 """
 CAUSES_S = 30.0
 """How long failures are reduced to their causes."""
-_AS_DISK_OPERATION = {"symlink": "create", "sync": "fsync"}
+_AS_DISK_OPERATION = {
+    "symlink": "create",
+    "sync": "fsync",
+    "exchange": "rename",
+    "collapse": "truncate",
+    "insert": "truncate",
+}
 
 
 class CrashFinding(msgspec.Struct, frozen=True):
@@ -143,14 +150,15 @@ def explore_system(
     does not even start without crashes, or UserMistake if it may need its other nodes.
     """
     hosts = IsolatedHosts(["n1"], folder, name_rule=name_rule)
-    with asyncio.Runner() as loop, ExitStack() as undo:
+
+    def work(loop: BlockingWork, undo: ExitStack) -> OperationCrashes:
         undo.callback(hosts.close)
-        loop.run(hosts.open())
+        loop.wait_for(hosts.open())
         undo.callback(end_clients, system)
         end_s = time.monotonic() + bounds.budget_s
         node = SingleNode(system, hosts.hosts["n1"], load=load)
         undo.callback((folder / "recording").unlink, missing_ok=True)
-        recorded = loop.run(node.record(folder / "recording"))
+        recorded = loop.wait_for(node.record(folder / "recording"))
         disk = undo.enter_context(
             opened_disk(recorded.recording, ext4=name_rule == "ext4", zeros=zeros)
         )
@@ -158,15 +166,17 @@ def explore_system(
 
         def check(states: Iterator[CrashState]) -> Iterator[tuple[CrashState, str]]:
             for state in states:
-                if problem := loop.run(node.check(image_of(disk, state), disk.output)):
+                if problem := loop.wait_for(node.check(image_of(disk, state), disk.output)):
                     logs[state] = node.log
                 yield state, problem
 
         end = CrashState(len(disk.operations))
-        if problem := loop.run(node.check(image_of(disk, end), b"")):
+        if problem := loop.wait_for(node.check(image_of(disk, end), b"")):
             raise WorldFailed(f"without any fault but a kill at the end, the node {problem}")
         exploring = _Exploring(CheckedStates(disk, check), recorded, bounds, load=load)
         return exploring.explore(end_s, folder / "findings", logs, progress)
+
+    return BlockingWork().carry_out(work)
 
 
 class _Exploring:
@@ -244,7 +254,9 @@ class _Exploring:
         return [*found.values()]
 
     def _causes(self, folder: Path, logs: dict[CrashState, str]) -> list[CrashCause]:
-        stories, end_s = Stories(self._disk, SourceLines().of), time.monotonic() + CAUSES_S
+        recording = self._disk.recording
+        callers = Callers(recording, SourceLines(recording.stacks).of)
+        stories, end_s = Stories(self._disk, callers), time.monotonic() + CAUSES_S
         causes = []
         for one in find_causes(self._checked, stories.kind_of, lambda: time.monotonic() < end_s):
             causes.append(cause := stories.cause(one))

@@ -33,7 +33,7 @@ from commands.campaign.project.systems import absolute_paths
 from commands.campaign.subjects.catalogue import scenario_from_file, subject_of
 from commands.campaign.systems.execution import found_system
 from harness.errors import UserMistake, allowed_names
-from harness.records.night_plan import Expected, NightPlan, Step
+from harness.records.night_plan import Expected, Explore, NightPlan, Step
 from harness.scenario import Known, Scenario, check_names, load_scenario
 from harness.toml_reader import NotToml, parse_toml
 
@@ -45,7 +45,7 @@ _NAME = r"^[A-Za-z0-9][A-Za-z0-9._+-]*\Z"
 
 class Entry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """One entry as written in the file, with either `search` or `run`: a workload's name or the
-    path of a scenario file.
+    path of a scenario file. Or it has `explore`.
 
     `budget` is its time (``90s``, ``4m``, ``1h``). A search uses all of it, unless it finds a
     failure and does not `keep_going`; a run that takes longer is stopped. `expect` is the expected
@@ -56,6 +56,7 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     budget: str
     search: str = ""
     run: str = ""
+    explore: Explore | None = None
     worlds: list[str] = []
     expect: Expected = "valid"
     keep_going: bool = False
@@ -134,8 +135,10 @@ def _refuse_unknown_keys(raw: Mapping[str, Any]) -> None:
 
 
 def _step(entry: Entry, about: PlanContext) -> Step:
+    if entry.explore is not None:
+        return _exploration(entry, about.folder)
     if bool(entry.search) == bool(entry.run):
-        raise UserMistake("it needs either search or run")
+        raise UserMistake("it needs either search or run, or explore")
     if entry.search and entry.worlds not in ([], ["sim"]):
         raise UserMistake(
             "worlds: a search runs in simulation; to run one scenario elsewhere, use run"
@@ -159,6 +162,23 @@ def _step(entry: Entry, about: PlanContext) -> Step:
         fresh="seed" not in entry.scenario and not (entry.run and "seed" in in_file),
         scenarios=tuple(scenarios),
         chosen=None if what.endswith(".toml") else frozenset(entry.scenario),
+    )
+
+
+def _exploration(entry: Entry, folder: Path) -> Step:
+    for key in ("search", "run", "worlds", "keep_going", "scenario"):
+        if getattr(entry, key):
+            raise UserMistake(f"explore and {key} exclude each other")
+    return Step(
+        name=entry.name,
+        kind="explore",
+        budget_s=_seconds(entry.budget),
+        expect=entry.expect,
+        keep_going=False,
+        fresh=False,
+        scenarios=(),
+        explore=entry.explore,
+        folder=str(folder.absolute()),
     )
 
 

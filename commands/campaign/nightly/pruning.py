@@ -61,6 +61,9 @@ def _runs_of(night: NightFolder, store: Path) -> Iterable[RunFolder]:
         for run in entry.get("runs", ()):
             # Only the last two parts count: the store may have been moved since.
             path = store.absolute().joinpath(*Path(run["report"]).parts[-3:-1])
+            if run.get("explored") and (path / "results.json").exists():
+                yield RunFolder(path)
+                continue
             try:
                 yield open_run(path)
             except NotARunFolder:
@@ -69,6 +72,6 @@ def _runs_of(night: NightFolder, store: Path) -> Iterable[RunFolder]:
 
 def _passed(run: RunFolder) -> bool:
     try:
-        return run.read_results().valid is True
-    except NotARunFolder:
+        return msgspec.json.decode(run.results.read_bytes(), type=dict).get("valid") is True
+    except (OSError, msgspec.MsgspecError):
         return False

@@ -177,6 +177,16 @@ def _chosen(run: RunFolder, given: str | None) -> ProgramCopy:
     raise _gone(run, str(places["original"] / project.main), system)
 
 
+def original_or_kept(folder: Path, project: Project) -> ProgramCopy:
+    """Return the copy for a `folder` without a scenario, such as that of a crash state."""
+    original = _copy("original", Path(project.root), "", project)
+    kept = _copy("kept", folder / COPIES, "", project)
+    if _is_usable(original, kept) or project.main in kept.missing:
+        return original
+    restore_modes(project, folder / COPIES)
+    return kept
+
+
 def stored_in_place(scenario: Scenario, file: Path) -> Scenario:
     """Return `scenario`, which stands in `file`. If that is the scenario of a stored run, it gets
     the copy of the program that a replay would run.

@@ -59,13 +59,18 @@ def keep_project(scenario: Scenario, used: Used, run: RunFolder, *, copies: bool
         return
     write_project(run.path, project)
     if copies:
-        root = Path(project.root)
-        for name in _to_copy(root, project.files):
-            (copy := run.path / COPIES / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copyfile(root / name, copy)
-            # Whoever can read the run can replay it, and its owner can edit the copy.
-            shutil.copymode(run.scenario, copy)
-        restore_modes(project, run.path / COPIES)
+        copy_project(project, run.path, like=run.scenario)
+
+
+def copy_project(project: Project, run: Path, *, like: Path) -> None:
+    """Copy the files of `project` to the folder `run`, with the mode of its file `like`."""
+    root = Path(project.root)
+    for name in _to_copy(root, project.files):
+        (copy := run / COPIES / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(root / name, copy)
+        # Whoever can read the run can replay it, and its owner can edit the copy.
+        shutil.copymode(like, copy)
+    restore_modes(project, run / COPIES)
 
 
 def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:

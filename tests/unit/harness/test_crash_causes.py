@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import pytest
 from scripted_disk import PAGE, Script, files_of
 
 from cluster.worlds.host.crash_images.losses import image_of
+from cluster.worlds.host.recording.operations import Operation, Recording, Stack
+from commands.campaign.explore.callers import Callers
 from commands.campaign.explore.cause_stories import Stories
 from commands.campaign.explore.causes import find_causes
 from commands.campaign.explore.checked_states import CheckedStates
@@ -32,7 +35,7 @@ def causes(script, is_well):
     """Kind, story, advice and failures of each cause."""
     states = checked(script, is_well)
     assert states.try_all([*basic_states(states.disk), *further_states(states.disk)], lambda: True)
-    stories = Stories(states.disk, lambda _: [])
+    stories = Stories(states.disk, Callers(states.disk.recording, lambda _: []))
     found = [stories.cause(one) for one in find_causes(states, stories.kind_of, lambda: True)]
     assert sum(cause.failures for cause in found) == len(states.failures)
     return [(one.kind, [line.operation for line in one.story], one.advice) for one in found]
@@ -224,3 +227,39 @@ def test_a_cause_that_needs_zeros_says_so():
     found = causes(appends(sync=True), lambda files, _: b"\0" not in files["log"])
 
     assert [(kind, story[1:]) for kind, story, _ in found] == [(NOT_ATOMIC, ["zeros in its place"])]
+
+
+def test_an_append_can_leave_a_gap_before_its_last_block():
+    """Recovery looks only at both ends of a record."""
+    script = Script(log=b"")
+    script.write("log", 0, b"a" * 3 * PAGE)
+    script.fsync("log")
+
+    [(kind, story, _)] = causes(script, lambda files, _: b"\0" not in files["log"].strip(b"\0"))
+
+    assert (kind, story[1:]) == (NOT_ATOMIC, ["its bytes [4096+4096]", "zeros in its place"])
+
+
+@pytest.mark.parametrize(
+    ("writes", "synced_by", "named"),
+    [
+        (["db.file.WriteAt:1 write_all:2 put:3"], "close:9", "put:3"),
+        (["emit:1 commit:2", "emit:1 commit:3"], "commit:4", "commit:2"),
+        (["add_record:1 put:2", "add_record:1 delete:3"], "close:9", "add_record:1"),
+        (["write_file:1 put:2"], "write_file:3 put:2", "write_file:1"),
+        (["Write:1"], "close:9", "Write:1"),
+    ],
+)
+def test_the_first_caller_that_is_no_wrapper_is_named(writes, synced_by, named):
+    """Each stack has functions with their lines, the innermost first; the load calls the last."""
+
+    def source_of(stack):
+        frames = [frame.split(":") for frame in stack.traceback.split()]
+        return [*(f"db:{number} in {name}" for name, number in frames), "load:1 in main"]
+
+    stacks = [Stack(traceback=one) for one in (*writes, synced_by, "")]
+    kinds = [*("write" for _ in writes), "fsync", "output"]
+    operations = [Operation(kind, stack=at) for at, kind in enumerate(kinds)]
+    callers = Callers(Recording(operations=operations, start=0, data="", stacks=stacks), source_of)
+
+    assert writes[0].split()[callers.named(source_of(stacks[0]))] == named

@@ -50,20 +50,25 @@ def write_image(image: Image, folder: str) -> None:
 
 def empty(folder: str) -> None:
     """Make `folder` an empty folder, whatever a program has done to it."""
-    try:
-        with suppress(FileNotFoundError):
-            shutil.rmtree(folder)
-    except OSError:
-        if os.path.islink(folder) or not os.path.isdir(folder):
-            os.unlink(folder)
-        else:
-            os.chmod(folder, 0o700)
-            for parent, names, _ in os.walk(folder):
-                for path in (f"{parent}/{name}" for name in names):
-                    if not os.path.islink(path):
-                        os.chmod(path, 0o700)
-            shutil.rmtree(folder)
+    remove(folder)
     os.mkdir(folder)
+
+
+def remove(path: str) -> None:
+    """Remove whatever is at `path`."""
+    if os.path.islink(path) or not os.path.isdir(path):
+        with suppress(FileNotFoundError):
+            os.unlink(path)
+        return
+    try:
+        shutil.rmtree(path)
+    except OSError:
+        os.chmod(path, 0o700)
+        for parent, names, _ in os.walk(path):
+            for folder in (f"{parent}/{name}" for name in names):
+                if not os.path.islink(folder):
+                    os.chmod(folder, 0o700)
+        shutil.rmtree(path)
 
 
 def differences(image: Image, folder: str, uncertain: list[int]) -> list[str]:

@@ -31,7 +31,7 @@ from cluster.worlds.host.power_disk.spans import (
     stored_by_cut,
     whole_pages,
 )
-from cluster.worlds.host.recording.operations import ROOT
+from cluster.worlds.host.recording.operations import ROOT, SHIFTS
 
 _NEVER = 1 << 62
 
@@ -118,7 +118,7 @@ def _journal_cut(disk: ReplayedDisk, lost: frozenset[int]) -> int:
     cuts = []
     for index in lost:
         operation = disk.operations[index]
-        if operation.kind != "write":
+        if operation.kind != "write" or operation.frees_pages:
             cuts.append(index)
         elif flushes := disk.flushes.get(operation.file):
             cuts += flushes[bisect_right(flushes, index) :][:1]
@@ -171,6 +171,9 @@ class _Loss:
             elif operation.kind == "truncate":
                 self._overwritten.clear()
                 self._truncate(record, operation.offset, is_lost=index in lost)
+            elif operation.kind in SHIFTS:
+                self._overwritten.clear()
+                self._shift(record, record[2] + operation.growth, is_lost=index in lost)
             elif index in lost and self._part is not None:
                 for piece, is_lost in _split(record, self._part):
                     self._write(piece, is_lost=is_lost)
@@ -205,6 +208,15 @@ class _Loss:
             limit = stored + -stored % PAGE_BYTES
             self._old_pages = [(a, min(b, limit)) for a, b in self._old_pages if a < limit]
         self._size = size
+
+    def _shift(self, record: Undo, size: int, *, is_lost: bool) -> None:
+        index, self._written = made_by(record), size
+        if is_lost or index >= self._cut:
+            self._cut = min(self._cut, index)
+            self._image.undone[index] = None
+            self._lose(record)
+        else:
+            self._size = size
 
     def _write(self, record: Undo, *, is_lost: bool) -> None:
         first, end, _, old = record

@@ -13,9 +13,10 @@ from cluster.power_loss import Undo
 from cluster.worlds.host.crash_images.content import Content
 from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span
 from cluster.worlds.host.power_disk.syncs import Sync, Syncs
+from cluster.worlds.host.power_disk.timeline import Step
 from cluster.worlds.host.power_disk.unsynced_bytes import UnsyncedBytes
 from cluster.worlds.host.power_disk.unsynced_names import UnsyncedNames
-from cluster.worlds.host.recording.operations import HOLE, ROOT, Operation, Recording
+from cluster.worlds.host.recording.operations import HOLE, ROOT, SHIFTS, Operation, Recording
 
 UNSYNCED_MAX = 2048
 """With more un-synced changes of one file the older half counts as written back. So the time for
@@ -82,6 +83,8 @@ class ReplayedDisk:
         self.bytes = UnsyncedBytes(records_max=UNSYNCED_MAX, page_bytes=page_bytes)
         self.names = UnsyncedNames()
         self._syncs = Syncs(self.bytes, self.names, ext4=self.ext4, zeros=self.zeros)
+        self._holes: list[Step] = []
+        """They wait for a commit."""
         self._changed_by: dict[int, int] = {}
         """Number of a change of `names` -> its operation."""
         self._links: dict[int, int] = {}
@@ -119,19 +122,29 @@ class ReplayedDisk:
         return self.read(output.length, output.data_at)
 
     def _apply(self, operation: Operation) -> None:
-        kind, file, journal = operation.kind, operation.file, self._syncs.journal
+        kind, file = operation.kind, operation.file
         if kind == "output":
             self.output += self.printed(operation)
         elif kind == "sync":
             self._sync_all()
+        elif kind == "tmpfile":
+            self.contents[file], self.modes[file], self._links[file] = Content(), operation.mode, 0
+            self._syncs.journal.reshaped(file)
         elif kind in ("create", "mkdir", "symlink", "link"):
             self._add_name(operation)
-        elif file != ROOT and file not in self._links:
-            return  # it is open, but no crash brings it back
-        elif kind in ("fsync", "fsync_dir"):
+        elif file == ROOT or file in self._links:  # else it is open, but no crash brings it back
+            self._change(operation)
+
+    def _change(self, operation: Operation) -> None:
+        kind, file, journal = operation.kind, operation.file, self._syncs.journal
+        if kind in ("fsync", "fsync_dir"):
             self._sync(operation)
         elif kind in ("rename", "unlink", "rmdir"):
             self._remove_name(operation)
+        elif kind == "exchange":
+            self._exchange(operation)
+        elif kind in SHIFTS:
+            self._shift(operation)
         elif kind == "write" and not operation.error:
             self._write(operation)
         elif kind == "truncate":
@@ -178,6 +191,35 @@ class ReplayedDisk:
             self.names.removed(folder, name, file)
         self._changed_by[self.names.newest] = self.point
 
+    def _exchange(self, operation: Operation) -> None:
+        """Make two changes that survive together. Unlike a rename, it lets ext4 flush nothing."""
+        file, old, new = operation.file, operation.old_place, operation.place
+        other = self.folders[new[0]][new[1]]
+        self._links[other] += 1  # the first change takes its name, and the second gives it one
+        for moved, source, target, replaced in (
+            (file, old, new, self.names.link(*new, other)),
+            (other, (new[0], ""), old, None),
+        ):
+            self._syncs.journal.touched(moved)
+            self.folders[target[0]][target[1]] = moved
+            self.names.moved(source, target, moved, replaced)
+            self._changed_by[self.names.newest] = self.point
+
+    def _shift(self, operation: Operation) -> None:
+        """ext4 writes the rest of the file back, and moves it by one change in its journal."""
+        file, offset, content = operation.file, operation.offset, self.contents[operation.file]
+        before, size = content.size, content.size + operation.growth
+        undo = self._undo_of(content, (offset, max(before, size)))
+        timeline = self._syncs.timeline
+        timeline.now(file, partial(self.bytes.synced_span, file, (offset, before), before))
+        timeline.now(file, partial(self.bytes.resizing, file, undo, size))
+        self._syncs.journal.reshaped(file)
+        rest = [*content.pieces((max(offset, offset - operation.growth), before))]
+        content.resize(offset)
+        for first, _, data in rest:
+            content.write(first + operation.growth, data)
+        content.resize(size)
+
     def _write(self, operation: Operation) -> None:
         file, offset, end = operation.file, operation.offset, operation.offset + operation.length
         content = self.contents[file]
@@ -185,6 +227,9 @@ class ReplayedDisk:
         if self.point >= self.recording.start:
             for undo in self._undo_of(content, (min(offset, content.size), end)):
                 self._syncs.timeline.now(file, partial(self.bytes.changing, file, undo))
+        if self.ext4 and operation.frees_pages:
+            store = partial(self.bytes.synced_span, file, (offset, end), content.size)
+            self._holes.append(self._syncs.timeline.later(file, store))
         if operation.data_at == HOLE:
             content.punch((offset, end))
         else:
@@ -227,6 +272,9 @@ class ReplayedDisk:
         self._store(self._syncs.begin_commit())
 
     def _store(self, sync: Sync) -> None:
+        if sync.transaction is not None:
+            sync.flushes += self._holes
+            self._holes.clear()
         gone = self._syncs.end(sync)
         if self.zeros and sync.transaction is not None:
             self.flushed |= {file: flushes[-1] for file, flushes in self.flushes.items()}

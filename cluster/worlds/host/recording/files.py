@@ -16,6 +16,8 @@ OPERATIONS_MAX = 200_000
 DATA_BYTES_MAX = 512 << 20
 """Limits of a recording, the files that it begins with included."""
 OUTPUTS_IN_A_ROW = 4
+UNNAMED = "(unnamed)"
+"""In place of the name of a file that has had none yet."""
 
 
 class File:
@@ -83,6 +85,10 @@ class Files:
         """Return whether `path` is the name of the folder itself."""
         return self.at(path.rstrip("/"), follow=False) is self._root
 
+    def shares_disk(self, path: str) -> bool:
+        """Return whether `path` is on the file system of the folder."""
+        return os.path.exists(path) and os.stat(path).st_dev == self._root.identity[0]
+
     def place_of(self, path: str) -> Place | None:
         """Return folder and name of `path`, if that folder is recorded."""
         parent, _, name = path.rstrip("/").rpartition("/")
@@ -97,12 +103,27 @@ class Files:
         if file is None:
             if not (stat.S_ISREG(mode) or stat.S_ISDIR(mode) or stat.S_ISLNK(mode)):
                 return None
-            file = self._open(path, place)
+            file = self._open(path, place, is_link=stat.S_ISLNK(mode))
             kind = "mkdir" if file.is_folder else "symlink" if stat.S_ISLNK(mode) else "create"
         file.place, self._names[place] = place, file
         source = os.readlink(path) if kind == "symlink" else ""
         self.add(kind, file, place=place, mode=stat.S_IMODE(mode), source=source, **more)
         return file
+
+    def unnamed(self, link: str, folder: File) -> None:
+        """Add a file that O_TMPFILE has made in `folder`; `link` in /proc leads to it."""
+        file = self._open(link, (folder.number, UNNAMED))
+        self.add("tmpfile", file, mode=stat.S_IMODE(os.fstat(file.descriptor).st_mode))
+
+    def exchanged(self, one: Place, other: Place, **more: Any) -> None:
+        """Add an exchange of two names."""
+        first, second = self._names.get(one), self._names.get(other)
+        if first is None or second is None:  # a socket or pipe
+            self.renamed(*((one, other) if first else (other, one)), **more)
+        elif first is not second:
+            first.place, second.place = other, one
+            self._names |= {other: first, one: second}
+            self.add("exchange", first, place=other, old_place=one, source=self._path(one), **more)
 
     def renamed(self, old: Place, new: Place, **more: Any) -> None:
         """Add a rename within the folder."""
@@ -154,8 +175,8 @@ class Files:
         folder, name = place
         return name if folder <= ROOT else f"{self._path(self._by_number[folder].place)}/{name}"
 
-    def _open(self, path: str, place: Place) -> File:
-        link = os.O_PATH | os.O_NOFOLLOW if place[0] and os.path.islink(path) else 0
+    def _open(self, path: str, place: Place, *, is_link: bool = False) -> File:
+        link = os.O_PATH | os.O_NOFOLLOW if is_link else 0
         file = File(len(self._by_number) + ROOT, os.open(path, os.O_RDONLY | link), place)
         self._by_number[file.number] = self._by_identity[file.identity] = file
         return file

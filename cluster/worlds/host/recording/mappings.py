@@ -7,7 +7,7 @@ from functools import partial
 
 from cluster.worlds.host.power_disk.caller import mapped_span
 from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span
-from cluster.worlds.host.recording.files import File, Files
+from cluster.worlds.host.recording.files import UNNAMED, File, Files
 from cluster.worlds.host.recording.tracer import Call, Tracer
 from cluster.worlds.lockstep.linux import read_file
 from cluster.worlds.lockstep.mapped_files import MappedFile
@@ -60,7 +60,7 @@ class Mappings:
             before = len(self._files.operations)
             for file, mapped in [*self._mapped.items()]:
                 mapped.compare(partial(self._written, file))
-                if not os.fstat(file.descriptor).st_nlink:
+                if not os.fstat(file.descriptor).st_nlink and file.place[1] != UNNAMED:
                     del self._mapped[file]
             if len(self._files.operations) == before:
                 return

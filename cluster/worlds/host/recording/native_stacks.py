@@ -10,7 +10,7 @@ from functools import cache
 
 from cluster.worlds.lockstep.linux import read_file
 
-_FRAMES_MAX = 14
+_FRAMES_MAX = 24
 _PROCESSES_MAX = 8
 _Visit = CFUNCTYPE(c_int, c_void_p, c_void_p)
 _NO_DEBUG_FILE = CFUNCTYPE(c_int)(lambda: -1)

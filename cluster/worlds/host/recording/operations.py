@@ -7,17 +7,22 @@ from typing import Final, Literal
 import msgspec
 
 from cluster.ledger import legible
+from cluster.worlds.host.power_disk.spans import PAGE_BYTES
 
 Kind = Literal[
     "create",
+    "tmpfile",
     "mkdir",
     "symlink",
     "link",
     "rename",
+    "exchange",
     "unlink",
     "rmdir",
     "write",
     "truncate",
+    "collapse",
+    "insert",
     "reserve",
     "chmod",
     "close",
@@ -27,7 +32,9 @@ Kind = Literal[
     "output",
 ]
 SYNCS: Final = ("fsync", "fsync_dir", "sync")
-UNSEEN: Final = ("reserve", "chmod", "close")
+SHIFTS: Final = ("collapse", "insert")
+"""Modes of fallocate that move the rest of a file."""
+UNSEEN: Final = ("tmpfile", "reserve", "chmod", "close")
 """These matter to the rules of the disk, but a crash after them is like one before."""
 
 ROOT: Final = 1
@@ -77,10 +84,25 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
     """Whether a write went through memory. The order of such writes in a row is not known."""
     error: int = 0
     """The error with which it was made to fail."""
+    short: bool = False
+    """Whether a write was made to stop after `length` bytes."""
+    exclusive: bool = False
+    """Whether a file was created with O_EXCL, as those with a random name are."""
     stack: int = 0
     """An index of `Recording.stacks`."""
     at_ns: int = 0
     """CLOCK_MONOTONIC before its caller went on."""
+
+    @property
+    def frees_pages(self) -> bool:
+        """Whether it turns whole pages into a hole, which ext4 does in its journal."""
+        is_hole = self.kind == "write" and self.data_at == HOLE and not self.error
+        return is_hole and self.length > 0 and not (self.offset | self.length) % PAGE_BYTES
+
+    @property
+    def growth(self) -> int:
+        """How many bytes one of the `SHIFTS` adds to its file."""
+        return self.length if self.kind == "insert" else -self.length
 
     @property
     def words(self) -> str:
@@ -90,12 +112,27 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
             return f"write {path}[{self.offset}+{self.length}]{' (mapped)' if self.mapped else ''}"
         if self.kind == "truncate":
             return f"truncate {path} {self.offset}"
-        if self.kind == "rename":
-            return f"rename {legible(self.source)} {path}"
+        if self.kind in SHIFTS:
+            return f"{self.kind} {path}[{self.offset}+{self.length}]"
+        if self.kind in ("rename", "exchange"):
+            return f"{self.kind} {legible(self.source)} {path}"
         if self.kind in ("fsync", "fsync_dir"):
             span = f"[{self.offset}+{self.length}]" if self.length else ""
             return f"{'fdatasync' if self.data_only else 'fsync'} {path}{span}"
         return self.kind if self.kind in ("sync", "output") else f"{self.kind} {path}"
+
+
+class Fault(msgspec.Struct, frozen=True):
+    """The `number`-th write or sync fails with `error`. Or it writes `only` so many bytes, and an
+    `error` is that of the next write to its file.
+    """
+
+    number: int = 0
+    error: int = 0
+    only: int = 0
+
+
+NO_FAULT: Final = Fault()
 
 
 class Recording(msgspec.Struct, kw_only=True):
@@ -111,8 +148,16 @@ class Recording(msgspec.Struct, kw_only=True):
     """If the run follows a kill: where its operations begin, after those of the killed one."""
     may_fail: list[int] = []
     """The writes and syncs that can be made to fail, in the order in which they are counted."""
+    short_writes: list[Fault] = []
+    """Those of them that can stop in their middle."""
     refused: list[str] = []
-    """System calls that were refused, because they cannot be recorded."""
+    """What was refused because it cannot be recorded: keys of `calls.CURES`."""
+    outside: list[str] = []
+    """The files outside the folder that it has changed."""
+    late_output: bool = False
+    """Whether a line was held back on its way from the program to the terminal."""
+    needs_disk: bool = False
+    """Whether it has made calls that a file system in memory lacks."""
     writes_back: bool = False
     """Whether it has called sync_file_range, which is no sync."""
     uncertain: list[int] = []

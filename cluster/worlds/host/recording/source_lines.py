@@ -24,20 +24,23 @@ _LIBRARY_SOURCE = re.compile(
     r"|/lib/python[\d.]+/(?!site-packages|dist-packages)"
 )
 """Sources of standard libraries."""
-_GO_LIBRARY = re.compile(r"(syscall|runtime|os|io|bufio|fmt|internal/|golang\.org/x/sys)[./a-z]*\.")
+_GO_LIBRARY = re.compile(
+    r"(syscall|runtime|os|io|bufio|fmt|bytes|sync|encoding|compress|internal|golang\.org/x/sys)[./]"
+)
 _OURS = os.path.realpath(f"{__file__}/../../../../..")
 _OUR_FILES = tuple(f"{_OURS}/{one}" for one in ("commands/", "cluster/", "reprise_"))
 _PYTHON_LINE = re.compile(r'File "(.*)", line (\d+) in (.*)')
-_LINES_MAX = 8
+_LINES_MAX = 16
 _TIMEOUT_S = 60
 
 Address = tuple[str, int]
 
 
 class SourceLines:
-    """Looks up each address once."""
+    """Looks up each address once. The first lookup takes in all `expected` stacks."""
 
-    def __init__(self) -> None:
+    def __init__(self, expected: Iterable[Stack] = ()) -> None:
+        self._expected = iter(expected)
         self._known: dict[Address, list[str]] = {}
 
     def load(self, stacks: Iterable[Stack]) -> None:
@@ -55,7 +58,7 @@ class SourceLines:
 
         Standard libraries are left out, and so is code without debug information.
         """
-        self.load([stack])
+        self.load([stack, *self._expected])
         lines = [line for address in stack.native for line in self._known.get(address, ())]
         for file, number, function in _PYTHON_LINE.findall(stack.traceback):
             if file.startswith(_OUR_FILES):
@@ -76,7 +79,8 @@ def _look_up(file: str, positions: list[int]) -> dict[int, list[str]]:
     found: dict[int, list[str]] = {}
     with suppress(OSError, StructError, subprocess.SubprocessError):
         by_address = {_address(file, one): one for one in positions}
-        words = ["addr2line", "-a", "-f", "-i", "-C", "-e", file, *map(hex, by_address)]
+        # Twice: at first addr2line gives an inlined function of Go the name of its caller.
+        words = ["addr2line", "-a", "-f", "-i", "-C", "-e", file, *2 * [*map(hex, by_address)]]
         done = subprocess.run(words, capture_output=True, check=True, timeout=_TIMEOUT_S)
         for block in f"\n{done.stdout.decode(errors='replace')}".split("\n0x")[1:]:
             address, *rows = block.splitlines()
@@ -105,7 +109,7 @@ def _address(file: str, position: int) -> int:
 
 def _short_name(function: str) -> str:
     """Return the name without types, arguments and modules."""
-    plain = function
+    plain = re.sub(r"\.\(\*?(\w+)\)", r".\1", re.sub(r"\[.*\]", "", function))  # a method of Go
     while (shorter := re.sub(r"<[^<>]*>|\([^()]*\)|::\{[^:]*\}", "", plain)) != plain:
         plain = shorter
     return re.split(r"::|/", plain.removesuffix(" const"))[-1].strip() or function

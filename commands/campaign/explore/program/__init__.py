@@ -4,8 +4,11 @@
 `steps`         starts the commands or functions prepare, run and check
 `late_imports`  finds what libraries import only when they are used
 `workplace`     the folder in which one worker runs them
+`first_run`     the run without a crash, and what it tells about the steps
 `trials`        a worker's tasks: a check, a second run, a run with an error
 `workers`       a process for each core
 `exploration`   what is tried in which order, and the verdict
+`accepted`      the file of known causes
+`stored_causes` keeps the user's files with a cause, and checks it again
 ==============  ====================================================================================
 """

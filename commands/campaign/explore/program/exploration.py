@@ -5,10 +5,9 @@ from __future__ import annotations
 import errno
 import os
 import time
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from functools import partial
-from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
@@ -18,23 +17,36 @@ from cluster.ledger import legible
 from cluster.worlds.host.crash_images.image_files import opened_disk
 from cluster.worlds.host.crash_images.losses import CrashState
 from cluster.worlds.host.crash_images.replayed_disk import UNSYNCED_MAX, ReplayedDisk
-from cluster.worlds.host.recording.operations import SYNCS, UNSEEN
+from cluster.worlds.host.recording.calls import COPY_ACROSS
+from cluster.worlds.host.recording.operations import SYNCS, UNSEEN, Fault
 from cluster.worlds.host.recording.source_lines import SourceLines, missing_tools
+from commands.campaign.explore.callers import Callers
 from commands.campaign.explore.cause_stories import Stories
 from commands.campaign.explore.causes import find_causes
 from commands.campaign.explore.checked_states import CheckedStates
 from commands.campaign.explore.crash_states import (
+    Candidate,
+    all_or_nothing,
     basic_states,
     by_need_of_repair,
+    crash_points,
     further_states,
     in_turns,
     torn_writes,
 )
+from commands.campaign.explore.program.accepted import Accepted, tell_apart
+from commands.campaign.explore.program.first_run import FirstRun
 from commands.campaign.explore.program.steps import Steps, words_for
-from commands.campaign.explore.program.trials import FirstRun, Trial, Trials
+from commands.campaign.explore.program.trials import Trial, Trials
 from commands.campaign.explore.program.workers import Workers
 from commands.campaign.explore.program.workplace import new_place
-from harness.records.crash_causes import NO_RECOVERY, CrashCause, Exploration, StoredCause
+from harness.records.crash_causes import (
+    NO_RECOVERY,
+    UNDAMAGED,
+    CrashCause,
+    Exploration,
+    StoredCause,
+)
 
 _FOR_TRYING, _WITH_FAILURES = 0.96, 0.85
 """Shares of the budget after which no further state is tried; the rest is for causes and pages."""
@@ -43,6 +55,8 @@ _FOR_FURTHER_LOSSES = 0.25
 _BEFORE_SECOND_RUNS, _EARLY_SECOND_RUNS = 0.4, 6
 """The share of the budget after which second runs no longer wait, and how many come then."""
 _HANGS = "--run hung after an error at"
+_LONGER = "give a longer --budget or a shorter load"
+_NOT_ALONE = "a failure did not come again alone"
 _LATE_S = 3.0
 """How long causes are still reduced after the budget, or after Ctrl-C."""
 
@@ -61,6 +75,12 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     errors: bool = False
     disk_rule: str = "ext4"
     zeros: bool = True
+    only_kills: bool = False
+    accepted: Accepted | None = None
+
+
+class _Disturbed(Exception):
+    """A state has failed beside others, and passes alone."""
 
 
 class Explorer:
@@ -75,8 +95,14 @@ class Explorer:
         (folder / "scratch").mkdir()
         ext4 = request.disk_rule == "ext4"
         trials = Trials(
-            request.steps, self._place, folder / "scratch", ext4=ext4, zeros=request.zeros
+            request.steps,
+            self._place,
+            folder / "scratch",
+            ext4=ext4,
+            zeros=request.zeros,
+            only_kills=request.only_kills,
         )
+        self._write_state, self._shown = trials.write_state, trials.workplace.shown
         self.workers = Workers(trials, len(os.sched_getaffinity(0)))
         self._progress: Progress = lambda *_: None
         self._result = Exploration(
@@ -88,6 +114,8 @@ class Explorer:
         self._known: dict[Hashable, CrashCause] = {}
         """The same, by each of their signatures."""
         self._run_again: set[CrashState] = set()
+        self._missed = 0
+        """Runs that have ended before the call that was to fail."""
         self._checked: CheckedStates
         self._stories: Stories
 
@@ -96,48 +124,73 @@ class Explorer:
         self._progress = progress
         first: FirstRun = self.workers.ask(Trials.first_run, self._request.budget_s)
         self.workers.ask_all(Trials.use, first)
-        if not first.unrecorded:
+        has_images = not first.unrecorded and not first.outside_read
+        if has_images:
             self.workers.ask(Trials.require_copy)
-        if self._request.depth > 1 and not first.unrecorded:
+        if has_images and self._request.depth > 1:
             self.workers.ask(Trials.require_second_run)
-        ext4 = self._request.disk_rule == "ext4"
-        with opened_disk(first.recording, ext4=ext4, zeros=self._request.zeros) as disk:
-            self._checked = CheckedStates(disk, partial(self.workers.each, Trials.check))
-            self._stories = Stories(disk, SourceLines().of)
-            self._judge_the_steps(first)
+        recording, ext4 = first.recording, self._request.disk_rule == "ext4"
+        with opened_disk(recording, ext4=ext4, zeros=self._request.zeros) as disk:
+            self._forget_states(disk)
+            self._stories = Stories(disk, Callers(recording, SourceLines(recording.stacks).of))
+            self._judge_the_run(first)
             try:
-                if not first.unrecorded:  # its images would be wrong
+                if has_images:
+                    self._judge_the_check(first)
                     self._try_everything(disk)
+                self._note_outside(first)
             except KeyboardInterrupt:
                 self._result.interrupted = True
                 self._result.unknown.append("it was interrupted")
                 self._name_causes()
+            self._store_causes(first)
             return self._conclude(disk)
 
+    def _forget_states(self, disk: ReplayedDisk) -> None:
+        check = partial(self.workers.each, Trials.check)
+        self._checked = CheckedStates(disk, check, only_kills=self._request.only_kills)
+
+    def _use_one_core(self, reason: str) -> None:
+        if self.workers.jobs > 1:
+            self.workers.jobs = 1
+            self._result.remarks.append(f"{reason}, so the steps ran one at a time")
+
     def _try_everything(self, disk: ReplayedDisk) -> None:
+        try:
+            self._try_in_order(disk)
+        except _Disturbed:  # then the passes cannot be trusted either
+            self._use_one_core(_NOT_ALONE)
+            self._forget_states(disk)
+            self._try_in_order(disk)
+
+    def _basic_states(self, disk: ReplayedDisk) -> Iterator[Candidate]:
+        if self._request.only_kills:
+            return all_or_nothing(disk, crash_points(disk.recording), power=False)
+        return basic_states(disk)
+
+    def _try_in_order(self, disk: ReplayedDisk) -> None:
         request, result = self._request, self._result
         if request.depth > 1:
             self._look_ahead(disk)
-        if not self._checked.try_all(basic_states(disk), self._go_on):
-            result.unknown.append(
-                "the budget ended before all single losses were tried; "
-                "give a longer --budget or a shorter load"
-            )
+        if not self._checked.try_all(self._basic_states(disk), self._go_on):
+            what = "kills" if request.only_kills else "single losses"
+            result.unknown.append(f"the budget ended before all {what} were tried; {_LONGER}")
         self._name_causes()
         later_errors = self._try_errors() if request.errors else []
         share = _FOR_FURTHER_LOSSES if request.depth > 1 else 0.5 if later_errors else 1.0
-        if not self._checked.try_all(further_states(disk), self._for_a_share(share)):
+        further = () if request.only_kills else further_states(disk)
+        if not self._checked.try_all(further, self._for_a_share(share)):
             result.left_out.append("other losses, for lack of time")
         self._name_causes()
         go_on = self._for_a_share(_FOR_FURTHER_LOSSES if request.depth > 1 else 1.0)
         if left := len(later_errors) - self._run(Trials.error_run, later_errors, go_on):
-            result.left_out.append(f"the other error of {left:,} calls, for lack of time")
+            result.left_out.append(f"{left:,} other errors of the same calls, for lack of time")
         if request.depth > 1:
             self._try_second_runs()
 
     def _look_ahead(self, disk: ReplayedDisk) -> None:
         """If the first run's states are slow to try, put a few second runs in between."""
-        if self._checked.try_all(basic_states(disk), self._for_a_share(_BEFORE_SECOND_RUNS)):
+        if self._checked.try_all(self._basic_states(disk), self._for_a_share(_BEFORE_SECOND_RUNS)):
             return
         torn = in_turns(torn_writes(disk), lambda one: self._stories.rough_kind_of(one[1].lost[0]))
         self._checked.try_all(torn[:_EARLY_SECOND_RUNS], self._go_on)
@@ -150,25 +203,26 @@ class Explorer:
         images = by_need_of_repair(recording, passed, self._stories.rough_kind_of)
         return [state for state in images if state not in self._run_again]
 
-    def _try_errors(self) -> list[tuple[int, int]]:
-        """Let each write find the disk full and each sync fail; return the other combinations."""
+    def _try_errors(self) -> list[Fault]:
+        """Let each write find the disk full and be short, and each sync fail; return the other
+        faults of these calls.
+        """
         recording = self._checked.disk.recording
-        calls = in_turns(
+        short = {fault.number: fault for fault in recording.short_writes}
+        usual, other = [], []
+        for number, index in in_turns(
             enumerate(recording.may_fail, 1), lambda one: self._stories.rough_kind_of(one[1])
-        )
-        of_sync, of_write = (errno.EIO, errno.ENOSPC), (errno.ENOSPC, errno.EIO)
-        errors = [
-            of_sync if recording.operations[index].kind in SYNCS else of_write for _, index in calls
-        ]
-        usual, other = (
-            [(number, pair[which]) for (number, _), pair in zip(calls, errors, strict=True)]
-            for which in (0, 1)
-        )
+        ):
+            is_sync = recording.operations[index].kind in SYNCS
+            usual.append(Fault(number, errno.EIO if is_sync else errno.ENOSPC))
+            other.append(Fault(number, errno.ENOSPC if is_sync else errno.EIO))
+            if number in short:
+                usual.append(short[number])
+                other.append(msgspec.structs.replace(short[number], error=errno.ENOSPC))
         go_on = self._for_a_share(1 - _FOR_FURTHER_LOSSES if self._request.depth > 1 else 1.0)
         if left := len(usual) - self._run(Trials.error_run, usual, go_on):
             self._result.unknown.append(
-                f"the budget ended before {left:,} of {len(usual):,} writes and syncs had failed; "
-                "give a longer --budget or a shorter load"
+                f"the budget ended before {left:,} of {len(usual):,} errors were tried; {_LONGER}"
             )
         return other
 
@@ -187,12 +241,11 @@ class Explorer:
     ) -> int:
         """Hand out further runs; return how many were tried to their end."""
         is_second, done = method is Trials.second_run, 0
-        end_s = self._began_s + self._request.budget_s * _FOR_TRYING
-        results: Iterator[tuple[Any, Trial]] = self.workers.each(
-            method, takewhile(lambda _: go_on(), tasks), lambda one: (one, [*self._known], end_s)
-        )
-        for task, trial in results:
+        for task, trial in self._trials(method, deque(tasks), go_on):
             done += trial.complete
+            self._missed += trial.missed
+            if trial.problem and not self._result.unknown:
+                self._result.unknown.append(f"a further --run failed by itself: {trial.problem}")
             if trial.hung_at and not any(_HANGS in one for one in self._result.remarks):
                 self._result.remarks.append(f"{_HANGS} {trial.hung_at}, and was killed")
             if is_second and trial.complete:
@@ -204,8 +257,42 @@ class Explorer:
                 self._add(cause, signature, trial.aliases.get(signature, signature))
         return done
 
+    def _trials(
+        self, method: Callable[..., Trial], waiting: deque[Any], go_on: Callable[[], bool]
+    ) -> Iterator[tuple[Any, Trial]]:
+        """Yield each task with its trial. One with a new failure counts only if it ran alone."""
+        end_s = self._began_s + self._request.budget_s * _FOR_TRYING
+        order = {task: at for at, task in enumerate(waiting)}
+        suspects: dict[Any, Trial] = {}
+
+        def tasks() -> Iterator[Any]:
+            while waiting and not suspects and go_on():
+                yield waiting.popleft()
+
+        while waiting and go_on():
+            results = self.workers.each(method, tasks(), lambda one: (one, [*self._known], end_s))
+            for task, trial in results:
+                if self.workers.jobs > 1 and self._has_news(trial):
+                    suspects[task] = trial
+                else:
+                    yield task, trial
+            for task in sorted(suspects, key=lambda one: order[one]):
+                if self._has_news(trial := suspects.pop(task)):
+                    trial = self.workers.ask(method, task, [*self._known], end_s + _LATE_S)
+                    if not self._has_news(trial) and trial.complete:
+                        self._use_one_core(_NOT_ALONE)
+                    elif not self._has_news(trial):
+                        self._result.unknown.append(f"a failure was not confirmed; {_LONGER}")
+                yield task, trial
+
+    def _has_news(self, trial: Trial) -> bool:
+        return bool(trial.problem) or any(
+            one not in self._known and trial.aliases.get(one) not in self._known
+            for one in trial.causes
+        )
+
     def _name_causes(self) -> None:
-        """Reduce the failures of the first recording that have no cause yet."""
+        """Reduce the failures of the first recording that have no cause yet. Raises _Disturbed."""
         if not self._checked.failures:
             return
         self._progress(self._states, "looking for causes")
@@ -217,25 +304,32 @@ class Explorer:
         by_symptom = {cause.symptom: signature for signature, cause in self._known.items()}
         # The same operations may have source lines in one place, and none in another.
         aliases = [(one.symptom, *(line.operation for line in one.story)) for one in causes]
+        confirms = self.workers.jobs > 1 and not self._result.interrupted
         for at, one in enumerate(found):
             if not one.minimal:  # it is likely to lose what a known cause does
                 one.signature = by_symptom.get(one.symptom, one.signature)
             if one.signature not in self._known:
+                if confirms and not self.workers.ask(Trials.check, one.state):
+                    raise _Disturbed
                 causes[at] = self.workers.ask(Trials.keep, one.state, causes[at])
+        if self._request.accepted and any(one.guessed for one in found):
+            self._result.unknown.append(f"the cause of some failures is not known; {_LONGER}")
         self._checked.failures.clear()
         for one, cause, alias in zip(found, causes, aliases, strict=True):
-            self._add(cause, one.signature, alias)
+            other = self._known.get(alias)
+            has_other_lines = other is not None and other.lines and cause.lines
+            self._add(cause, one.signature, one.signature if has_other_lines else alias)
 
-    def _add(self, cause: CrashCause, *signatures: Hashable) -> None:
-        known = next((self._known[one] for one in signatures if one in self._known), cause)
+    def _add(self, cause: CrashCause, signature: Hashable, alias: Hashable) -> None:
+        known = self._known.get(signature) or self._known.get(alias) or cause
         if known is cause:
             cause.found_after_s = round(time.monotonic() - self._began_s, 2)
             self._causes.append(cause)
         else:
             known.failures += cause.failures
             known.before_first_output &= cause.before_first_output
-        for signature in signatures:
-            self._known.setdefault(signature, known)
+        for one in (signature, alias):
+            self._known.setdefault(one, known)
 
     @property
     def _states(self) -> int:
@@ -257,12 +351,21 @@ class Explorer:
         end_s = now_s + share * (self._began_s + self._request.budget_s - now_s)
         return lambda: self._go_on() and time.monotonic() < end_s
 
-    def _judge_the_steps(self, first: FirstRun) -> None:
+    def _judge_the_run(self, first: FirstRun) -> None:
         """Note what makes a pass worth little or nothing."""
         result, recording = self._result, first.recording
         kinds = [operation.kind for operation in recording.operations[recording.start :]]
         result.operations = sum(kind not in (*UNSEEN, "output") for kind in kinds)
-        if not {*kinds[kinds.index("output") :]} - {*UNSEEN, "output"}:
+        if recording.late_output:
+            result.unknown.append(
+                "a buffer or a filter has held output back, so it is not known when the program "
+                "acknowledged; let it print without a pipe, and filter {output} in --check"
+            )
+        elif (
+            result.operations
+            and "output" in kinds
+            and not {*kinds[kinds.index("output") :]} - {*UNSEEN, "output"}
+        ):
             result.unknown.append(
                 "all output came after the last operation on the disk; "
                 "print and flush each acknowledgement at once"
@@ -270,40 +373,78 @@ class Explorer:
         if first.unrecorded:
             files = ", ".join(map(legible, first.unrecorded[:3]))
             result.unknown.append(f"{files} changed in a way that cannot be recorded")
-        if self.workers.ask(Trials.accepts, None):
-            result.remarks.append("--check also accepts an empty disk, so it proves little")
-        elif self._request.steps.prepare and self.workers.ask(Trials.accepts, recording.start):
-            result.remarks.append(
-                "--check also accepts the whole output with none of its writes, so it proves little"
-            )
-        if recording.refused:
-            result.left_out.append(f"{', '.join(recording.refused)}: refused, as by an old kernel")
+        if refused := [one for one in recording.refused if one != COPY_ACROSS]:
+            result.left_out.append(f"Reprise refused {', '.join(refused)}")
         if recording.writes_back:
             result.remarks.append("sync_file_range makes nothing durable, as its manual page warns")
-        if not self.workers.private:
-            result.remarks.append("this machine allows no user namespaces, so one core was used")
 
-    def _conclude(self, disk: ReplayedDisk) -> Exploration:
+    def _judge_the_check(self, first: FirstRun) -> None:
+        remarks, start = self._result.remarks, first.recording.start
+        if self.workers.ask(Trials.accepts, None):
+            remarks.append("--check also accepts an empty disk, so it proves little")
+        elif self._request.steps.prepare and self.workers.ask(Trials.accepts, start):
+            remarks.append(
+                "--check also accepts the whole output with none of its writes, so it proves little"
+            )
+        if not self.workers.private:
+            remarks.append("this machine allows no user namespaces, so one core was used")
+        if first.claimed:
+            self._use_one_core(f"each check uses {self._shown(first.claimed[0])}")
+
+    def _note_outside(self, first: FirstRun) -> None:
+        files = sorted({*first.outside_read}.union(*self.workers.ask_all(Trials.outside_read)))
+        if files:
+            more = f" and {len(files[3:]):,} more" if files[3:] else ""
+            self._result.unknown.insert(
+                0,
+                f"--run writes and --check reads {', '.join(map(self._shown, files[:3]))}{more}, "
+                "which no crash damages; keep data below {data}, and give other files to --exempt",
+            )
+
+    def _store_causes(self, first: FirstRun) -> None:
         request, result = self._request, self._result
-        result.causes = sorted(self._causes, key=lambda one: one.before_first_output)
+        tell_apart(self._causes)
+        if request.accepted and not result.interrupted:
+            result.stale = request.accepted.mark(self._causes, complete=not result.unknown)
+        result.causes = sorted(
+            self._causes, key=lambda one: (one.accepted, one.before_first_output)
+        )
         for number, cause in enumerate(result.causes, 1):
             cause.image = str(Path(cause.image).rename(self._folder / f"cause-{number}"))
             self._stored(cause).write(Path(cause.image))
+        if folders := [Path(cause.image) for cause in result.causes]:
+            # Imported this late, because every module makes each fork of a check slower.
+            from commands.campaign.explore.program import stored_causes  # noqa: PLC0415 - see above
+
+            shared = self._folder / "scratch" / "shared"
+            end = CrashState(len(first.recording.operations))
+            self._write_state(self._checked.disk, end, shared / UNDAMAGED)
+            read = [one for one in first.read if one not in first.recording.outside]
+            stored_causes.keep_with_causes(request.steps, read, shared, folders)
+
+    def _conclude(self, disk: ReplayedDisk) -> Exploration:
+        request, result = self._request, self._result
+        if self._missed:
+            result.left_out.append(f"{self._missed:,} errors of calls that did not come again")
+        fails = not all(cause.accepted for cause in result.causes)
         lines = [line for cause in result.causes for line in cause.story if line.number]
         if (tools := missing_tools()) and not all(line.source for line in lines):
             result.remarks.append(f"source lines of compiled programs need {tools}")
         disk.seek(len(disk.operations))
-        if disk.bytes.written_back:
+        if disk.bytes.written_back and not request.only_kills:
             result.left_out.append(f"losses of a file's changes before its last {UNSYNCED_MAX:,}")
         steps = {name: getattr(request.steps, name) for name in ("prepare", "run", "check")}
         return msgspec.structs.replace(
             result,
-            valid=False if result.causes else "unknown" if result.unknown else True,
+            valid=False if fails else "unknown" if result.unknown else True,
             states=self._states,
             tried=dict(self._checked.tried + self._tried),
             failures=self._failures,
             disk_rule=request.disk_rule,
             zeros=request.zeros,
+            only_kills=request.only_kills,
+            unknown=[*dict.fromkeys(result.unknown)],
+            left_out=[*dict.fromkeys(result.left_out)],
             steps={name: words_for(step) for name, step in steps.items() if step},
             command=request.command,
             wall_s=round(time.monotonic() - self._began_s, 2),

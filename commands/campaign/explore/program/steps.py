@@ -15,13 +15,13 @@ from typing import Any, NoReturn
 
 import msgspec
 
+from cluster.worlds.host.orphans import adopt_orphans, kill_children, wait_for
+
 Step = str | Callable[..., Any]
 _SHELL = "/bin/sh"
 _RESET = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGALRM)
 _IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)
 _NUMBER_BYTES = 8
-_WAIT_MAX_S = 2_000_000
-"""poll takes no more."""
 
 
 class Steps(msgspec.Struct, frozen=True, kw_only=True):
@@ -33,6 +33,8 @@ class Steps(msgspec.Struct, frozen=True, kw_only=True):
     run: Step
     check: Step
     prepare: Step = ""
+    exempt: tuple[str, ...] = ()
+    """Files, folders or patterns outside the folder that hold no data of the program."""
 
 
 def words_for(step: Step) -> str:
@@ -78,9 +80,15 @@ class Commands:
         """Wait for its end, but no longer than this."""
         end = os.pidfd_open(self._pid)
         try:
-            return _is_readable(end, limit_s)
+            if _is_readable(end, limit_s):
+                return True
         finally:
             os.close(end)
+        # It may be waiting until the process of its daemon is gone.
+        look = os.WEXITED | os.WNOHANG | os.WNOWAIT
+        while (ended := os.waitid(os.P_ALL, 0, look)) and ended.si_pid != self._pid:
+            os.waitpid(ended.si_pid, 0)
+        return False
 
     def exit_code(self) -> int:
         """Wait for its end, once."""
@@ -142,14 +150,17 @@ def become(
     streams: tuple[int, int],
     environment: Mapping[str, str],
     first: Callable[[], None],
+    *more: str,
 ) -> NoReturn:
-    """Carry out a step in this forked child, after `first`. `streams` get its output and errors."""
+    """Carry out a step in this forked child, after `first`. `streams` get its output and errors.
+    A function gets `more` arguments after the folder.
+    """
     try:
         _enter(step, streams)
         os.environ.update(environment)
         first()
         if not isinstance(step, str):
-            _call(step, Path(place, "data"))
+            _call(step, Path(place, "data"), *more)
         for number in _IGNORED_BY_PYTHON:
             signal.signal(number, signal.SIG_DFL)
         os.execv(_SHELL, ["sh", "-c", filled(step, place)])  # noqa: S606 - the user's command
@@ -162,7 +173,7 @@ def become(
 def _is_readable(descriptor: int, limit_s: float) -> bool:
     waiting = select.poll()
     waiting.register(descriptor, select.POLLIN)
-    return bool(waiting.poll(min(limit_s, _WAIT_MAX_S) * 1000))
+    return bool(waiting.poll(limit_s * 1000))
 
 
 def _enter(step: Step, streams: tuple[int, int]) -> None:
@@ -182,6 +193,7 @@ def _fork_on_order(
     """Touch as little memory as possible, here and in the child: each page is copied first."""
     data = Path(place, "data")
     os.fspath(data)  # it keeps its text
+    adopt_orphans()
     gc.freeze()
     output = os.open(f"{place}/output", os.O_RDONLY | os.O_CREAT, 0o600) if is_check else -1
     while os.read(pipes[0], 1):
@@ -191,7 +203,9 @@ def _fork_on_order(
             os.setpgid(0, 0)  # cheaper than a session
             _call(function, data, *text)
         os.write(pipes[1], pid.to_bytes(_NUMBER_BYTES))
-        os.write(pipes[1], os.waitpid(pid, 0)[1].to_bytes(_NUMBER_BYTES))
+        status = wait_for(pid)
+        kill_children()
+        os.write(pipes[1], status.to_bytes(_NUMBER_BYTES))
 
 
 def _call(function: Callable[..., Any], *arguments: object) -> NoReturn:

@@ -27,13 +27,14 @@ class Workers:
     def __init__(self, trials: Trials, jobs: int) -> None:
         self._trials = trials
         self.private = _can_be_private(trials.workplace.place)
-        self._jobs = jobs if self.private else 1
+        self.jobs = jobs if self.private else 1
+        """How many work at a time. It can be lowered between two tasks."""
         self._workers: dict[Connection, int] = {}
         self._busy: dict[Connection, Any] = {}
 
     def __enter__(self) -> Self:
         parent = os.getpid()
-        for _ in range(self._jobs):
+        for _ in range(self.jobs):
             ours, theirs = Pipe()
             if not (pid := os.fork()):
                 for other in (ours, *self._workers):
@@ -56,12 +57,11 @@ class Workers:
         [(_, result)] = self.each(method, [arguments], lambda task: task)
         return result
 
-    def ask_all(self, method: Callable[..., Any], *arguments: Any) -> None:
-        """Let every worker call a `method` of `Trials`."""
+    def ask_all(self, method: Callable[..., Any], *arguments: Any) -> list[Any]:
+        """Let every worker call a `method` of `Trials`; return the results."""
         for connection in self._workers:
             connection.send((method.__name__, arguments))
-        for connection in self._workers:
-            _receive(connection)
+        return [*map(_receive, self._workers)]
 
     def each(
         self,
@@ -73,7 +73,7 @@ class Workers:
         for connection in [*self._busy]:  # left by an interruption
             self._collect(connection)
         for task in tasks:
-            done = [self._collect(self._ready())] if len(self._busy) == self._jobs else []
+            done = [self._collect(self._ready())] if len(self._busy) == self.jobs else []
             free = next(one for one in self._workers if one not in self._busy)
             self._busy[free] = task
             free.send((method.__name__, arguments(task)))
@@ -133,6 +133,7 @@ def _serve(trials: Trials, connection: Connection, parent: int, *, private: bool
         signal.signal(signal.SIGTERM, end)
         if private:
             make_private(trials.workplace.place)
+        trials.workplace.own_all_children()
         libc.prctl(_AT_PARENTS_DEATH, signal.SIGTERM, 0, 0, 0)
         gc.freeze()  # a collection in a forked check would copy every page
         while True:

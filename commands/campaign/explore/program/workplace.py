@@ -6,24 +6,31 @@ every image. Each worker mounts a file system in memory there that only it can s
 
 from __future__ import annotations
 
+import fcntl
 import os
 import re
 import resource
 import signal
+import subprocess
 import tempfile
+import time
 import tty
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import msgspec
 
-from cluster.worlds.host.crash_images.image_files import empty, write_image
+from cluster.ledger import legible
+from cluster.worlds.host.crash_images.image_files import empty, remove, write_image
 from cluster.worlds.host.crash_images.losses import Image
+from cluster.worlds.host.orphans import adopt_orphans, kill_children
 from cluster.worlds.host.recording import stacks
+from cluster.worlds.host.recording.accesses import Accesses
+from cluster.worlds.host.recording.allocation import punch
 from cluster.worlds.host.recording.calls import Calls
 from cluster.worlds.host.recording.files import Files
-from cluster.worlds.host.recording.operations import Recording
+from cluster.worlds.host.recording.operations import NO_FAULT, Fault, Recording
 from cluster.worlds.host.recording.python_start.sitecustomize import answer_signals
 from cluster.worlds.host.recording.tracer import install_filter
 from cluster.worlds.lockstep import linux
@@ -33,7 +40,9 @@ from harness.errors import UserMistake
 
 _PLAIN_PATH = re.compile(r"[\w./-]+", re.ASCII)
 _PREFIX = "reprise-explore-"
-_LOG_BYTES = 1 << 16
+_LOG_BYTES, _TRIM_S = 1 << 16, 0.02
+"""How much of the end of a step's log is kept, and how often the rest is dropped."""
+_OUR_NAMES = ("data", "output", "tracebacks")
 _PLAIN_TERMINAL = {"TERM": "dumb", "NO_COLOR": "1", "PAGER": "cat"}
 """A program that has a terminal must neither colour its output nor wait for a key."""
 
@@ -58,6 +67,16 @@ class Ending(msgspec.Struct, frozen=True):
         name = signal.strsignal(-self.code) or "unknown"
         return f"ended by signal {-self.code} ({name})" + (f": {line}" if line else "")
 
+    @property
+    def lacks_a_call(self) -> bool:
+        """Whether it may have failed at a mode of fallocate, which only a traced step has."""
+        return bool(self.code) and "operation not supported" in self.log.lower()
+
+    def require(self, mistake: str) -> None:
+        """Raise UserMistake with these words if the step has failed."""
+        if self.symptom:
+            raise UserMistake(f"{mistake}: {self.symptom}")
+
 
 def new_place(wanted: str = "") -> str:
     """Make the folder for workers: `wanted` if that is possible, else a new one."""
@@ -80,18 +99,45 @@ def make_private(place: str) -> None:
     linux.mount("reprise-explore", place, "tmpfs", options="mode=0700")
 
 
+def copy_into(folder: str | Path, *paths: str | Path) -> None:
+    """Copy files and folders. Unlike shutil, cp keeps holes and hard links."""
+    subprocess.run(["cp", "-a", *paths, folder], check=True)
+
+
 class Workplace:
-    """The files below `place`: ``data``, ``output`` and the log of the last step."""
+    """The files below `place`: ``data``, ``output``, and what steps put beside them."""
 
     def __init__(self, place: str) -> None:
         self.place, self.data = place, f"{place}/data"
         self._child, self._log = 0, -1
-        self._starters: dict[tuple[Step, bool], Commands | Forks] = {}
+        self._starter: Commands | Forks | None = None
+        self._started: tuple[Step, bool] | None = None
+        """The step of the starter, and whether that is a check."""
+        self._owns_children = False
 
-    def lay_out(self, image: Image) -> None:
-        """Let ``data`` hold `image`."""
+    def own_all_children(self) -> None:
+        """From now on each child of this process belongs to a step, and so does each daemon."""
+        adopt_orphans()
+        self._owns_children = True
+
+    def lay_out(self, image: Image, beside: Path | None = None) -> None:
+        """Let ``data`` hold `image`, with nothing around it but files of the folder `beside`."""
+        for path in self._beside():
+            remove(path)
+        if beside is not None and beside.exists():
+            copy_into(self.place, *beside.iterdir())
         empty(self.data)
         write_image(image, self.data)
+
+    def save_beside(self, folder: Path) -> None:
+        """Copy what lies beside ``data``, if anything, to a new `folder`."""
+        if paths := self._beside():
+            folder.mkdir()
+            copy_into(folder, *paths)
+
+    def shown(self, path: str) -> str:
+        """Return `path` as the user would write it."""
+        return legible(path.replace(self.data, "{data}").replace(self.place, "{data}/.."))
 
     def kill_step(self, *, only_children: bool = False) -> None:
         """Kill the step that runs, with its children."""
@@ -104,32 +150,51 @@ class Workplace:
     def close(self) -> None:
         """End all processes."""
         self.kill_step()
-        for starter in self._starters.values():
-            if isinstance(starter, Forks):
-                starter.close()
+        self._end_starter()
+        if self._owns_children:
+            kill_children()
 
     def carry_out(self, step: Step, limit_s: float, output: bytes | None = None) -> Ending:
         """Run a step on ``data``; a check gets the `output`."""
         if output is not None:
             Path(self.place, "output").write_bytes(output)
         log, key = self._new_log(), (step, output is not None)
-        if key not in self._starters:
-            self._starters[key] = (
+        if self._starter is None or key != self._started:
+            self._end_starter()
+            self._started = key
+            self._starter = (
                 Commands(step, self.place, log)
                 if isinstance(step, str)
                 else Forks(step, self.place, log, is_check=output is not None)
             )
-        starter = self._starters[key]
+        starter, end_s = self._starter, time.monotonic() + limit_s
         # SIGTERM ends the worker, which can only kill a step whose process it has noted.
         before = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
         try:
             self._child = starter.start()
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, before)
-        ended = starter.has_ended(limit_s)
+        while not (ended := starter.has_ended(_TRIM_S)) and time.monotonic() < end_s:
+            self._trim_log()
         self.kill_step(only_children=ended)
         code, self._child = starter.exit_code(), 0
+        if self._owns_children and isinstance(starter, Commands):  # `Forks` has done it
+            kill_children()
         return Ending(code if ended else None, self._tail() if code else "", limit_s)
+
+    def watch(
+        self, step: Step, limit_s: float, output: bytes | None = None
+    ) -> tuple[Ending, Accesses]:
+        """Do the same, more slowly, and also return what the step has used."""
+        if output is not None:
+            Path(self.place, "output").write_bytes(output)
+        seen, log = Accesses(self.place), self._new_log()
+        text = [] if output is None else [output.decode(errors="replace")]
+
+        def start(be_traced: Callable[[], None]) -> None:
+            become(step, self.place, (log, log), {}, be_traced, *text)
+
+        return self._trace(seen, start, limit_s), seen
 
     def record(
         self,
@@ -138,11 +203,11 @@ class Workplace:
         limit_s: float,
         *,
         printed: bytes = b"",
-        failing: tuple[int, int] = (0, 0),
+        fault: Fault = NO_FAULT,
     ) -> tuple[Recording, Ending]:
         """Run a step on ``data``, and record it with its bytes in `file`. Raises TooLong.
 
-        `printed` is the output of an earlier run; for `failing` see `Calls`.
+        `printed` is the output of an earlier run.
         """
         with ExitStack() as undo:
             data = undo.enter_context(Path(file).open("wb"))
@@ -153,42 +218,51 @@ class Workplace:
                 files.add("output", None, printed)
             files.scan()
             tracebacks = f"{self.place}/tracebacks"
-            taken = stacks.Stacks(tracebacks, begun=not failing[0])
+            taken = stacks.Stacks(tracebacks, begun=not fault.number)
             undo.callback(taken.close)
             terminal, log = undo.enter_context(_terminal()), self._new_log()
             name = os.ttyname(terminal)
-            calls = Calls(files, taken, terminal=name, failing=failing, filtered=True)
+            calls = Calls(files, taken, terminal=name, fault=fault, filtered=True)
             python = stacks.python_environment(tracebacks, os.environ.get("PYTHONPATH", ""))
-            traced, may_begin = os.pipe()
 
-            def first() -> None:
-                os.close(may_begin)
-                if not os.read(traced, 1):
-                    os._exit(1)
-                resource.setrlimit(resource.RLIMIT_NOFILE, limits)
-                if not isinstance(step, str):
-                    answer_signals(python[stacks.ORDER])
-                install_filter(calls.filter, stacks.python_descriptor())
+            def start(be_traced: Callable[[], None]) -> None:
+                def first() -> None:
+                    resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+                    if not isinstance(step, str):
+                        answer_signals(python[stacks.ORDER])
+                    be_traced()
+
+                become(step, self.place, (terminal, log), python | _PLAIN_TERMINAL, first)
 
             data.flush()
-            if not (pid := os.fork()):
-                become(step, self.place, (terminal, log), python | _PLAIN_TERMINAL, first)
-            os.close(traced)
-            undo.callback(os.close, may_begin)
-            code = self._trace(calls, pid, may_begin, limit_s)
-            return calls.recording(file), Ending(code, self._tail(), limit_s)
+            ending = self._trace(calls, start, limit_s)
+            return calls.recording(file), ending
 
-    def _trace(self, calls: Calls, pid: int, may_begin: int, limit_s: float) -> int | None:
-        late = False
+    def _trace(
+        self, calls: Calls | Accesses, start: Callable[[Callable[[], None]], None], limit_s: float
+    ) -> Ending:
+        """Fork, and `start` a step in the child. That calls its argument just before the step."""
+        late, end_s = False, time.monotonic() + limit_s
+        traced, may_begin = os.pipe()
 
-        def end_it(*_: object) -> None:
+        def be_traced() -> None:
+            os.close(may_begin)
+            if not os.read(traced, 1):
+                os._exit(1)
+            install_filter(calls.filter, stacks.python_descriptor())
+
+        def keep_limits(*_: object) -> None:
             nonlocal late
-            late = True
-            self.kill_step()
+            self._trim_log()
+            if late := time.monotonic() >= end_s:
+                self.kill_step()
 
+        if not (pid := os.fork()):
+            start(be_traced)
         self._child = pid
-        signal.signal(signal.SIGALRM, end_it)
-        signal.setitimer(signal.ITIMER_REAL, max(limit_s, 0.001))
+        os.close(traced)
+        signal.signal(signal.SIGALRM, keep_limits)
+        signal.setitimer(signal.ITIMER_REAL, _TRIM_S, _TRIM_S)
         try:
             try:
                 calls.tracer.attach(pid)
@@ -201,14 +275,28 @@ class Workplace:
             code = calls.tracer.run(pid)
         finally:
             signal.setitimer(signal.ITIMER_REAL, 0)
+            os.close(may_begin)
             self.kill_step()
             calls.tracer.kill_all()
             self._child = 0
-        return None if late else code
+        return Ending(None if late else code, self._tail(), limit_s)
+
+    def _end_starter(self) -> None:
+        if isinstance(self._starter, Forks):
+            self._starter.close()
+        self._starter = None
+
+    def _beside(self) -> list[str]:
+        return [one.path for one in os.scandir(self.place) if one.name not in _OUR_NAMES]
+
+    def _trim_log(self) -> None:
+        if (dropped := os.fstat(self._log).st_size - _LOG_BYTES) > 0:
+            punch(self._log, 0, dropped)
 
     def _new_log(self) -> int:
         if self._log < 0:
-            self._log = os.open(f"{self.place}/log", os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o600)
+            self._log = os.memfd_create("log")
+            fcntl.fcntl(self._log, fcntl.F_SETFL, os.O_APPEND)
         os.ftruncate(self._log, 0)
         return self._log
 

@@ -1,0 +1,159 @@
+"""The run without a crash: its recording, and all that it tells about the steps."""
+
+from __future__ import annotations
+
+import os
+import time
+from fnmatch import fnmatch
+from pathlib import Path
+
+import msgspec
+
+from cluster.worlds.host.crash_images.image_files import differences, opened_disk
+from cluster.worlds.host.crash_images.losses import CrashState, Image, image_of
+from cluster.worlds.host.recording.accesses import Accesses
+from cluster.worlds.host.recording.calls import COPY_ACROSS, CURES, MOVE_ACROSS
+from cluster.worlds.host.recording.operations import Recording, TooLong
+from commands.campaign.explore.program.late_imports import import_all, noting_imports
+from commands.campaign.explore.program.steps import Steps, filled
+from commands.campaign.explore.program.workplace import Ending, Workplace
+from harness.errors import UserMistake
+
+SLOWER, HANG_MIN_S = 20, 10.0
+"""A step hangs if it takes so many times longer than without a crash, and at least so long."""
+PREPARED, LOADED = "prepared", "loaded"
+"""Folders in the scratch folder, with the files beside ``data`` before and after the run."""
+_CACHES = ("*/__pycache__", "*/go-build", "*/node-compile-cache", "*/hsperfdata_*", "*/.cache/uv")
+_OF_TOOLS = ("*/go/telemetry", "*/.cargo", "*/.rustc_info.json", "*.gcda", "*.profraw")
+"""Both: what compilers and runtimes keep for themselves."""
+_TRACED = (
+    "Reprise traces it with ptrace and gives it a terminal: run it without strace, a debugger or "
+    "sudo, and with ASAN_OPTIONS=detect_leaks=0 if it has a sanitizer"
+)
+
+
+class FirstRun(msgspec.Struct, kw_only=True):
+    """The recording, and how long the steps took."""
+
+    recording: Recording
+    run_s: float
+    check_s: float
+    unrecorded: list[str]
+    """The files that have changed in a way that the recording does not show."""
+    late_imports: list[str]
+    outside: list[str]
+    """The files outside the folder that the run has changed, unless they are exempt."""
+    outside_read: list[str] = []
+    """Those of them on which the check depends."""
+    read: list[str] = []
+    """All files that the check has read."""
+    claimed: list[str] = []
+    """The files and ports at which two checks would get in each other's way."""
+    watches: bool = False
+    """Whether each check must be watched: after a crash it may read more."""
+
+
+def first_run(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float) -> FirstRun:
+    """Prepare, record, and check the undamaged result. Raises UserMistake."""
+    workplace.lay_out(Image())
+    if steps.prepare:
+        ending = workplace.carry_out(steps.prepare, budget_s)
+        if ending.lacks_a_call:
+            workplace.lay_out(Image())
+            ending = workplace.watch(steps.prepare, budget_s)[0]
+        ending.require("--prepare fails")
+    workplace.save_beside(scratch / PREPARED)
+    began_s = time.monotonic()
+    recording = _recorded(workplace, steps, scratch, budget_s)
+    run_s = time.monotonic() - began_s
+    outside = [one for one in recording.outside if not _is_exempt(one, steps, workplace.place)]
+    if not outside:
+        _require_substance(recording)
+    workplace.save_beside(scratch / LOADED)
+    with opened_disk(recording, ext4=True) as disk:
+        image, output = image_of(disk, CrashState(len(disk.operations))), disk.output
+    unrecorded = differences(image, workplace.data, recording.uncertain)
+    (imports := scratch / "imports").touch()
+    limit_s = max(HANG_MIN_S, budget_s)
+
+    def watched() -> tuple[Ending, Accesses]:
+        workplace.lay_out(image, scratch / LOADED)
+        return workplace.watch(steps.check, limit_s, output)
+
+    check = steps.check if isinstance(steps.check, str) else noting_imports(steps.check, imports)
+    began_s = time.monotonic()
+    ending = workplace.carry_out(check, limit_s, output)
+    if ending.lacks_a_call or (ending.code and recording.needs_disk):
+        ending = watched()[0]
+    ending.require("--check fails without any crash")
+    first = FirstRun(
+        recording=recording,
+        run_s=run_s,
+        check_s=time.monotonic() - began_s,
+        unrecorded=unrecorded,
+        late_imports=imports.read_text().split(),
+        outside=outside,
+    )
+    import_all(first.late_imports)
+    limit_s = hang_s(first.check_s)
+    ending, seen = watched()
+    first.outside_read, first.read = [*filter(seen.depends_on, outside)], sorted(seen.read)
+    if not first.outside_read:
+        _require_substance(recording)
+    # A check that fails because it is traced is not watched.
+    first.watches = not ending.symptom and (
+        recording.needs_disk or any(map(os.path.exists, outside))
+    )
+    if claimed := {one for one in seen.claimed if not _is_exempt(one, steps, workplace.place)}:
+        first.claimed = sorted(claimed & watched()[1].claimed)  # random names do not collide
+    return first
+
+
+def hang_s(usual_s: float) -> float:
+    """Return after how long a step hangs that takes `usual_s` without a crash."""
+    return max(HANG_MIN_S, SLOWER * usual_s)
+
+
+def _recorded(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float) -> Recording:
+    try:
+        recording, ending = workplace.record(steps.run, str(scratch / "first"), budget_s)
+    except TooLong as limit:
+        raise UserMistake(f"--run does too much to be recorded: more than {limit}") from None
+    if ending.code is None:
+        advice = "give it a short load, and for a server use --system"
+        late = f"--run has not ended within the budget of {budget_s:g} s"
+        raise UserMistake("; ".join([late, advice, *_cures(recording.refused)]))
+    if not ending.symptom:
+        return recording
+    with opened_disk(recording, ext4=True) as disk:
+        workplace.lay_out(image_of(disk, CrashState(recording.start)), scratch / PREPARED)
+    if workplace.carry_out(steps.run, budget_s).symptom:
+        # The folder is a file system of its own, also without the recorder.
+        cures = _cures([one for one in recording.refused if one in (MOVE_ACROSS, COPY_ACROSS)])
+        raise UserMistake("; ".join([f"--run fails without any crash: {ending.symptom}", *cures]))
+    cure = "; ".join(_cures(recording.refused)) or _TRACED
+    raise UserMistake(f"--run fails only while it is recorded ({ending.symptom}); {cure}")
+
+
+def _cures(refused: list[str]) -> list[str]:
+    return [f"Reprise refused {what}: {CURES[what]}" for what in refused]
+
+
+def _is_exempt(file: str, steps: Steps, place: str) -> bool:
+    given = [filled(one, place) for one in steps.exempt]
+    patterns = [one if one.startswith("*") else os.path.realpath(one) for one in given]
+    return any(
+        file == one or fnmatch(file, one) or fnmatch(file, f"{one.rstrip('/')}/*")
+        for one in (*patterns, *_CACHES, *_OF_TOOLS)
+    )
+
+
+def _require_substance(recording: Recording) -> None:
+    kinds = {operation.kind for operation in recording.operations[recording.start :]}
+    if not kinds - {"output", "sync", "fsync", "fsync_dir", "chmod"}:
+        raise UserMistake("--run writes nothing below {data}; let it keep its files there")
+    if "output" not in kinds:
+        raise UserMistake(
+            "--run prints nothing; let it print a line for each write that it acknowledges, "
+            "so that --check knows what must survive"
+        )

@@ -1,0 +1,139 @@
+"""Keeps the user's files with a cause, and checks a stored cause again."""
+
+from __future__ import annotations
+
+import os
+import re
+import runpy
+import shlex
+import sys
+import tempfile
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from commands.campaign.explore.program.first_run import HANG_MIN_S
+from commands.campaign.explore.program.steps import Step, Steps, words_for
+from commands.campaign.explore.program.trials import Trials
+from commands.campaign.explore.program.workers import Workers
+from commands.campaign.explore.program.workplace import Ending, new_place
+from commands.campaign.project.copies import ProgramCopy, original_or_kept
+from commands.campaign.project.files import is_readable
+from commands.campaign.project.keeping import Used, copy_project, project_of
+from harness.errors import UserMistake
+from harness.records.crash_causes import NO_RECOVERY, UNDAMAGED, StoredCause
+from harness.records.project import read_project, write_project
+from harness.scenario import Scenario
+from harness.store import link_tree
+
+_HANG_MAX_S = 120.0
+"""How long a replay waits for a check, unless the cause was a hang."""
+_CANNOT_START = re.compile(
+    r"can't open|cannot open|No such file|ModuleNotFound|No module|ImportError|SyntaxError"
+    r"|Cannot find module"
+)
+"""What interpreters say then. This serves for causes that were stored without undamaged files."""
+
+
+def keep_with_causes(steps: Steps, read: Sequence[str], shared: Path, causes: list[Path]) -> None:
+    """Give each folder of a cause all that the folder `shared` has, and the user's files: those
+    that the steps name, and those that the check has `read`.
+    """
+    named = [file for step in (steps.check, steps.run, steps.prepare) for file in _files_in(step)]
+    named += [file for file in read if Path(file).is_relative_to(Path.cwd())]
+    scenario = Scenario(workload="", options={"files": named})
+    if project := project_of(scenario, Used(opened=read), shared):
+        # Commands name files from the current folder, so the copy must have that too.
+        root = Path(os.path.commonpath([project.root, Path.cwd()]))
+        way = Path(project.root).relative_to(root)
+        project = msgspec.structs.replace(
+            project,
+            root=str(root),
+            main=str(way / project.main),
+            files={str(way / name): digest for name, digest in project.files.items()},
+            executable=[str(way / name) for name in project.executable or ()],
+            python_path=[str(way / name) for name in project.python_path],
+        )
+        write_project(shared, project)
+        copy_project(project, shared, like=causes[0] / "output")
+    for folder in causes:
+        link_tree(shared, folder)
+
+
+def check_again(folder: Path, stored: StoredCause) -> tuple[Ending, ProgramCopy]:
+    """Check the image in `folder`; return the outcome, and the copy of the program that has run.
+
+    It changes the current folder. Raises UserMistake if the check cannot run.
+    """
+    if not (folder / "data").is_dir() or not (folder / "output").is_file():
+        raise UserMistake(f"{folder} is damaged: its data or its output is missing")
+    project = read_project(folder)
+    copy = original_or_kept(folder, project) if project else ProgramCopy()
+    steps = Steps(run="", check=_check_in(copy, stored))
+    hang = re.fullmatch(r"no end within (\d+) s", stored.cause.symptom)
+    limit_s = max(HANG_MIN_S, float(hang[1])) if hang else _HANG_MAX_S
+    with tempfile.TemporaryDirectory() as scratch:
+        Path(scratch, "kept").touch()  # `Trials` removes empty folders around its own
+        trials = Trials(steps, new_place(stored.place), Path(scratch, "unused"), ext4=True)
+        with Workers(trials, 1) as workers:
+            how = (limit_s, stored.cause.kind != NO_RECOVERY)
+            ending: Ending = workers.ask(Trials.check_kept, folder, *how)
+            if ending.symptom and (folder / UNDAMAGED / "data").is_dir():
+                undamaged = workers.ask(Trials.check_kept, folder / UNDAMAGED, *how)
+                undamaged.require("the check cannot run here, as it fails on undamaged files too")
+            elif ending.symptom != stored.cause.symptom and _has_not_started(ending):
+                ending.require("the check cannot be started here")
+    return ending, copy
+
+
+def _has_not_started(ending: Ending) -> bool:
+    said = bool(_CANNOT_START.search(ending.symptom)) and "{data}" not in ending.symptom
+    return said or ending.code in (126, 127)
+
+
+def _files_in(step: Step) -> list[str]:
+    words = [words_for(step).rpartition(":")[0]]
+    if isinstance(step, str):
+        words = re.findall(r"[\w./+-]+", step)
+        with suppress(ValueError):
+            words += shlex.split(step)
+    return [str(Path(word).absolute()) for word in words if is_readable(Path(word))]
+
+
+def _check_in(copy: ProgramCopy, stored: StoredCause) -> Step:
+    """Go to the folder in which the check of this copy runs, and return the check."""
+    check, here = stored.check, Path(stored.folder)
+    if copy.is_moved and copy.project and copy.root:
+        original = Path(copy.project.root)
+        here = copy.root / os.path.relpath(here, original)
+        with suppress(OSError):
+            here.mkdir(parents=True, exist_ok=True)
+        moved = {str(original / name): copy.root / name for name in copy.project.files}
+        names = "|".join(map(re.escape, sorted(moved, reverse=True)))
+        check = re.sub(names, lambda old: f"./{os.path.relpath(moved[old[0]], here)}", check)
+        folders = [str(copy.root / name) for name in copy.project.python_path]
+        sys.path[:0] = folders
+        os.environ["PYTHONPATH"] = os.pathsep.join(
+            filter(None, [*folders, os.getenv("PYTHONPATH")])
+        )
+    with suppress(OSError):
+        os.chdir(here)
+    return check if stored.check_is == "command" else _function_of(check)
+
+
+def _function_of(check: str) -> Step:
+    file, _, name = check.rpartition(":")
+    if not name.isidentifier() or not Path(file).is_file():
+        raise UserMistake(
+            f"the check {check} is no function at the top of a file that exists; "
+            "call it yourself on a copy of data and output"
+        )
+    path = Path(file).absolute()
+    sys.path[:0] = [str(path.parent), str(Path.cwd())]
+    try:
+        function: Step = runpy.run_path(str(path), run_name=path.stem)[name]
+    except Exception as error:  # noqa: BLE001 - the user's file
+        raise UserMistake(f"the check {check} cannot be loaded: {error!r}") from None
+    return function

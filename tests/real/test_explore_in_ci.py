@@ -1,0 +1,236 @@
+"""``explore --run`` left to itself: no false pass, no false alarm, no leftovers, known causes."""
+
+from __future__ import annotations
+
+import json
+import os
+import shutil
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+from explored_programs import LONG, command, explored
+
+import reprise
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+RIGHT = "for n in 1 2; do echo $n >>{data}/db; sync {data}/db; echo $n; done"
+EARLY = "for n in 1 2; do echo $n >>{data}/db; echo $n; sync {data}/db; done"
+PREPARE = ":>{data}/db"
+CHECK = "test $(wc -l <{data}/db) -ge $(wc -l <{output})"
+
+
+@pytest.fixture
+def explore(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+    def in_the_folder(run, check=CHECK, prepare=PREPARE, **given):
+        return reprise.explore(run, check, prepare, budget=LONG, **given).data
+
+    return in_the_folder
+
+
+@pytest.mark.parametrize(
+    ("run", "valid"),
+    [
+        (f"{EARLY} | while read l; do /bin/echo $l; done", False),
+        (f"{EARLY} | sed -u s/^/ok/ | cat", False),
+        (f"{RIGHT} | tee log", True),
+        (f"{{ echo noise; {RIGHT}; }} | grep -v noise", True),
+        (f"{EARLY} | sed s/^/ok/ | cat; :>{{data}}/end", "unknown"),
+        (f"{EARLY} >log; cat log; :>{{data}}/end", "unknown"),
+    ],
+)
+def test_an_acknowledgement_counts_when_the_program_writes_it(explore, run, valid):
+    """A filter that holds lines back makes that unknown."""
+    found = explore(run)
+
+    assert found["valid"] == valid
+    assert valid != "unknown" or "held output back" in found["unknown"][0]
+
+
+@pytest.mark.parametrize(
+    ("writes", "reads", "named"),
+    [
+        ("echo >{data}/link/wal", "cat {data}/link/wal", "/elsewhere/wal"),
+        ("echo >{data}.wal", "cat {data}.wal", "{data}.wal"),
+        (":>new; mv new mark", "test -e mark", "/mark"),
+        ("echo >backup", "test -s {data}/db || cat backup", "/backup"),
+        ("echo >>log", "test -e log; echo >>log", ""),
+        ("echo >scratch", "echo >scratch; cat scratch", ""),
+        ("echo >{data}.cache", "cat {data}.cache", ""),
+        (":", "cat {data}.settings && mkdir {data}.lock", ""),
+    ],
+)
+def test_data_outside_the_folder_makes_the_verdict_unknown(explore, writes, reads, named):
+    """Logs, scratch files, exempt files and what was prepared do not."""
+    prepare = (
+        f'{PREPARE}; :>{{data}}.settings; mkdir elsewhere; ln -s "$PWD/elsewhere" {{data}}/link'
+    )
+
+    found = explore(f"{writes}; {RIGHT}", f"{reads} && {CHECK}", prepare, exempt="{data}.cache")
+
+    assert (found["valid"], found["causes"]) == ("unknown" if named else True, [])
+    assert not named or f"{named}, which no crash damages" in found["unknown"][0]
+
+
+def test_syncfs_on_the_parent_stores_the_folder(explore):
+    """Both are on one file system."""
+    assert explore(RIGHT.replace("sync {data}/db", "sync -f {data}/.."))["valid"] is True
+
+
+@pytest.mark.parametrize("write", [os.write, lambda file, data: os.writev(file, [b"", data])])
+def test_a_count_that_is_ignored_loses_data_in_a_short_write(explore, write):
+    """The program stops at every error."""
+
+    def run(data):
+        file = os.open(data / "db", os.O_WRONLY | os.O_APPEND | os.O_DSYNC)
+        for _ in range(2):
+            write(file, b"a" * 5000 + b"\n")
+            os.write(1, b"done\n")
+
+    [cause] = explore(run, errors=True)["causes"]
+
+    assert cause["entry"].startswith("error not handled: short write db")
+
+
+@pytest.mark.parametrize(
+    ("run", "check", "remark"),
+    [
+        (RIGHT, f"cp {{data}}/db copy; sleep 0.02; cmp {{data}}/db copy && {CHECK}", "/copy"),
+        (RIGHT, f"flock -n . sleep 0.05 && {CHECK}", ""),
+        (f"flock -n . sleep 0.05 && {RIGHT}", CHECK, ""),
+    ],
+)
+def test_steps_that_get_in_each_others_way_are_no_finding(explore, monkeypatch, run, check, remark):
+    """A shared file is noticed beforehand; what fails at a lock is tried again alone."""
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: range(3))
+
+    found = explore(run, check, depth=1 if run == RIGHT else 2, only="kills")
+
+    assert (found["valid"], found["failures"]) == (True, 0)
+    assert remark in "".join(found["remarks"])
+
+
+@pytest.mark.parametrize("as_function", [False, True])
+def test_no_daemon_outlives_its_step(explore, tmp_path, as_function):
+    """Each holds a lock that the next step needs."""
+    daemon = (
+        "exec 7<{data}/..; flock -n 7 || exit; "
+        "echo $(setsid -f sh -c 'echo $$; exec sleep 600 >&-') >>pids"
+    )
+
+    def check(data, _):
+        subprocess.run(["sh", "-c", daemon.replace("{data}", str(data))], check=True)
+
+    found = explore(f"{daemon}; {RIGHT}", check if as_function else daemon, f"{daemon}; {PREPARE}")
+
+    pids = (tmp_path / "pids").read_text().split()
+    assert (found["valid"], len(pids) > found["states"]) == (True, True)
+    assert [pid for pid in pids if Path("/proc", pid).exists()] == []
+
+
+def test_only_the_end_of_a_log_takes_room(explore):
+    """Each step waits until the rest is gone."""
+
+    def shout(*_):
+        os.write(2, b"noise\n" * 200_000)
+        while os.fstat(2).st_blocks * 512 > 100_000:
+            time.sleep(0.005)
+
+    def run(data):
+        shout()
+        os.write(1, b"begun\n")
+        (data / "new").touch()
+
+    assert explore(run, shout)["valid"] is True
+
+
+def test_only_kills_forgives_a_missing_sync_but_no_missing_write(explore):
+    """That holds after errors and in second runs too."""
+    assert explore(f"set -e; {EARLY}", only="kills", errors=True, depth=2)["valid"] is True
+    assert explore("echo 1; echo 1 >>{data}/db", only="kills")["valid"] is False
+
+
+STORE = """
+import os
+
+def run(data):
+    one, other = (os.open(data / name, os.O_WRONLY) for name in ("1.log", "2.log"))
+    os.write(one, b"1")
+    {}
+    os.write(other, b"2")
+    {}
+    print("done")
+    (data / "end").touch()
+"""
+
+
+def test_a_known_cause_is_accepted_until_it_is_fixed(explore, tmp_path):
+    """It survives moved lines, and does not cover a second bug in the same function."""
+
+    def with_syncs(first, second, **given):
+        exec(compile(STORE.format(first, second), "store.py", "exec"), module := {})
+        check = "test ! -s {output} || test $(cat {data}/?.log) = 12"
+        return explore(module["run"], check, "touch {data}/1.log {data}/2.log", **given)
+
+    one, other, known = "os.fsync(one)", "os.fsync(other)", tmp_path / "known.txt"
+    entry = "not synced before it was acknowledged: lost write *.log (store.py in run)"
+
+    assert with_syncs(one, "")["valid"] is False
+    assert with_syncs(one, "", accept=known, accept_all=True)["valid"] is True
+    assert known.read_text().splitlines()[1:] == [entry]
+    moved = with_syncs(f"{one}\n\n", "", accept=known)
+    assert (moved["valid"], [cause["accepted"] for cause in moved["causes"]]) == (True, [True])
+    worse = with_syncs("", "", accept=known)
+    assert worse["valid"] is False
+    assert [cause["accepted"] for cause in worse["causes"]] == [False, True]
+    fixed = with_syncs(one, other, accept=known)
+    assert (fixed["valid"], fixed["stale"]) == (True, [entry])
+    assert entry in Path(fixed["report"]).read_text()
+
+
+def test_a_cause_travels_with_its_check_and_a_broken_check_reproduces_nothing(tmp_path):
+    """The script needs a second file. Broken, it fails just as it did on the image."""
+    (project := tmp_path / "project" / "tools").mkdir(parents=True)
+    (project / "check.sh").write_text(". ./tools/compare.sh")
+    (project / "compare.sh").write_text("test $(wc -l <$1/db) -ge $(wc -l <$2)")
+    check = "sh tools/check.sh {data} {output}"
+    [cause] = explored(project.parent, EARLY, check, "--prepare", PREPARE)["causes"]
+    shutil.move(cause["image"], tmp_path / "cause")
+
+    (project / "compare.sh").write_text("false")
+    broken = command("replay", "cause", folder=tmp_path)
+    assert (broken.returncode, "cannot run here" in broken.stderr) == (254, True)
+    shutil.rmtree(project.parent)
+    kept = command("replay", "cause", folder=tmp_path)
+    assert (kept.returncode, "has kept" in kept.stdout) == (0, True), kept.stderr
+
+
+def test_an_exploration_is_an_entry_of_a_night(tmp_path):
+    """Its files are beside the plan, and the night's copy of a cause replays."""
+    (plans := tmp_path / "plans").mkdir()
+    (plans / "known.txt").write_text("reordered: long gone  # a comment")
+    steps = f"run = '{EARLY}', check = '{CHECK} -a -e {{data}}/empty', accept = 'known.txt'"
+    steps += f", prepare = 'test -e known.txt && mkdir {{data}}/empty && {PREPARE}'"
+    entries = [
+        f"[[entries]]\nname = '{name}'\nbudget = '1h'\nexplore = {{ {steps}{more} }}\n"
+        for name, more in (("power", ""), ("kills", ", only = 'kills'"))
+    ]
+    (plans / "plan.toml").write_text("".join(["name = 'night'\n", *entries]))
+
+    done = command("nightly", "plans/plan.toml", "--json", "--quiet", folder=tmp_path)
+
+    assert done.returncode == 1, done.stdout + done.stderr
+    night = json.loads(done.stdout)
+    assert {one["name"]: one["grade"] for one in night["entries"]} == {
+        "power": "failed",
+        "kills": "passed",
+    }
+    page = Path(night["index"]).read_text()
+    assert "not synced before it was acknowledged" in page
+    assert "no longer occurs: reordered: long gone" in page
+    [cause] = Path(night["night"]).glob("runs/*/*/cause-1")
+    assert command("replay", cause, folder=tmp_path).returncode == 0
