@@ -2,22 +2,23 @@
 
     python benchmarks/crash_states.py PART... [--only NAME,...] [--folder FOLDER]
 
-known    four known bugs: the time until each is named, and its cause
+known    five known bugs: the time until each is named, and its cause
 sound    libraries that should pass once they are created: plain, with depth 2, and with errors
 further  ten further libraries, each in its newest release of December 2026
+cost     CPU time for each state of each library, in turns with an older checkout (--beside)
 speed    crash states per CPU second on SQLite; time and memory with a ten times longer recording.
          Beside the prototype of the method (--sketch FILE), and beside `explore --system` of an
          older checkout (--beside CHECKOUT), which needs root or fuse3
 
 All get the load of crash_libraries/load.py. They are installed into FOLDER, where the reports stay
-too; by default that is a temporary one. Crates need cargo, and git needs micromamba. CPU seconds
-are those of all processes. Budgets are wall time on all cores; limit these with taskset.
+too; by default that is a temporary one. Crates need cargo, git needs micromamba, and goleveldb
+needs golang-go and golang-github-syndtr-goleveldb-dev of Debian 12.
+CPU seconds are those of all processes. Budgets are wall time on all cores; taskset limits these.
 """
 
 from __future__ import annotations
 
 import argparse
-import ctypes
 import json
 import os
 import re
@@ -35,14 +36,17 @@ sys.path[:0] = [str(ROOT), str(ROOT / "benchmarks/crash_libraries")]
 
 from libraries import HERE, Library, Measured, children_cpu_s, explored  # noqa: E402
 
+from cluster.worlds.host.orphans import adopt_orphans  # noqa: E402 - after the path is set
+
 SQLITE = Library("module", "sqlite3")
 KNOWN: dict[Library, tuple[dict[str, Any], str]] = {
-    Library("crate", "redb", "4.1.0"): ({}, r"reordered.* loses truncate db"),
+    Library("crate", "redb", "4.1.0"): ({}, r"reordered.* loses truncate db.* in grow$"),
+    Library("go", "goleveldb", "5c35d60"): ({}, r"loses write db/MANIFEST.*\.newManifest$"),
     Library("pypi", "pyturso", "0.7.1", "turso"): ({}, r"not synced.* loses write db-wal"),
     Library("pypi", "duckdb", "1.1.3"): ({"depth": 2}, r"tears write db\.wal.* next run"),
     Library("pypi", "rocksdict", "0.3.29"): ({"prepare": None}, r"write db/rocksdict-config"),
 }
-"""With the arguments of `explore`, and a pattern for kind, symptom and story of the cause."""
+"""With the arguments of `explore`, and a pattern for kind, symptom, story and line of the cause."""
 SOUND = [SQLITE, Library("pypi", "lmdb", "3.0.0"), Library("pypi", "duckdb", "2.0.1")]
 FURTHER = [
     Library("pypi", "plyvel", "1.5.1"),
@@ -71,7 +75,18 @@ def open_store(_, folder):
     return store
 """
 """For the sketch: with this, its load and its check make the same queries as ours."""
-_SUBREAPER = 36
+COST = """
+import json, pathlib, sys
+checkout, folder, library, given = json.loads(sys.argv[1])
+sys.path[:0] = [checkout, f"{checkout}/benchmarks/crash_libraries"]
+from libraries import Library, explored
+of = (Library(*library), pathlib.Path(folder), 4)
+start_s = explored(*of, check="false {data}").cpu_s
+answer, cpu_s, _ = explored(*of, **given)
+print(answer.data["states"], 1000 * (cpu_s - start_s) / max(1, answer.data["states"]))
+"""
+"""Prints the states of a short load, and the CPU ms of each without start and recording."""
+COST_RATIO_MAX = 1.2
 
 
 def chosen(libraries: Any, given: argparse.Namespace) -> list[Library]:
@@ -88,7 +103,7 @@ def show(title: str, result: Measured) -> None:
 def in_words(cause: dict[str, Any]) -> str:
     """Return a cause as one line."""
     story = [f"{line['label']} {line['operation']}" for line in cause["story"]]
-    return " ".join([cause["kind"], cause["symptom"], *story])
+    return " ".join([cause["kind"], cause["symptom"], *story, *cause["lines"]])
 
 
 def known(given: argparse.Namespace) -> bool:
@@ -127,6 +142,29 @@ def further(given: argparse.Namespace) -> bool:
         show(str(library), result)
         decided &= result.answer.data["valid"] != "unknown"
     return decided
+
+
+def state_cost(checkout: Path, library: Library, given: argparse.Namespace) -> tuple[int, float]:
+    """Return how many states a checkout has tried, and the CPU ms of each."""
+    options: dict[str, Any] = {"budget": given.budget or "10s"}
+    if "zeros" in (checkout / "commands/cli/child.py").read_text():
+        options["zeros"] = False  # so that both try the same states
+    order = json.dumps([str(checkout), str(given.folder), library, options])
+    printed = subprocess.check_output([checkout / ".venv/bin/python", "-P", "-c", COST, order])
+    return int(printed.split()[-2]), float(printed.split()[-1])
+
+
+def cost(given: argparse.Namespace) -> bool:
+    """Measure in turns; return whether no library is more than a fifth slower than it was."""
+    if not given.beside:
+        sys.exit("cost needs --beside CHECKOUT")
+    ratios = []
+    for library in chosen([*SOUND, *FURTHER], given):
+        old, new = (state_cost(one, library, given) for one in (given.beside.resolve(), ROOT))
+        ratios.append(new[1] / old[1])
+        both = " against ".join(f"{ms:.1f} ms ({states:,} states)" for states, ms in (new, old))
+        print(f"{library}: {both}, {ratios[-1]:.2f} times", flush=True)
+    return all(ratio <= COST_RATIO_MAX for ratio in ratios)
 
 
 def sketch_rate(sketch: Path, folder: Path) -> float:
@@ -187,21 +225,21 @@ def speed(given: argparse.Namespace) -> bool:
 
 def main() -> None:
     """Run the parts that the command line names; exit with 1 if one falls short."""
-    parts = {part.__name__: part for part in (known, sound, further, speed)}
+    parts = {part.__name__: part for part in (known, sound, further, cost, speed)}
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("parts", nargs="+", choices=parts)
     parser.add_argument("--only", default="", help="libraries, separated by commas")
     parser.add_argument("--folder", type=Path, help="keeps libraries and reports")
-    parser.add_argument("--budget", help="of each exploration; by default 2m in known, else 1m")
+    parser.add_argument("--budget", help="of each exploration; 2m in known, 10s in cost, else 1m")
     parser.add_argument("--sketch", type=Path, help="the prototype, sketch.py")
     parser.add_argument("--beside", type=Path, help="an older checkout, with its .venv")
     given = parser.parse_args()
     names = {"", *(one.name for one in (*KNOWN, *SOUND, *FURTHER))}
     if others := set(given.only.split(",")) - names:
         parser.error(f"--only: {min(others)} is none of {', '.join(sorted(names - {''}))}")
-    ctypes.CDLL(None).prctl(_SUBREAPER, 1, 0, 0, 0)  # or the time of orphans would be lost
+    adopt_orphans()  # or the time of orphans would be lost
     with tempfile.TemporaryDirectory() as temporary:
         given.folder = (given.folder or Path(temporary)).resolve()
         given.folder.mkdir(parents=True, exist_ok=True)

@@ -24,7 +24,9 @@ _PACKAGES = "site-packages"
 
 
 class Library(NamedTuple):
-    """A release on ``pypi`` or ``conda-forge``, a ``crate``, or a ``module`` of Python itself."""
+    """A release on ``pypi`` or ``conda-forge``, a ``crate``, Debian's package for ``go``, or a
+    ``module`` of Python itself.
+    """
 
     source: str
     name: str
@@ -44,6 +46,10 @@ class Library(NamedTuple):
         command = {
             "pypi": [sys.executable, "-m", "pip", "install", "-U", "-t", own / _PACKAGES, release],
             "conda-forge": ["micromamba", "create", "-y", "-p", own, "-c", "conda-forge", release],
+            "go": [
+                *("env", "GO111MODULE=off", "GOPATH=/usr/share/gocode", "go", "build"),
+                *("-o", own / "bin/load", HERE / f"go/{self.name}.go"),
+            ],
             "crate": [
                 *("cargo", "install", "--locked", "--path", HERE / "rust", "--root", own),
                 *("--features", self.name, "--target-dir", folder / "target"),
@@ -64,7 +70,9 @@ class Library(NamedTuple):
             load = Load(opener(self.module or self.name), transactions)
             return {"prepare": load.prepare, "run": load.run, "check": load.check}
         os.environ["PATH"] = f"{own / 'bin'}:{os.environ['PATH']}"
-        program = "load" if self.source == "crate" else shlex.quote(f"{HERE}/{self.name}.sh")
+        program = (
+            "load" if self.source in ("crate", "go") else shlex.quote(f"{HERE}/{self.name}.sh")
+        )
         return {
             "prepare": f"{program} prepare {{data}}",
             "run": f"{program} run {{data}} {transactions}",
