@@ -5,6 +5,7 @@ commands.cli``.
 from __future__ import annotations
 
 import _thread
+import gc
 import os
 import signal
 import sys
@@ -48,6 +49,10 @@ def _repeat_interrupt(dropped: sys.UnraisableHookArgs) -> None:
         sys.__unraisablehook__(dropped)
 
 
+# Most objects are those of modules and histories, which stay. By default Python would look through
+# them for a fifth of the time of a short command.
+gc.set_threshold(20_000)
+
 try:
     sys.unraisablehook = _repeat_interrupt
     # SIGTERM and SIGHUP act like Ctrl-C, so that nodes and workers are stopped. An ignored signal
@@ -76,7 +81,9 @@ allow_watching()
 
 def main() -> int:
     """Run the command of this process, which must then exit with the result."""
-    return exit_in_time(run_command_line())
+    code = run_command_line()
+    gc.freeze()  # or the exit would look through them several times
+    return exit_in_time(code)
 
 
 if __name__ == "__main__":  # child processes import this file under another name

@@ -12,6 +12,8 @@ import ctypes
 import mmap
 import os
 import signal
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import cache
 from struct import iter_unpack, pack
 
@@ -44,6 +46,9 @@ _FAULT, _TRAP = 1 << signal.SIGSEGV - 1, 1 << signal.SIGTRAP - 1
 _ACTION_BYTES, _ONCE = 32, 1 << 31
 """The size of a struct sigaction, and its flag SA_RESETHAND."""
 _RDRAND = 1 << 30
+_SET_TSC = 26
+_TSC_WORKS = 1
+_TSC_FAULTS = 2
 ZEROS = range(_ADDRESS + _PAGE_BYTES // 2, _ADDRESS + _PAGE_BYTES)
 """Addresses at which all guests find zeros."""
 
@@ -82,7 +87,6 @@ class ClockPage:
         os.fchmod(descriptor, 0o666)
         os.ftruncate(descriptor, _ALL_BYTES)
         self._pages = mmap.mmap(descriptor, _ALL_BYTES)
-        own = ctypes.CDLL("linux-vdso.so.1", os.RTLD_LAZY | os.RTLD_NOLOAD)
         start = _auxiliary("self")[_AT_VDSO]
         self._jumps: dict[int, bytes] = {}
         """Offset in the vDSO -> what is written there."""
@@ -90,9 +94,8 @@ class ClockPage:
         """Where guests have each piece of `CODE`."""
         for name, code in CODE.items():
             self.addresses[name] = _ADDRESS + self._pages.tell()
-            if function := getattr(own, f"__vdso_{name}", None):
-                offset = (ctypes.cast(function, ctypes.c_void_p).value or 0) - start
-                self._jumps[offset] = self.jump_to(name)
+            if address := _in_own_vdso(name):
+                self._jumps[address - start] = self.jump_to(name)
             self._pages.write(bytes.fromhex(code))
         self.clock = memoryview(self._pages)[_PAGE_BYTES:_SCRATCH].cast("q")
         self.clock[NOW], self.clock[WALL] = START_NS, EPOCH_NS
@@ -193,6 +196,30 @@ class ClockPage:
 def jump(address: int) -> bytes:
     """Return ``mov eax, address; jmp rax``."""
     return pack("<BIH", 0xB8, address, 0xE0FF)
+
+
+@contextmanager
+def trapping_like_guests() -> Iterator[None]:
+    """Let ``rdtsc`` fault in this process too; it reads its clocks by system calls instead.
+
+    Otherwise each switch between a guest and us changes a control register, which is slow in a
+    virtual machine. Meanwhile only guests can execute programs, because the loader uses ``rdtsc``.
+    """
+    with open("/proc/self/mem", "r+b", buffering=0) as memory:
+        for name in ("clock_gettime", "gettimeofday"):
+            memory.seek(_in_own_vdso(name))
+            memory.write(pack("<BI", 0xB8, NUMBERS[name]) + b"\x0f\x05\xc3")  # mov; syscall; ret
+    linux.call("prctl", _SET_TSC, _TSC_FAULTS, 0, 0, 0)
+    try:
+        yield
+    finally:
+        linux.call("prctl", _SET_TSC, _TSC_WORKS, 0, 0, 0)
+
+
+def _in_own_vdso(name: str) -> int:
+    """Return the address of a function; 0: the kernel has none of this name."""
+    vdso = ctypes.CDLL("linux-vdso.so.1", os.RTLD_LAZY | os.RTLD_NOLOAD)
+    return ctypes.cast(getattr(vdso, f"__vdso_{name}", 0), ctypes.c_void_p).value or 0
 
 
 @cache

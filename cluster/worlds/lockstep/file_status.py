@@ -65,11 +65,11 @@ class FileStatus:
         _remember(self._times, (device, inode), times._replace(changed_ns=self._now_ns()))
 
     @handles("stat", "lstat", "fstat", "newfstatat", timed=False)
-    def _status(self, thread: Thread, descriptor: int, *_: int) -> None:
+    def status(self, thread: Thread, descriptor: int, *_: int, is_made: bool = False) -> None:
+        """Change the result of the call. With `is_made` the guest has the kernel's already."""
         folder, address, result = with_folder(thread)[:3]
         if NAMES[thread.number] == "fstat":
             folder, address = descriptor, 0
-        path = thread.path(folder, address)
 
         def returned(error: int) -> None:
             if error:
@@ -92,9 +92,17 @@ class FileStatus:
             times = (PAIR.pack(*divmod(one, SECOND_NS)) for one in self._times_of(file))
             thread.poke(result + _TIMES_AT, b"".join(times))
 
-        # The path of an open file whose name was removed says nothing about where the file is.
-        if not self._world.is_installed(path) or path == "/" or path.endswith(" (deleted)"):
+        if self._is_shown_as_it_is(thread.path(folder, address)):
+            return
+        if is_made:
+            returned(0)
+            thread.answer(0)
+        else:
             thread.then = returned
+
+    def _is_shown_as_it_is(self, path: str) -> bool:
+        # The path of an open file whose name was removed says nothing about where the file is.
+        return self._world.is_installed(path) and path != "/" and not path.endswith(" (deleted)")
 
     @handles("readlink", "readlinkat", timed=False)
     def _read_link(self, thread: Thread, *_: int) -> None:

@@ -102,7 +102,7 @@ class Ending(msgspec.Struct, kw_only=True):
         return sum(self.cpu_parts.values())
 
 
-def serve(runner: Callable[[], None]) -> None:
+def serve(runner: Callable[[], None]) -> NoReturn:
     """Make a simulation for each request on standard input, which is a socket, until that is
     closed.
 
@@ -117,14 +117,15 @@ def serve(runner: Callable[[], None]) -> None:
         resource.setrlimit(limit, (min(value, hard) if hard >= 0 else value, hard))
     os.umask(0o022)
     # Otherwise each fork would look through all that is loaded, and so copy its pages.
-    gc.collect()
     gc.freeze()
+    gc.enable()
     while request := os.read(0, 1):
         # Not `os.fork`, whose hooks seed `random` from the real machine.
         if not libc.fork():
             _isolate(runner, logged=request == b"\1")
         if os.wait()[1]:
-            return
+            break
+    os._exit(0)  # the command waits for this, and nothing needs to be freed
 
 
 def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:

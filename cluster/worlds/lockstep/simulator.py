@@ -31,6 +31,11 @@ _ENVIRONMENT = {
     "TZ": "UTC",
     **{name: value for name, value in os.environ.items() if name == "LD_LIBRARY_PATH"},
 }
+_RUN_MODULE = (
+    "import gc, runpy, sys; gc.disable(); "
+    "runpy.run_module(sys.argv.pop(1), run_name='__main__', alter_sys=True)"
+)
+"""Like ``python -m``, without looking for garbage among the modules while they are loaded."""
 _own = threading.local()
 
 
@@ -48,7 +53,7 @@ class _Server:
         try:
             with theirs:
                 self._process = subprocess.Popen(
-                    [sys.executable, "-P", "-m", *module.split()],
+                    [sys.executable, "-P", "-c", _RUN_MODULE, *module.split()],
                     stdin=theirs.fileno(),
                     stdout=subprocess.DEVNULL,
                     env=_ENVIRONMENT,

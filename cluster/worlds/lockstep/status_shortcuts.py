@@ -12,8 +12,9 @@ from collections.abc import Collection
 from struct import pack
 
 from cluster.worlds.lockstep.clock_page import CODE, ClockPage, jump
+from cluster.worlds.lockstep.file_status import FileStatus
 from cluster.worlds.lockstep.guests import POINTER, Thread
-from cluster.worlds.lockstep.system_calls import NUMBERS, SHORTCUTS, Handler, handles
+from cluster.worlds.lockstep.system_calls import NUMBERS, SHORTCUTS, handles
 
 _CALL = pack("<BI", 0xB8, NUMBERS["newfstatat"]) + b"\x0f\x05"
 """``mov eax, number; syscall``, as in the C library; a jump is just as long."""
@@ -23,12 +24,11 @@ _CALLS_MIN = 32
 
 
 class StatusShortcuts:
-    """The handler of newfstatat; `stopped` is the one that changes results. `devices` are all
-    those of the simulation.
-    """
+    """The handler of newfstatat; `devices` are all those of the simulation."""
 
-    def __init__(self, page: ClockPage, stopped: Handler, devices: Collection[int]) -> None:
-        self._page, self._stopped = page, stopped
+    def __init__(self, page: ClockPage, files: FileStatus, devices: Collection[int]) -> None:
+        self._page = page
+        self._files = files
         self._jumps: dict[int, bytes] = {}
         """By the address after a call. Each start of a program has the same addresses."""
         self._free = [*SHORTCUTS] if len(devices) <= _DEVICES_MAX else []
@@ -38,9 +38,10 @@ class StatusShortcuts:
 
     @handles("newfstatat", timed=False)
     def _status(self, thread: Thread, *arguments: int) -> None:
-        self._stopped(thread, *arguments)
         after = thread.registers[POINTER]
-        if thread.peek(after - len(_CALL), len(_CALL)) != _CALL or _is_shortcut(after):
+        is_in_shortcut = SHORTCUTS.start <= after < SHORTCUTS.stop
+        self._files.status(thread, *arguments, is_made=is_in_shortcut)
+        if is_in_shortcut or thread.peek(after - len(_CALL), len(_CALL)) != _CALL:
             return
         caller = (thread.process.pid, after)
         self._caller, self._calls = caller, self._calls + 1 if caller == self._caller else 1
@@ -51,7 +52,3 @@ class StatusShortcuts:
         # No other thread stands between these two instructions: the call never waits.
         if after in self._jumps:
             thread.poke(after - len(_CALL), self._jumps[after])
-
-
-def _is_shortcut(address: int) -> bool:
-    return SHORTCUTS.start <= address < SHORTCUTS.stop

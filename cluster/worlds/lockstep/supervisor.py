@@ -28,7 +28,7 @@ from cluster.worlds.lockstep.assertion_files import AssertionFiles
 from cluster.worlds.lockstep.asynchronous_io import AsynchronousIO
 from cluster.worlds.lockstep.call_log import CallLog
 from cluster.worlds.lockstep.children_and_locks import ChildrenAndLocks
-from cluster.worlds.lockstep.clock_page import ClockPage
+from cluster.worlds.lockstep.clock_page import ClockPage, trapping_like_guests
 from cluster.worlds.lockstep.clocks import SECOND_NS
 from cluster.worlds.lockstep.devices import make_network
 from cluster.worlds.lockstep.disk import Crashed, Disk
@@ -184,7 +184,7 @@ class Supervisor:
         self._spins = Spins(scheduler, page, self._draws("spins"), simulation.spin_s)
         parts += [page, self._spins, AsynchronousIO(scheduler, waits, self.tracer.handler_of)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
-        self._change_libraries()
+        self._change_libraries(status)
         self.moment = ArmedMoment(scheduler, self.network, self.links, self._nodes, self._report)
         self._deadline: list[Any] = []
         self.set_deadline(_FIRST_DEADLINE_S * SECOND_NS)
@@ -212,7 +212,7 @@ class Supervisor:
         self._world.show_named(self._simulation.named)
         give_roots(self._nodes, self._simulation.containers, self._simulation.images)
         self._page.install(self.tracer.adopt(runner, Program(self._clients, _runner_ended)))
-        with self._spins.watching(lambda: self._running):
+        with trapping_like_guests(), self._spins.watching(lambda: self._running):
             self._run_threads(runner)
 
     def _run_threads(self, runner: int) -> None:
@@ -270,13 +270,12 @@ class Supervisor:
                     "without waiting or reading the clock, and no other thread can run meanwhile"
                 )
 
-    def _change_libraries(self) -> None:
+    def _change_libraries(self, status: FileStatus) -> None:
         """Add the handlers that write jumps into the code of guests."""
         tracer, page = self.tracer, self._page
         tracer.use([RandomDevice(page, tracer.handler_of("mmap"))])
         if self._log is None:  # it must get each call, and once
-            stopped = tracer.handler_of("newfstatat")
-            tracer.use([StatusShortcuts(page, stopped, self._world.devices)])
+            tracer.use([StatusShortcuts(page, status, self._world.devices)])
 
     def _record(self) -> Recording:
         self.network.recording = recording = Recording(self.clock, self._nodes)

@@ -14,7 +14,8 @@ import shutil
 import sys
 import tomllib
 from collections.abc import Callable, Iterable, Mapping
-from importlib.metadata import entry_points
+from functools import cache
+from importlib.metadata import EntryPoint, entry_points
 from pathlib import Path
 from types import MappingProxyType, ModuleType
 from typing import Any
@@ -59,6 +60,13 @@ def is_file(name: str) -> bool:
     return name.endswith(".py")
 
 
+@cache
+def installed_in(*_python_path: str) -> tuple[Iterable[EntryPoint], Iterable[EntryPoint]]:
+    """Return the workloads and the nemeses of packages. That reads files of every package."""
+    found = entry_points()
+    return found.select(group="reprise.workloads"), found.select(group="reprise.nemeses")
+
+
 def register(workloads: Iterable[str], nemeses: Iterable[str], folder: Path | None = None) -> None:
     """Add what packages have registered, and the files among these names. Raises UserMistake.
 
@@ -69,10 +77,11 @@ def register(workloads: Iterable[str], nemeses: Iterable[str], folder: Path | No
         for name in filter(is_file, [*workloads, *nemeses]):
             if (folder / name).is_file():
                 _FILES[name] = str((folder / name).absolute())
-    for one in entry_points(group="reprise.workloads"):
+    workload_entries, nemesis_entries = installed_in(*sys.path)
+    for one in workload_entries:
         if one.name not in WORKLOADS:
             _add_workload(one.name, one.load())
-    for one in entry_points(group="reprise.nemeses"):
+    for one in nemesis_entries:
         NEMESES.setdefault(one.name, one.load())
     for name in filter(is_file, workloads):
         if name not in WORKLOADS:

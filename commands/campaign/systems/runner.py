@@ -31,7 +31,7 @@ from cluster.worlds.lockstep.linux import CUT_SIGNAL
 from cluster.worlds.lockstep.server import serve
 from cluster.worlds.lockstep.world import SimulatedWorld
 from cluster.worlds.tape import Tape
-from commands.campaign.project.extensions import add_project, reload
+from commands.campaign.project.extensions import add_project, installed_in, reload
 from commands.campaign.project.systems import load_system
 from commands.campaign.run.cutting_off import CutOff
 from commands.campaign.run.world_errors import world_errors
@@ -122,4 +122,5 @@ def _observe(task: Task) -> Observed:
 if __name__ == "__main__":
     for module in sys.argv[1:]:
         import_module(module)
+    installed_in(*sys.path)
     serve(_run)

@@ -6,7 +6,6 @@ import copy
 
 import pytest
 
-from commands.campaign.project import extensions
 from commands.cli import main
 from commands.cli.exit_codes import Exit
 from harness.toml_writer import dumps
@@ -48,9 +47,8 @@ def changed(document):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", FILES)
-def test_every_value_of_a_wrong_type_is_refused(name, tmp_path, capsys, monkeypatch):
+def test_every_value_of_a_wrong_type_is_refused(name, tmp_path, capsys):
     """Nothing runs, and the exit code says that the user is at fault."""
-    monkeypatch.setattr(extensions, "entry_points", lambda **_: ())
     words, document = FILES[name]
     path = tmp_path / "file.toml"
     for wrong in changed(document):
