@@ -5,13 +5,16 @@ Verdict, findings, logs, diagrams and facts are plain HTML, so that they can be 
 searched without a script.
 """
 
+import os
+import sys
 from collections.abc import Mapping, Sequence
 from functools import cache
 from pathlib import Path
 from typing import Any, Final
+from zlib import crc32
 
 import msgspec
-from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from jinja2 import Environment, FileSystemBytecodeCache, FileSystemLoader, StrictUndefined
 
 from cluster.trace import Event
 from cluster.worlds.activity import Activity
@@ -155,6 +158,7 @@ def environment() -> Environment:
     """Return the environment of all templates. It escapes values and rejects undefined names."""
     templates = Environment(
         loader=FileSystemLoader(ASSETS),
+        bytecode_cache=_compiled_templates(),
         autoescape=True,
         undefined=StrictUndefined,
         trim_blocks=True,
@@ -164,6 +168,15 @@ def environment() -> Environment:
     for words in (badge_of, counted, named_cause, options_phrase, verdict_word, version_phrase):
         templates.filters[words.__name__] = words
     return templates
+
+
+def _compiled_templates() -> FileSystemBytecodeCache | None:
+    """Keep them beside the compiled modules: to compile them takes longer than most pages."""
+    folder = Path(__file__).with_name("__pycache__")
+    if sys.dont_write_bytecode or not os.access(folder, os.W_OK):
+        return None
+    # Jinja notices the change of a template, but not that of the settings above.
+    return FileSystemBytecodeCache(str(folder), f"%s.{crc32(Path(__file__).read_bytes())}.jinja")
 
 
 def _charts(

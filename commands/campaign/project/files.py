@@ -12,6 +12,7 @@ from typing import Final
 _REPRISE: Final = Path(__file__).resolve().parents[3]
 _OUR_NAMES: Final = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
 _OUR_MODULES: Final = ("reprise", "reprise.py", "reprise_child.py", "reprise_pytest.py")
+_OURS: Final = tuple(f"{_REPRISE / name}/" for name in (*_OUR_NAMES, *_OUR_MODULES))
 _OF_THE_MACHINE: Final = (
     *("/bin/", "/sbin/", "/lib/", "/lib32/", "/lib64/", "/usr/", "/etc/", "/var/lib/"),
     *("/dev/", "/proc/", "/sys/", "/nix/", "/snap/"),
@@ -32,7 +33,7 @@ def is_readable(path: Path) -> bool:
 
 def is_ours(path: Path) -> bool:
     """Return whether `path` is a part of Reprise. A user's project may lie in its checkout."""
-    return any(path.is_relative_to(_REPRISE / name) for name in (*_OUR_NAMES, *_OUR_MODULES))
+    return f"{path}/".startswith(_OURS)
 
 
 def is_installed(path: Path, project: Path) -> bool:
@@ -41,19 +42,25 @@ def is_installed(path: Path, project: Path) -> bool:
     """
     if is_ours(path) or not PACKAGE_FOLDERS.isdisjoint(path.parts):
         return True
-    below_project = (folder for folder in path.parents if not project.is_relative_to(folder))
-    home = Path(os.path.expanduser("~"))  # noqa: PTH111 - does not raise for a user without a home
-    for folder in below_project:
-        if _is_environment(folder) or (folder.parent == home and folder.name.startswith(".")):
-            return True
+    home = os.path.expanduser("~")  # noqa: PTH111 - does not raise for a user without a home
+    if _is_in_environment(path.parent, project, home):
+        return True
     of_the_machine = str(path).startswith(_OF_THE_MACHINE) and not str(path).startswith(_SOURCES)
     return of_the_machine and (project == Path("/") or not path.is_relative_to(project))
 
 
 @cache
-def _is_environment(folder: Path) -> bool:
+def _is_in_environment(folder: Path, project: Path, home: str) -> bool:
+    """Hidden folders of the user count as environments; those around the project do not."""
+    if project.is_relative_to(folder) or folder == folder.parent:
+        return False
     marks = (folder / "pyvenv.cfg", folder / "conda-meta")
-    return str(folder) == sys.base_prefix or any(map(os.path.exists, marks))
+    return (
+        str(folder) == sys.base_prefix
+        or any(map(os.path.exists, marks))
+        or (folder.parent == Path(home) and folder.name.startswith("."))
+        or _is_in_environment(folder.parent, project, home)
+    )
 
 
 def source_of(path: Path) -> Path:

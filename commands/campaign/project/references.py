@@ -42,6 +42,7 @@ class References:
 
     def __init__(self, project: Path, python_path: Iterable[str]) -> None:
         self._project = project
+        self._resolved = cache(lambda folder: Path(os.path.realpath(folder)))
         self._python_path = [
             folder
             for folder in map(self._whole, python_path)
@@ -55,9 +56,10 @@ class References:
 
     def add(self, name: str | Path) -> None:
         """Add a file, if it is one of the user's."""
-        if not is_readable(source_of(Path(name))) or len(self.files) >= FILES_MAX:
+        source = source_of(Path(name))
+        if not is_readable(source) or len(self.files) >= FILES_MAX:
             return
-        file = self._whole(source_of(Path(name)))
+        file = self._whole(source)
         if file not in self.files and not is_installed(file, self._project):
             self.files[file] = None
             self._pending.append(file)
@@ -153,7 +155,7 @@ class References:
         written = Path(os.path.abspath(name))  # noqa: PTH100 - also removes ".."
         if written.is_relative_to(self._project):
             return written
-        return Path(os.path.realpath(written.parent), written.name)
+        return self._resolved(written.parent) / written.name
 
 
 def _paths_in(word: str) -> Iterator[str]:
