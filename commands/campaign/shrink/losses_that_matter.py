@@ -67,6 +67,8 @@ def losses_that_matter(scenario: Scenario, run: RunFolder, until: float) -> str:
         return not fails_for(cause, finished.results, finished.history)
 
     try:
+        if not any(_losses(trace)):
+            return NEEDS_ZEROS if is_gone_without_zeros() else ""
         losses = needed_losses(trace, rerun)
         needs_zeros = has_zeros and losses != NONE_NEEDED and is_gone_without_zeros()
     except (OutOfTime, HarnessError):
