@@ -12,7 +12,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.real]
 
 FILE_CALLS = """
 read readv write writev pwrite64 pwritev pwritev2 ftruncate fallocate fsync fdatasync sync syncfs
-mmap mprotect msync sendfile splice tee vmsplice rt_sigaction io_setup io_submit io_getevents
+mmap mprotect msync sendfile splice rt_sigaction io_setup io_submit io_getevents
 io_cancel io_destroy
 """
 FILES = {
@@ -75,11 +75,11 @@ tried("mmap", 0, 4096, 3, 1, os.open("a", 0)), tried("mmap", 0, 4096, 1, 1, file
         """
 file, (out, into), other = made("a"), os.pipe(), made("b", b"")
 show(os.sendfile(into, file, 0, 3), os.splice(out, other, 9), os.sendfile(other, file, 3, 9))
-tried("splice", file, 0, other, 0, 1), tried("tee", file, into, 1)
-tried("sendfile", out, file, 0, 1), tried("vmsplice", into, memory("qq"), 1, 99)
+tried("splice", file, 0, other, 0, 1)
+tried("sendfile", out, file, 0, 1)
 tried("rt_sigaction", 11, 0, 0, 4), show(open("b").read())
 """,
-        "3 3 4 EINVAL EINVAL EBADF EINVAL EINVAL content",
+        "3 3 4 EINVAL EBADF EINVAL content",
     ),
     "a context of asynchronous I/O ends": (
         """

@@ -7,9 +7,11 @@ wait. The first guest is the *runner*, which has the clients and gives orders (`
 Beside those in docs/simulation.md, these differences from Linux remain:
 
 * The real machine shows in the status and the page cache of installed files, in /proc/self/maps,
+  in the inodes of a listing of /proc, in the port of a second netlink socket that was never bound,
   and in a `pread` of /dev/urandom at an offset other than 0.
-* Unix sockets of the real machine, leases, `tee` and `vmsplice` are refused. Urgent data, a shared
-  port of UDP and `RLIMIT_FSIZE` are ignored.
+* Unix sockets of the real machine and leases are refused. Urgent data, a shared port of UDP and
+  `RLIMIT_FSIZE` are ignored.
+* The timestamp of a datagram tells when it was read. Network devices count no packets.
 * An `accept` fails if another thread has closed its listener meanwhile.
 * Acknowledgements of TCP are never lost, and a lost reset is sent again.
 * If the kernel has neither ``dummy`` nor ``ifb`` devices, a node's address is on ``lo``.
@@ -35,11 +37,13 @@ Beside those in docs/simulation.md, these differences from Linux remain:
 `signals`        sends signals; `pending_signals` says which thread gets one; `timers` has timers
 `streams`        reads and writes
 `sockets`        the system calls of sockets; `network` carries their bytes
+`kernel_messages` takes real times out of what netlink and datagrams tell
 `files`, `names` the system calls of open files and of paths; `disk` and `mapped_files` keep a disk
 `asynchronous_io` requests that are submitted, and wait for the disk in place of their thread
 `closes`         which files a node has closed
 `moments`        faults that strike right after a system call; `world` has their side in the runner
 `fixed_world`    what guests see of folders and devices; `proc_files` and `socket_table`: /proc
+`moved_folders`  shows folders where they were in the run that is replayed
 `facts`          clocks, randomness and the kernel's name; see also `cpu_clocks` and `file_status`
 `status_shortcuts` lets guests look at installed files without a stop
 `refusals`       what guests ask for and do not get; `socket_kinds` says which sockets they get

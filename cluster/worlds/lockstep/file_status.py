@@ -106,14 +106,14 @@ class FileStatus:
 
     @handles("readlink", "readlinkat", timed=False)
     def _read_link(self, thread: Thread, *_: int) -> None:
-        """The link of a descriptor in /proc names a pipe or a socket by its inode."""
+        """A link in /proc names a pipe, a socket or a namespace by its inode."""
         folder, address, result, size = with_folder(thread)[:4]
         path = thread.path(folder, address)
         if not path.startswith("/proc/") or int32(size) <= 0 or not thread.peek(result, 1):
             return
         with suppress(OSError):  # the kernel tells the guest
             kind, is_numbered, _inode = os.readlink(path).partition(":[")
-            if is_numbered and kind in ("pipe", "socket"):
+            if is_numbered and (kind in ("pipe", "socket") or "/ns/" in path):
                 found = os.stat(path)
                 text = f"{kind}:[{self._number_of((found.st_dev, found.st_ino))}]"[: int32(size)]
                 thread.poke(result, text.encode())

@@ -17,7 +17,8 @@ from cluster.worlds.lockstep import messages
 from cluster.worlds.lockstep.borrowed_sockets import borrowed
 from cluster.worlds.lockstep.clocks import SECOND_NS
 from cluster.worlds.lockstep.guests import Thread
-from cluster.worlds.lockstep.scheduler import NOW
+from cluster.worlds.lockstep.kernel_messages import mend_on_return
+from cluster.worlds.lockstep.scheduler import NOW, WALL
 from cluster.worlds.lockstep.sockets import Sockets
 from cluster.worlds.lockstep.system_calls import NUMBERS, handles
 from cluster.worlds.lockstep.waits import INVALID, READY, SIGNALLED, TIMED_OUT, Waits, time_at
@@ -114,6 +115,7 @@ class LongReceives:
 
         rest = vector + got * messages.ENTRY_SIZE
         thread.rewrite({1: rest, 2: count - got, 3: flags | MSG_DONTWAIT, 4: 0}, returned)
+        mend_on_return(thread, descriptor, self._clock[NOW] + self._clock[WALL])
 
     def _tell(self, thread: Thread, descriptor: int) -> None:
         watcher = thread.node.watcher

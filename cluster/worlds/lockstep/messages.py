@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from socket import CMSG_SPACE, IPPROTO_UDP
 from struct import Struct
 
@@ -15,8 +16,8 @@ SEGMENT = (IPPROTO_UDP, 103)
 """The option and the control message that cut what is sent into datagrams of one size."""
 
 _CONTROL, _CONTROL_MAX = 32, 4096
-_CONTROL_HEAD = Struct("QiiH")
-"""Length, level, type, and the first two bytes."""
+_CONTROL_HEAD = Struct("Qii")
+"""Length, level and type."""
 
 
 def vector(thread: Thread, address: int, count: int) -> list[tuple[int, int]]:
@@ -40,13 +41,28 @@ def has_control(thread: Thread, header: int) -> bool:
     return bool(thread.integer(header + CONTROL_LENGTH))
 
 
+def scatter(thread: Thread, buffers: list[tuple[int, int]], data: bytes) -> None:
+    """Fill one buffer after the other with `data`."""
+    for address, size in buffers:
+        thread.poke(address, data[:size])
+        data = data[size:]
+
+
+def controls(thread: Thread, header: int) -> Iterator[tuple[tuple[int, int], int, int]]:
+    """Yield its control messages: level and type, and the address and size of their data."""
+    start = thread.integer(header + _CONTROL)
+    control = thread.peek(start, min(thread.integer(header + CONTROL_LENGTH), _CONTROL_MAX))
+    at = 0
+    while at + _CONTROL_HEAD.size <= len(control):
+        length, level, kind = _CONTROL_HEAD.unpack_from(control, at)
+        size = max(0, min(length, len(control) - at) - _CONTROL_HEAD.size)
+        yield (level, kind), start + at + _CONTROL_HEAD.size, size
+        at += CMSG_SPACE(size)
+
+
 def segment_size(thread: Thread, header: int) -> int:
     """Return the size in its control message `SEGMENT`; 0: it has none."""
-    size = min(thread.integer(header + CONTROL_LENGTH), _CONTROL_MAX)
-    control = thread.peek(thread.integer(header + _CONTROL), size)
-    while len(control) >= _CONTROL_HEAD.size:
-        length, level, kind, value = _CONTROL_HEAD.unpack_from(control)
-        if (level, kind) == SEGMENT:
-            return int(value)
-        control = control[CMSG_SPACE(min(max(0, length - CMSG_SPACE(0)), size)) :]
+    for kind, address, _ in controls(thread, header):
+        if kind == SEGMENT:
+            return thread.integer(address, 2)
     return 0

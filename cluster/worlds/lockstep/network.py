@@ -18,6 +18,7 @@ from functools import partial
 from struct import pack
 from typing import Any
 
+from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS
 from cluster.worlds.lockstep import socket_options as options
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS, SECOND_NS
 from cluster.worlds.lockstep.guests import Node
@@ -37,6 +38,9 @@ from cluster.worlds.lockstep.tcp_sockets import (
     TcpSocket,
     TcpSockets,
 )
+
+BROADCASTS = (socket.inet_aton(BRIDGE_ADDRESS)[:3] + b"\xff", b"\xff" * 4)
+"""The hosts that stand for all nodes: that of their network, and that of any."""
 
 _OPEN, _OPENED, _CLOSE, _RESET = range(4)
 """Packets without bytes: SYN, its acknowledgement, FIN and RST."""
@@ -151,8 +155,16 @@ class Network:
                 self._take(end)
 
     def send_datagram(self, sender: Node, port: int, target: Address, data: bytes) -> None:
-        """Send `data` from a `port` of `sender` to the address of another node."""
-        source, receiver = socket.inet_aton(sender.address), self._nodes[target[0]]
+        """Send `data` from a `port` of `sender` to the address of another node, or to all."""
+        is_broadcast = target[0] in BROADCASTS
+        for receiver in self._nodes.values() if is_broadcast else [self._nodes[target[0]]]:
+            self._send_copy(sender, receiver, port, target, data)
+
+    def _send_copy(
+        self, sender: Node, receiver: Node, port: int, target: Address, data: bytes
+    ) -> None:
+        source = socket.inet_aton(sender.address)
+        route = socket.inet_ntoa(BROADCASTS[0]) if target[0] in BROADCASTS else receiver.address
         link = (sender.name, receiver.name)
         packet = pack("!B7xBB2x4s4s", 0x45, 64, socket.IPPROTO_UDP, source, target[0])
         packet += pack("!HHH2x", port, target[1], 8 + len(data)) + data
@@ -166,7 +178,8 @@ class Network:
                 with self._socket(
                     receiver, socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW
                 ) as raw:
-                    raw.sendto(packet, (receiver.address, 0))
+                    raw.setsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST, 1)
+                    raw.sendto(packet, (route, 0))
                 self._scheduler.changed[receiver] = None
 
         for _ in range(self._links.copies(link)):

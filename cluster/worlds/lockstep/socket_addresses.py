@@ -49,5 +49,10 @@ def is_local(host: bytes) -> bool:
     return host in (ANY, ANY_6, LOOPBACK_6) or (len(host) == 4 and host[0] == LOOPBACK[0])
 
 
+def is_multicast(host: bytes) -> bool:
+    """Return whether this is the address of a group."""
+    return host[0] >> 4 == 0xE if len(host) == 4 else host[0] == 0xFF
+
+
 def _long(host: bytes) -> bytes:
     return _MAPPED + host if len(host) == 4 else host

@@ -69,8 +69,13 @@ _SHARES_PORT = socket.SO_BROADCAST
 """Stands for SO_REUSEPORT of UDP: the kernel would choose the receiver by a random hash."""
 _TIMEOUTS = [(SOL_SOCKET, name) for name in (socket.SO_RCVTIMEO, socket.SO_SNDTIMEO, 66, 67)]
 """The last two are other names for the first."""
-_TIMESTAMPS = {(SOL_SOCKET, name) for name in (29, 35, 37, 63, 64, 65)}
-"""They would tell the real time."""
+_TIMESTAMPING = {(SOL_SOCKET, 37), (SOL_SOCKET, 65)}
+"""It would tell the real time. For the simpler timestamps see `kernel_messages`."""
+_OF_REAL_MACHINE = {
+    (SOL_SOCKET, 49): "SO_INCOMING_CPU",
+    (SOL_SOCKET, 57): "SO_COOKIE",
+    (SOL_SOCKET, 71): "SO_NETNS_COOKIE",
+}
 _ONLY_KEPT = """
 TCP_CORK TCP_DEFER_ACCEPT TCP_FASTOPEN TCP_LINGER2 TCP_MAXSEG TCP_NOTSENT_LOWAT TCP_SYNCNT
 TCP_WINDOW_CLAMP SO_BINDTODEVICE SO_OOBINLINE SO_RCVLOWAT
@@ -133,7 +138,7 @@ class SocketOptions:
         if what := _ignored(thread, option, more[0], is_tcp=one is not None):
             thread.node.ignored[what] = None
         if one is None:
-            if option in _GROUPS or option in _TIMESTAMPS:
+            if option in _GROUPS or option in _TIMESTAMPING:
                 thread.answer(0)
             elif option == REUSE_PORT:
                 _stand_in(thread, descriptor)
@@ -149,6 +154,9 @@ class SocketOptions:
     @handles("getsockopt")
     def _get(self, thread: Thread, descriptor: int, level: int, name: int, *more: int) -> None:
         option, one = (int32(level), int32(name)), self._sockets.of(thread, descriptor)
+        if option in _OF_REAL_MACHINE:
+            thread.refuse(_OF_REAL_MACHINE[option], errno.ENOPROTOOPT)
+            return
         if one is None:
             if option == REUSE_PORT:
                 _stand_in(thread, descriptor)
@@ -178,8 +186,8 @@ def _ignored(thread: Thread, option: Option, address: int, *, is_tcp: bool) -> s
         name = "SO_LINGER with a time"
     elif option == REUSE_PORT and not is_tcp:
         name = "SO_REUSEPORT of UDP"
-    elif option in _TIMESTAMPS:
-        name = "timestamps of packets"
+    elif option in _TIMESTAMPING:
+        name = "SO_TIMESTAMPING"
     else:
         name = _WITHOUT_EFFECT.get(option, "") if is_tcp else ""
     return name if name and thread.integer(address, 4) else ""

@@ -22,7 +22,7 @@ from cluster.worlds.lockstep.borrowed_sockets import borrowed, is_udp, take_erro
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS
 from cluster.worlds.lockstep.guests import Node, Thread
 from cluster.worlds.lockstep.linux import int32, libc
-from cluster.worlds.lockstep.network import Network
+from cluster.worlds.lockstep.network import BROADCASTS, Network
 from cluster.worlds.lockstep.pending_signals import end_for_signal
 from cluster.worlds.lockstep.scheduler import NEVER
 from cluster.worlds.lockstep.socket_addresses import ANY, ANY_6, LOOPBACK, LOOPBACK_6, Address
@@ -41,6 +41,7 @@ from cluster.worlds.lockstep.tcp_sockets import (
 from cluster.worlds.lockstep.waits import PARKED, READY, SIGNALLED, TIMED_OUT, Waits
 
 _DATAGRAM_MAX = 65507
+_FAMILY_BYTES = 2
 _FLAGS_OF_SEND = {NUMBERS["sendto"]: 3, NUMBERS["sendmsg"]: 2, NUMBERS["sendmmsg"]: 3}
 """Call -> the argument that has them."""
 
@@ -54,6 +55,8 @@ class Sockets:
         """Whether a guest has connected a UDP socket to another node."""
         self._network, self._waits = network, waits
         self._names = count()
+        self._netlink_ports = count(1 << 30)
+        """Above the ids of processes, which their first sockets get."""
         self._connects_until_ns: dict[Thread, int] = {}
         """Thread that will try again to connect a Unix socket -> when it gives up."""
 
@@ -175,9 +178,12 @@ class Sockets:
             return None
         self._give_port(thread.node, one)
         target = _address_at(thread, pointer) if pointer else _udp_peer(one)
-        if target is None or self._network.node_at(target[0], thread.node) in (None, thread.node):
-            return None
-        return target
+        if target is None or target[0] in BROADCASTS:
+            return target
+        if addresses.is_multicast(target[0]):
+            thread.node.ignored["multicast"] = None
+        receiver = self._network.node_at(target[0], thread.node)
+        return None if receiver in (None, thread.node) else target
 
     def _carry(
         self, thread: Thread, descriptor: int, target: Address, data: bytes, header: int
@@ -186,6 +192,8 @@ class Sockets:
         if len(data) > _DATAGRAM_MAX:
             return -errno.EMSGSIZE
         one = borrowed(thread, descriptor)
+        if target[0] in BROADCASTS and not one.getsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST):
+            return -errno.EACCES
         size = messages.segment_size(thread, header) if header else 0
         size, port = size or one.getsockopt(*messages.SEGMENT), one.getsockname()[1]
         parts = [data[at : at + size] for at in range(0, len(data), size)] if size else []
@@ -217,9 +225,13 @@ class Sockets:
         address, one = _address_at(thread, pointer), self.tcp.of(thread, descriptor)
         other = borrowed(thread, descriptor)
         if one is None and (address is None or other is None or not is_udp(other)):
+            if other is not None:
+                self._bind_without_chance(thread, other)
             return
         if (error := _address_error(thread, (one or other).family)) or address is None:
             pass
+        elif one is None and address[0] in BROADCASTS:
+            error = self._bind_udp(thread.node, other, address)
         elif self._network.node_at(address[0], thread.node) is not thread.node:
             error = errno.EADDRNOTAVAIL
         elif one is None:
@@ -229,6 +241,21 @@ class Sockets:
         else:
             error = self.tcp.bind(one, address)
         thread.answer(-error)
+
+    def _bind_without_chance(self, thread: Thread, one: socket.socket) -> None:
+        """Choose the name of a Unix socket or the port of netlink, where the kernel would draw."""
+        _, pointer, size, *_ = thread.arguments
+        names: list[bytes | tuple[int, int]] = []
+        if one.family == socket.AF_UNIX and int32(size) == _FAMILY_BYTES:
+            names = [b"\0%05x" % next(self._names)]
+        elif one.family == socket.AF_NETLINK and not thread.integer(pointer + 4, 4):
+            groups = thread.integer(pointer + 8, 4)
+            names = [(thread.process.pid, groups), (next(self._netlink_ports), groups)]
+        for name in names:
+            with suppress(OSError):
+                one.bind(name)
+                thread.answer(0)
+                return
 
     @handles("listen", timed=False)
     def _listen(self, thread: Thread, descriptor: int, *_: int) -> None:

@@ -21,10 +21,11 @@ from cluster.worlds.lockstep.facts import is_random, read_random
 from cluster.worlds.lockstep.files import Files
 from cluster.worlds.lockstep.fixed_world import FixedWorld
 from cluster.worlds.lockstep.guests import Thread
+from cluster.worlds.lockstep.kernel_messages import mend_on_return
 from cluster.worlds.lockstep.logs import Logs
 from cluster.worlds.lockstep.long_receives import LongReceives
 from cluster.worlds.lockstep.recording import Recording
-from cluster.worlds.lockstep.scheduler import NOW, Scheduler
+from cluster.worlds.lockstep.scheduler import NOW, WALL, Scheduler
 from cluster.worlds.lockstep.sockets import Sockets
 from cluster.worlds.lockstep.system_calls import NUMBERS, handles
 from cluster.worlds.lockstep.waits import READY, SIGNALLED, TIMED_OUT
@@ -103,6 +104,7 @@ class Streams:
             read_random(thread, _pieces(thread, address, size))
         elif not self._sockets.fails(thread, descriptor, found, reads=True):
             self._receive(thread, descriptor, copy, 0)
+            self._hide_real_machine(thread, descriptor, found)
 
     @handles("recvfrom", "recvmsg")
     def _receive_message(self, thread: Thread, descriptor: int, *arguments: int) -> None:
@@ -120,8 +122,14 @@ class Streams:
             return
         if not self._sockets.fails(thread, descriptor, found, reads=True):
             self._receive(thread, descriptor, copy, flags)
+            self._hide_real_machine(thread, descriptor, found)
             if thread.runs and self._sockets.tcp.at(found):
                 _hide_sender(thread)
+
+    def _hide_real_machine(self, thread: Thread, descriptor: int, found: os.stat_result) -> None:
+        if thread.runs and S_IFMT(found.st_mode) == S_IFSOCK and found.st_ino not in self._tcp:
+            clock = self._scheduler.clock
+            mend_on_return(thread, descriptor, clock[NOW] + clock[WALL])
 
     def _receive(self, thread: Thread, descriptor: int, copy: int, flags: int) -> None:
         if not flags & MSG_DONTWAIT and not fcntl(copy, F_GETFL) & (os.O_NONBLOCK | os.O_WRONLY):
@@ -288,9 +296,7 @@ def _read_from_closed(thread: Thread, copy: int) -> None:
         thread.answer(-(error.errno or errno.EIO))
         return
     thread.answer(len(data))
-    for start, length in pieces:
-        thread.poke(start, data[:length])
-        data = data[length:]
+    messages.scatter(thread, pieces, data)
     if is_message:
         thread.poke(address + messages.CONTROL_LENGTH, bytes(12))  # and the flags
 

@@ -84,7 +84,7 @@ openat2 fchmodat2 copy_file_range io_pgetevents io_uring_setup futex_waitv perf_
 userfaultfd ptrace mbind set_mempolicy get_mempolicy move_pages migrate_pages ioprio_get
 sched_getattr sched_setattr name_to_handle_at add_key request_key keyctl adjtimex clock_adjtime
 setxattr lsetxattr fsetxattr removexattr lremovexattr fremovexattr landlock_create_ruleset cachestat
-map_shadow_stack statmount listmount
+map_shadow_stack statmount listmount tee vmsplice
 """
 """These fail as on an old kernel; most programs then use others. See `refusals`."""
 

@@ -55,11 +55,6 @@ class Transfers:
     ) -> None:
         self._sockets, self._files, self._writes_outside = sockets, files, writes_outside
 
-    @handles("tee", "vmsplice")
-    def _refuse(self, thread: Thread, *_: int) -> None:
-        """Fail as for files that cannot do this; programs then read and write."""
-        thread.answer(-errno.EINVAL)
-
     @handles("sendfile")
     def _send_file(self, thread: Thread, to: int, file: int, *more: int, sent: int = 0) -> None:
         if min(thread.borrow(to), thread.borrow(file)) < 0:
