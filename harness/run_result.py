@@ -119,6 +119,8 @@ class RunResult(_Judged):
     """By node: what its programs asked of the simulator in vain, with an error and without."""
     may_not_repeat: str = ""
     """Which programs the machine of a simulated run cannot make repeat, and why."""
+    folders: dict[str, str] = {}
+    """Where simulated nodes saw Reprise, its virtual environment, and folders that had moved."""
     stepped_aside: list[str] = []
     """The checkers that were left out because the system does not promise what they check."""
     first_start_ns: int = 0

@@ -118,7 +118,7 @@ def serve(runner: Callable[[], None]) -> NoReturn:
     os.umask(0o022)
     # Otherwise each fork would look through all that is loaded, and so copy its pages.
     gc.freeze()
-    gc.enable()
+    gc.disable()  # for the runner, see the event loop in `world`
     while request := os.read(0, 1):
         # Not `os.fork`, whose hooks seed `random` from the real machine.
         if not libc.fork():
@@ -206,6 +206,7 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
         signal.setitimer(signal.ITIMER_REAL, _CHECK_S, _CHECK_S)
         # Each stop makes a few objects, and hardly any cycle.
         gc.set_threshold(100_000)
+        gc.enable()
         try:
             supervisor.run(*runner)
         except Stopped as stopped:

@@ -45,6 +45,7 @@ from cluster.worlds.lockstep.linux import CUT_SIGNAL, read_file
 from cluster.worlds.lockstep.logs import Logs
 from cluster.worlds.lockstep.long_receives import LongReceives
 from cluster.worlds.lockstep.moments import ArmedMoment
+from cluster.worlds.lockstep.moved_folders import Move, MovedFolders
 from cluster.worlds.lockstep.names import Names
 from cluster.worlds.lockstep.network import Network
 from cluster.worlds.lockstep.pending_signals import interrupt
@@ -101,10 +102,8 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     """
     debugged: str = ""
     """The node that is left stopped at `until_ns`, until `Ending.release`."""
-    project: str = ""
-    """The folder of the user's files. Logs count for the fingerprint without its name, because a
-    copy of it in another place makes the same run.
-    """
+    moves: tuple[Move, ...] = ()
+    """For a replay, see `moved_folders`."""
     archive: Archive | None = None
     """What the commands that prepare nodes leave, see `prepared`."""
     spin_s: float = 20.0
@@ -138,6 +137,7 @@ class Supervisor:
     ) -> None:
         self._simulation, self._world = simulation, world
         self.logs = logs
+        self._moved = MovedFolders(simulation.moves, world)
         self._page = page = ClockPage()
         self.clock = page.clock
         self._scheduler = scheduler = Scheduler(page.clock, self._draws("schedule"))
@@ -398,6 +398,7 @@ class Supervisor:
 
         self.disks[name].end_syncs_of_killed()
         if node.root is None:
+            command = self._moved.command_as_then(command)
             self._world.show_named(" ".join([*command.words, *command.environment.values()]))
             self.tracer.executed |= dict.fromkeys(command.words)
         program = Program(node, ended)

@@ -5,6 +5,7 @@ has.
 from __future__ import annotations
 
 import asyncio
+import gc
 import io
 import os
 import re
@@ -22,7 +23,7 @@ from cluster.worlds.lockstep.departures import blame
 from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.hosts import SUPERVISOR
 from cluster.worlds.lockstep.links import CLIENTS
-from cluster.worlds.process.event_loop import is_set_within
+from cluster.worlds.process.event_loop import RunLoop, is_set_within
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.preparation import PREPARE_TIMEOUT_S
 from cluster.worlds.system.world import SystemWorld
@@ -30,6 +31,27 @@ from cluster.worlds.world import Moment
 
 _GRACE_NS = 60 * SECOND_NS
 _SILENT_NS = SECOND_NS // 5
+_COLLECT_S = 0.1
+_FULL_COLLECTION_EVERY = 50
+
+
+class _CollectingLoop(RunLoop):
+    """Collects garbage by the simulated time, and without a timer, which would cost stops.
+
+    That closes the connections which clients forgot. Python would do it after a number of new
+    objects, which differs with the tape of a replay and with what is installed.
+    """
+
+    _due_s = 0.0
+    _collections = 0
+
+    def time(self) -> float:
+        now_s = time.monotonic()
+        if now_s >= self._due_s:
+            self._due_s = now_s + _COLLECT_S
+            self._collections += 1
+            gc.collect(1 if self._collections % _FULL_COLLECTION_EVERY else 2)
+        return now_s
 
 
 class _WholeLog(io.RawIOBase):
@@ -55,6 +77,7 @@ class _WholeLog(io.RawIOBase):
 class SimulatedWorld(SystemWorld):
     """Its hosts are `SimulatedHosts`."""
 
+    _new_loop = _CollectingLoop
     _no_leader: tuple[list[str], int, int] = ([], 0, 0)
     """The nodes that last had no leader, the messages until then, and how long that holds."""
     _client_writes: Sequence[Write] = ()

@@ -70,6 +70,8 @@ class RealMailbox(Generic[Item]):
 class WallTimeline:
     """Implements `cluster.worlds.world.Timeline`; `run` is the counterpart of `Kernel.run`."""
 
+    _new_loop: type[RunLoop] = RunLoop
+
     name = ""
 
     def __init__(self) -> None:
@@ -106,7 +108,7 @@ class WallTimeline:
         within `CLEANUP_S`. In every case unfinished coroutines are cancelled, and the world is
         closed.
         """
-        self._loop = loop = RunLoop()
+        self._loop = loop = self._new_loop()
         self._interrupts, self._ended_s = Interrupts(self._wake), None
         with self._interrupts.noted():
             try:

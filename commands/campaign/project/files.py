@@ -9,10 +9,11 @@ from hashlib import file_digest
 from pathlib import Path
 from typing import Final
 
-_REPRISE: Final = Path(__file__).resolve().parents[3]
+REPRISE: Final = Path(__file__).resolve().parents[3]
 _OUR_NAMES: Final = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
 _OUR_MODULES: Final = ("reprise", "reprise.py", "reprise_child.py", "reprise_pytest.py")
-_OURS: Final = tuple(f"{_REPRISE / name}/" for name in (*_OUR_NAMES, *_OUR_MODULES))
+OUR_PARTS: Final = (*_OUR_NAMES, *_OUR_MODULES)
+_OURS: Final = tuple(f"{REPRISE / name}/" for name in OUR_PARTS)
 _OF_THE_MACHINE: Final = (
     *("/bin/", "/sbin/", "/lib/", "/lib32/", "/lib64/", "/usr/", "/etc/", "/var/lib/"),
     *("/dev/", "/proc/", "/sys/", "/nix/", "/snap/"),

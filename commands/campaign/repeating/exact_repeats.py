@@ -12,6 +12,7 @@ from typing import Any, Final
 import msgspec
 
 from commands.campaign.project.libraries import LIBRARY, PROGRAM, SYSTEM_FILE
+from commands.campaign.project.moves import moves_since
 from commands.campaign.repeating.interface import Conclusion, Job
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.outcome import Finished
@@ -78,7 +79,7 @@ class _Replay:
         return self.last
 
     def _simulate(self, _stored: Scenario, **more: Any) -> Finished:
-        finished = self.store(self.scenario, **more)
+        finished = self.store(self.scenario, moves=moves_since(self.job.run, self.job.copy), **more)
         old, new = self.before.environment, finished.results.environment
         # A program that is not executed this time is a consequence of a difference, not its reason.
         environment = old | {name: new[name] for name in new if name not in _NOT_TAKING_PART}

@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 
 from cluster.worlds.lockstep.server import Ending
+from commands.campaign.project.moves import moves_since
 from commands.campaign.repeating.debuggers import debugger_lines, stopped_processes
 from commands.campaign.repeating.exact_repeats import stored_scenario
 from commands.campaign.repeating.interface import Conclusion, Job, Look
@@ -32,6 +33,7 @@ def look_into(job: Job, look: Look) -> Conclusion:
             scenario,
             job.run.read_tape(),
             folder=str(folder),
+            moves=moves_since(job.run, job.copy),
             calls=calls,
             calls_of=look.calls_of or "",
             until_ns=None if until_s is None else round(until_s * 1e9),

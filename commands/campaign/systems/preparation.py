@@ -15,6 +15,7 @@ from contextlib import suppress
 import msgspec
 
 from cluster.systems.system import System
+from cluster.worlds.lockstep.moved_folders import Move
 from cluster.worlds.lockstep.prepared import Archive
 from cluster.worlds.lockstep.server import Ending
 from commands.campaign.project.systems import load_system
@@ -54,7 +55,9 @@ class Preparation:
         self._cpu_s = 0.0
 
 
-def preparation_of(scenario: Scenario, simulate: Callable[..., Ending]) -> Preparation | None:
+def preparation_of(
+    scenario: Scenario, simulate: Callable[..., Ending], moves: tuple[Move, ...]
+) -> Preparation | None:
     """Return the preparation for `scenario`; None if its system has none. `simulate` gets a
     scenario and fields of `Simulation`.
 
@@ -68,7 +71,7 @@ def preparation_of(scenario: Scenario, simulate: Callable[..., Ending]) -> Prepa
     options = {name: scenario.options[name] for name in sorted(shared & {*scenario.options})}
     plain = Scenario(workload="set", system=scenario.system, world=scenario.world, seed=0)
     plain = msgspec.structs.replace(plain, nodes=scenario.nodes, options=options)
-    key = f"{os.getpid()} {os.getenv('PATH')} {dump_scenario(plain)}"
+    key = f"{os.getpid()} {os.getenv('PATH')} {moves} {dump_scenario(plain)}"
     with _lock:
         found = _kept.pop(key, None)
         _kept[key] = found if found and found.is_current() else Preparation(plain, simulate)

@@ -24,15 +24,18 @@ from cluster.worlds.lockstep.call_log import first_different_call
 from cluster.worlds.lockstep.clock_page import why_runs_may_differ
 from cluster.worlds.lockstep.departures import blame
 from cluster.worlds.lockstep.hosts import PASSED_ON
+from cluster.worlds.lockstep.moved_folders import Move, renamed
 from cluster.worlds.lockstep.server import Ending
 from cluster.worlds.lockstep.simulator import simulate
 from cluster.worlds.lockstep.supervisor import Simulation
 from cluster.worlds.system.programs import program_versions, service_versions, version_of
 from cluster.worlds.tape import Tape
+from commands.campaign.project.copies import relative_paths
 from commands.campaign.project.extensions import project_folders, registered_files
 from commands.campaign.project.files import hash_of
 from commands.campaign.project.libraries import SYSTEM_FILE, library_hashes, program_hashes
-from commands.campaign.project.systems import is_file, load_system
+from commands.campaign.project.moves import as_now, folders_seen
+from commands.campaign.project.systems import absolute_paths, is_file, load_system
 from commands.campaign.run.cutting_off import cut_time_s
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.process_note import client_crash
@@ -77,19 +80,25 @@ def run_simulator(
     interrupt: Callable[[], None] | None = None,
     *,
     load: bool = True,
+    moves: tuple[Move, ...] = (),
     **wanted: Any,
 ) -> Ending:
     """Simulate `scenario`; `wanted` are fields of `Simulation`. Raises UserMistake
     and RunFailed.
     """
-    simulate_plainly = partial(_simulate, recorded=None, interrupt=interrupt, load=False)
-    prepared = preparation_of(scenario, simulate_plainly)
+    if is_file(scenario.system):  # nodes see one name of its folder, however the user wrote it
+        file = Path(scenario.system)
+        scenario = msgspec.structs.replace(scenario, system=str(file.parent.resolve() / file.name))
+    run = partial(_simulate, interrupt=interrupt, moves=moves)
+    prepared = preparation_of(scenario, partial(run, recorded=None, load=False), moves)
     archive = prepared.archive if prepared else None
-    ending = _simulate(scenario, recorded, interrupt, load=load, archive=archive, **wanted)
+    ending = run(scenario, recorded, load=load, archive=archive, **wanted)
     if ending.crash is not None:
         raise client_crash(scenario.system, *ending.crash)
     if prepared is not None:
         prepared.add_to(ending, with_opened=bool(wanted.get("folder")))
+    ending.executed = as_now(ending.executed, moves)
+    ending.opened = as_now(ending.opened, moves)
     return ending
 
 
@@ -99,6 +108,7 @@ def _simulate(
     interrupt: Callable[[], None] | None,
     *,
     load: bool,
+    moves: tuple[Move, ...],
     **wanted: Any,
 ) -> Ending:
     versions: dict[str, str] = {}
@@ -110,6 +120,7 @@ def _simulate(
     program_versions(system, ask)
     service_versions(system, lambda command, _service: ask(command))
     deployment = deployment_in(system)
+    moves = () if deployment else moves  # containers see no path of this machine
     with world_errors():
         images = images_for(containers_of(system))
     task = runner.Task(
@@ -135,7 +146,7 @@ def _simulate(
         files.append(scenario.system)
     named += [str(one) for file in files for one in importable_beside(Path(file))]
     simulation = Simulation(
-        task=pickle.dumps(task),
+        task=pickle.dumps(_in_old_project(task, moves)),
         nodes=all_nodes(system, scenario.nodes),
         seed=scenario.seed,
         name_rule=name_rule(scenario),
@@ -143,12 +154,33 @@ def _simulate(
         containers={**containers_of(system)},
         images=images,
         named=" ".join(named),
-        project=str(Path(scenario.system).parent) if is_file(scenario.system) else "",
+        moves=moves,
         **wanted,
     )
     loaded = " reprise" if is_file(scenario.system) else ""  # or each run would import it
     with world_errors():
         return simulate(runner.__name__ + loaded, simulation, interrupt, partial(_report, scenario))
+
+
+def _in_old_project(task: runner.Task, moves: Sequence[Move]) -> runner.Task:
+    """Return `task` with the paths that the project had in the run which is replayed."""
+    move = next((one for one in moves if one.is_project), None)
+    if move is None:
+        return task
+    as_then = partial(renamed, folders={move.now: move.then})
+    workloads, nemeses, files = task.files
+    scenario = msgspec.structs.replace(
+        task.scenario,
+        system=as_then(task.scenario.system),
+        options=absolute_paths(relative_paths(task.scenario.options, move.now), Path(move.then)),
+    )
+    return msgspec.structs.replace(
+        task,
+        scenario=scenario,
+        files=(workloads, nemeses, as_then(files)),
+        project=as_then(task.project),
+        versions={as_then(command): text for command, text in task.versions.items()},
+    )
 
 
 def _report(scenario: Scenario, simulated_ns: int, load_ns: int) -> None:
@@ -166,6 +198,7 @@ def simulate_system(
     folder: RunFolder | None = None,
     twice: bool = False,
     loses_only: tuple[Losable, ...] | None = None,
+    moves: tuple[Move, ...] = (),
 ) -> Finished:
     """Simulate `scenario` and judge the run; `folder` gets its files. Raises UserMistake and
     RunFailed.
@@ -177,7 +210,13 @@ def simulate_system(
         scenario = store_scenario(scenario, folder)
     path = str(folder.path) if folder else ""
     ending = run_simulator(
-        scenario, recorded, interrupt, folder=path, loses_only=loses_only, cut_s=cut_time_s()
+        scenario,
+        recorded,
+        interrupt,
+        folder=path,
+        loses_only=loses_only,
+        moves=moves,
+        cut_s=cut_time_s(),
     )
     observed = _left_by(ending, folder) if ending.result is None else _observed(ending.result)
     if folder is not None:
@@ -194,7 +233,9 @@ def simulate_system(
     digest.update(msgspec.json.encode(observed.journal.operations if ending.result else ()))
     finished = judge_system(plan, system, observed, digest.hexdigest())
     environment = finished.results.environment | _environment(scenario, ending)
-    results = finished.results.replace(environment=environment, events=ending.calls)
+    results = finished.results.replace(
+        environment=environment, events=ending.calls, folders=folders_seen(moves)
+    )
     if ending.refused or ending.ignored:
         results = results.replace(refused=ending.refused, ignored=ending.ignored)
     if reason := why_runs_may_differ():
@@ -206,7 +247,8 @@ def simulate_system(
         what = f"a second run of this seed was not the same; {first_difference(scenario)}"
         results.evidence.append(finding(_Obstacle.name, "stimulus", what))
     opened = [path for path in (*ending.executed, *ending.opened) if path.startswith("/")]
-    used = msgspec.structs.replace(finished.used, opened=opened)
+    commands = [as_now(command, moves) for command in finished.used.commands]
+    used = msgspec.structs.replace(finished.used, opened=opened, commands=commands)
     return msgspec.structs.replace(finished, results=results, cpu_parts=ending.cpu_parts, used=used)
 
 
