@@ -12,7 +12,8 @@ of the command to its page. A search that has used `CAP_S` is ended, and counts 
 with other seeds (--shift) and other bugs (--only takes any of `black_box.py`).
 
 A second figure, which is not that of the rule, ends when the failure has been run twice and is
-stored. It leaves out the page, and the further runs that name the losses which matter.
+stored. It leaves out the page, and the further runs that name the losses which matter. A third
+is the share of the supervisors. They are looked at every `LOOK_S`, so it is a little too low.
 
 With --kept, the searches of the other checkout are written to that file, and not made again if
 they are there. Their figures are then from another time, so keep the machine equally busy.
@@ -24,16 +25,20 @@ import argparse
 import ctypes
 import json
 import os
+import re
 import resource
 import shlex
 import signal
 import subprocess
 import sys
 import tempfile
+import time
 from collections import defaultdict
+from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 from statistics import geometric_mean, median
+from typing import NamedTuple
 
 import black_box
 
@@ -55,6 +60,7 @@ BUGS = {
 }
 """Known weaknesses of shipped systems, and every sixth bug that is not in the black-box score."""
 SEARCHES, CAP_S = 3, 40.0
+LOOK_S = 0.1
 FIRST_SEED, SEED_STEP = 100_000, 1009
 
 CALLS = ROOT / "benchmarks/call_costs"
@@ -75,10 +81,34 @@ def descendants() -> dict[int, float]:
     return {pid: sum(map(int, rows[pid][11:15])) / os.sysconf("SC_CLK_TCK") for pid in found[1:]}
 
 
-def reprise(checkout: Path, words: str) -> tuple[int | None, float, float]:
-    """Run a command in simulation. Return its exit code, None at the cap; its CPU seconds; and
-    those until it had stored a failure.
-    """
+def supervisors(pids: Iterable[int]) -> dict[int, float]:
+    """Return the own CPU seconds of those that are the first process of their namespace."""
+    found = {}
+    for pid in pids:
+        with suppress(OSError):
+            if re.search(r"NSpid:.*\t1\n", Path(f"/proc/{pid}/status").read_text()):
+                found[pid] = time.clock_gettime(~pid << 3 | 2)  # clock_getcpuclockid(3)
+    return found
+
+
+class Cost(NamedTuple):
+    """The exit code of a command, None at the cap, and its CPU seconds."""
+
+    code: int | None
+    cpu_s: float
+    stored_s: float
+    """Until it had stored a failure."""
+    supervisors_s: float
+
+    @property
+    def to_bug_s(self) -> float:
+        """What a search counts as."""
+        return min(self.cpu_s, CAP_S) if self.code == 1 else CAP_S
+
+
+def reprise(checkout: Path, words: str) -> Cost:
+    """Run a command in simulation."""
+    supervising: dict[int, float] = {}
     stored_s = CAP_S
     before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
     with tempfile.TemporaryDirectory() as folder:
@@ -86,11 +116,12 @@ def reprise(checkout: Path, words: str) -> tuple[int | None, float, float]:
         command += [*shlex.split(words), "--world", "sim", "--quiet", "--store", f"{folder}/store"]
         variables = {**os.environ, "TMPDIR": folder}
         process = subprocess.Popen(command, cwd=checkout, env=variables, stdout=subprocess.DEVNULL)
-        while process.poll() is None and (used_s := sum(descendants().values())) < CAP_S:
+        while process.poll() is None and sum((used := descendants()).values()) < CAP_S:
+            supervising |= supervisors(used)
             if stored_s == CAP_S and has_failure(Path(folder, "store")):
-                stored_s = used_s
+                stored_s = sum(used.values())
             with suppress(subprocess.TimeoutExpired):
-                process.wait(1)
+                process.wait(LOOK_S)
         code = process.returncode
         while left := descendants():
             for pid in left:
@@ -98,7 +129,8 @@ def reprise(checkout: Path, words: str) -> tuple[int | None, float, float]:
                     os.kill(pid, signal.SIGKILL)
             os.wait()
         process.poll()
-    return code, sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before, stored_s
+    cpu_s = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
+    return Cost(code, cpu_s, stored_s, sum(supervising.values()))
 
 
 def has_failure(store: Path) -> bool:
@@ -108,14 +140,13 @@ def has_failure(store: Path) -> bool:
     )
 
 
-def search(checkout: Path, bug: str, seed: int) -> tuple[float, float]:
-    """Return the CPU seconds until a search has ended with a bug, and until it has stored that."""
+def search(checkout: Path, bug: str, seed: int) -> Cost:
+    """Search for a bug."""
     words = BUGS.get(bug, BLACK_BOX + bug)
-    code, cpu_s, stored_s = reprise(checkout, f"search {words} --seed {seed} --jobs 1 --budget 1h")
-    if code not in (1, None):
-        print(f"{checkout}: {bug}, seed {seed}: exit code {code}", flush=True)
-    ended_s = min(cpu_s, CAP_S) if code == 1 else CAP_S
-    return ended_s, min(ended_s, stored_s)
+    cost = reprise(checkout, f"search {words} --seed {seed} --jobs 1 --budget 1h")
+    if cost.code not in (1, None):
+        print(f"{checkout}: {bug}, seed {seed}: exit code {cost.code}", flush=True)
+    return cost
 
 
 def bugs(given: argparse.Namespace) -> None:
@@ -124,18 +155,19 @@ def bugs(given: argparse.Namespace) -> None:
     """
     kept = json.loads(given.kept.read_text()) if given.kept and given.kept.exists() else {}
     seconds: dict[str, list[float]] = defaultdict(list)
+    costs: list[Cost] = []
     for number in range(SEARCHES):
         for bug in given.only.split(",") if given.only else BUGS:
             seed = FIRST_SEED + SEED_STEP * ([*BUGS, bug].index(bug) * SEARCHES + number)
             name = f"{bug} {seed + given.shift}"
             for checkout in given.checkouts:
                 if checkout == ROOT:
-                    ended_s, stored_s = search(ROOT, bug, seed + given.shift)
-                    seconds["this checkout"].append(ended_s)
-                    seconds["until stored"].append(stored_s)
+                    costs.append(cost := search(ROOT, bug, seed + given.shift))
+                    seconds["this checkout"].append(cost.to_bug_s)
+                    seconds["until stored"].append(min(cost.to_bug_s, cost.stored_s))
                     continue
                 if name not in kept:
-                    kept[name] = search(checkout, bug, seed + given.shift)[0]
+                    kept[name] = search(checkout, bug, seed + given.shift).to_bug_s
                     if given.kept:
                         given.kept.write_text(json.dumps(kept))
                 seconds[str(checkout)].append(kept[name])
@@ -143,6 +175,9 @@ def bugs(given: argparse.Namespace) -> None:
         for column, row in seconds.items():
             missed = f"{row.count(CAP_S)} of {len(row)} at the cap"
             print(f"{column}: {geometric_mean(row):.1f} CPU s, {missed}", flush=True)
+        if costs:
+            share = sum(one.supervisors_s for one in costs) / sum(one.cpu_s for one in costs)
+            print(f"the supervisors' share in this checkout: {share:.0%}", flush=True)
 
 
 def built(folder: str) -> str:
@@ -159,13 +194,13 @@ def calls(given: argparse.Namespace) -> None:
         for kind, name in KINDS.items():
             micros: dict[Path, list[float]] = {checkout: [] for checkout in given.checkouts}
             for checkout in ROUNDS * given.checkouts:
-                (code, empty_s, _), (other, full_s, _) = (
+                empty, full = (
                     reprise(checkout, f"{run} -o kind={kind} -o times={times}")
                     for times in (0, TIMES)
                 )
-                if (code, other) != (0, 0):
+                if (empty.code, full.code) != (0, 0):
                     sys.exit(f"{checkout}: a run of {kind} has not passed")
-                micros[checkout].append((full_s - empty_s) / TIMES * 1e6)
+                micros[checkout].append((full.cpu_s - empty.cpu_s) / TIMES * 1e6)
             for checkout, figures in micros.items():
                 print(f"{checkout}: {name}: {median(figures):.0f} µs", flush=True)
 
