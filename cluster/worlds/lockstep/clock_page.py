@@ -98,7 +98,8 @@ class ClockPage:
                 self._jumps[address - start] = self.jump_to(name)
             self._pages.write(bytes.fromhex(code))
         self.clock = memoryview(self._pages)[_PAGE_BYTES:_SCRATCH].cast("q")
-        self.clock[NOW], self.clock[WALL] = START_NS, EPOCH_NS
+        self.clock[NOW] = START_NS
+        self.clock[WALL] = EPOCH_NS
         self._faulted: Process | None = None
         self._status = descriptor
         """A descriptor; from the first fault on, of the status of the process that faulted last."""
@@ -125,7 +126,8 @@ class ClockPage:
         if thread.registers[POINTER + 1] != 0x33 or _AT_VDSO not in auxiliary:
             raise NotModelled(f"{thread}: a program of 32 bits, or one without a vDSO")
         thread.poke(auxiliary[_AT_RANDOM], thread.node.entropy.randbytes(16))
-        start, name = thread.registers[POINTER], thread.registers[STACK] - 256
+        start = thread.registers[POINTER]
+        name = thread.registers[STACK] - 256
         original = thread.peek(start, 3)
         thread.poke(start, bytes.fromhex(CODE["call"]))
         thread.poke(name, f"{thread.node.inside(_FILE)}\0".encode())
@@ -173,10 +175,8 @@ class ClockPage:
     def _catches_faults(self, process: Process) -> bool:
         if process is not self._faulted:  # the file stays open: MySQL faults all the time
             os.close(self._status)
-            self._faulted, self._status = (
-                process,
-                os.open(f"/proc/{process.pid}/status", os.O_RDONLY),
-            )
+            self._faulted = process
+            self._status = os.open(f"/proc/{process.pid}/status", os.O_RDONLY)
         caught = os.pread(self._status, _PAGE_BYTES, 0).partition(b"SigCgt:\t")[2][:16]
         return bool(int(caught, 16) & _FAULT)
 
@@ -250,7 +250,8 @@ def _inject(thread: Thread, name: str, *arguments: int) -> int:
     for place, value in zip((RESULT, *ARGUMENTS), (NUMBERS[name], *arguments), strict=False):
         registers[place] = value
     thread.request(linux.SET_REGISTERS, None, registers)
-    ran, thread.runs = thread.runs, False  # `spins` must leave it and its registers alone
+    ran = thread.runs
+    thread.runs = False  # `spins` must leave it and its registers alone
     while True:
         thread.request(linux.CONTINUE)
         status = os.waitpid(thread.tid, linux.ALL_THREADS)[1]
@@ -278,9 +279,11 @@ def _cpuid(leaf: int, subleaf: int) -> tuple[int, int, int, int]:
     """
     a, b, c, d = _own_cpuid(leaf, subleaf)
     if leaf == 1:
-        b, c = b & 0xFFFFFF, c & ~_RDRAND
+        b = b & 0xFFFFFF
+        c = c & ~_RDRAND
     elif leaf == 7:
-        b, c = b & ~(1 << 18), c & ~(1 << 22)
+        b = b & ~(1 << 18)
+        c = c & ~(1 << 22)
     elif leaf in (11, 31, 0x80000026):
         d = 0
     elif leaf == 0x8000001E:

@@ -52,7 +52,10 @@ class FileStatus:
     def __init__(
         self, files: Files, world: FixedWorld, clock: memoryview, sockets: TcpSockets
     ) -> None:
-        self._disks, self._world, self._clock, self._sockets = files.disks, world, clock, sockets
+        self._disks = files.disks
+        self._world = world
+        self._clock = clock
+        self._sockets = sockets
         self._times: dict[_File, _Times] = {}
         """As they were when an attribute last changed; a disk knows of later writes."""
         self._inodes: dict[_File, int] = {}
@@ -69,7 +72,8 @@ class FileStatus:
         """Change the result of the call. With `is_made` the guest has the kernel's already."""
         folder, address, result = with_folder(thread)[:3]
         if NAMES[thread.number] == "fstat":
-            folder, address = descriptor, 0
+            folder = descriptor
+            address = 0
 
         def returned(error: int) -> None:
             if error:
@@ -77,7 +81,8 @@ class FileStatus:
             device, inode, links, mode, *modified = _STATUS.unpack(
                 thread.peek(result, _STATUS.size)
             )
-            file, shown = (device, inode), self._world.devices.get(device, 1)
+            file = (device, inode)
+            shown = self._world.devices.get(device, 1)
             if disk := self._disks.get(device):
                 hidden = disk.volume.hidden_links(inode)
                 links = 0 if hidden and stat.S_ISDIR(mode) else links - hidden
@@ -132,7 +137,8 @@ class FileStatus:
         def returned(error: int) -> None:
             if error:
                 return
-            is_open, device = NAMES[thread.number] == "fstatfs", 0
+            is_open = NAMES[thread.number] == "fstatfs"
+            device = 0
             with suppress(OSError):
                 where = (file, 0) if is_open else (AT_CWD, file)
                 device = os.stat(seen_from_here(thread, *where)).st_dev
@@ -202,7 +208,8 @@ class FileStatus:
         """Guests write to a temporary file themselves. So we keep its real time at 0, and it counts
         as modified when one of them looks at it and finds another.
         """
-        follows, now_ns = not stat.S_ISLNK(mode), self._now_ns()
+        follows = not stat.S_ISLNK(mode)
+        now_ns = self._now_ns()
         with suppress(OSError):
             found = os.stat(path, follow_symlinks=follows)
             if (found.st_dev, found.st_ino) == file:
@@ -211,7 +218,8 @@ class FileStatus:
                 _remember(self._times, file, _Times(accessed_ns, now_ns, now_ns))
 
     def _times_of(self, file: _File) -> _Times:
-        times, disk = self._times.get(file), self._disks.get(file[0])
+        times = self._times.get(file)
+        disk = self._disks.get(file[0])
         if disk is None:
             return times or _Times(*3 * [_BEGINNING_NS])
         modified_ns = disk.modified_ns.get(file[1], _BEGINNING_NS)
@@ -240,7 +248,8 @@ def seen_from_here(thread: Thread, folder: int, address: int) -> str:
     """Return a path that leads the supervisor to a guest's file, also if that is in the guest's own
     /dev/shm or has no name.
     """
-    name, own = thread.text(address), f"/proc/{thread.tid}"
+    name = thread.text(address)
+    own = f"/proc/{thread.tid}"
     if name.startswith("/"):
         return ("" if thread.node.root else f"{own}/root") + thread.path(folder, address)
     start = f"{own}/cwd" if int32(folder) == AT_CWD else f"{own}/fd/{int32(folder)}"

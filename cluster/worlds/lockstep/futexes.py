@@ -39,7 +39,8 @@ class Futexes:
     """The handler. Where it does nothing, the kernel refuses the arguments."""
 
     def __init__(self, scheduler: Scheduler, waits: Waits) -> None:
-        self._scheduler, self._waits = scheduler, waits
+        self._scheduler = scheduler
+        self._waits = waits
 
     @handles("futex")
     def _futex(self, thread: Thread, address: int, flags: int, value: int, *more: int) -> None:
@@ -66,7 +67,8 @@ class Futexes:
 
     def _wait(self, thread: Thread, address: int, flags: int, value: int, timeout: int) -> None:
         table, key = _queue(thread, address, flags)
-        waits_already, until_ns = thread in table.get(key, ()), time_at(thread, timeout)
+        waits_already = thread in table.get(key, ())
+        until_ns = time_at(thread, timeout)
         # The kernel changes a shared word when its owner dies, and would then wake us.
         if not waits_already or not flags & _PRIVATE:
             word = thread.peek(address, 4)
@@ -91,7 +93,9 @@ class Futexes:
             table.setdefault(key, []).append(thread)
 
     def _requeue(self, thread: Thread, address: int, flags: int, count: int, *more: int) -> None:
-        most, other, expected = int32(more[0]), more[1], more[2] & _WORD
+        most = int32(more[0])
+        other = more[1]
+        expected = more[2] & _WORD
         if min(count, most) < 0 or other & 3:
             return
         if flags & 127 == _COMPARE_REQUEUE and thread.integer(address, 4) != expected:
@@ -112,8 +116,12 @@ class Futexes:
     def _change_and_wake(
         self, thread: Thread, address: int, flags: int, count: int, *more: int
     ) -> None:
-        other_count, other, code = int32(more[0]), more[1], more[2] & _WORD
-        change, test, word = code >> 28 & 7, code >> 24 & 15, thread.peek(other, 4)
+        other_count = int32(more[0])
+        other = more[1]
+        code = more[2] & _WORD
+        change = code >> 28 & 7
+        test = code >> 24 & 15
+        word = thread.peek(other, 4)
         if change >= len(_CHANGES) or test >= len(_TESTS) or other & 3 or not word:
             return
         operand, compared = (((code >> at & 0xFFF) ^ 0x800) - 0x800 for at in (12, 0))
@@ -129,7 +137,8 @@ class Futexes:
         """Take a lock that inherits priorities; all threads have the same."""
         table, key = _queue(thread, address, flags)
         _leave(thread, table, key)
-        word, operation = thread.integer(address, 4), flags & 127
+        word = thread.integer(address, 4)
+        operation = flags & 127
         if not word & _OWNER:
             others = _WAITERS if key in table else 0
             thread.poke(address, pack("I", thread.tid | word & _OWNER_DIED | others))

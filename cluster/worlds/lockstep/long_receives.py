@@ -31,7 +31,9 @@ class LongReceives:
     """The handler of recvmmsg, and `receive_all` for that of the other calls."""
 
     def __init__(self, clock: memoryview, sockets: Sockets, waits: Waits) -> None:
-        self._clock, self._sockets, self._waits = clock, sockets, waits
+        self._clock = clock
+        self._sockets = sockets
+        self._waits = waits
         self._begun: dict[tuple[Thread, int], tuple[int, int]] = {}
         """Thread and vector of a recvmmsg that is made again -> its messages so far, and the end of
         its timeout.
@@ -41,7 +43,8 @@ class LongReceives:
         """Carry out a blocking recvfrom or recvmsg with MSG_WAITALL, if it reads nothing but the
         bytes of a stream. Return whether it does.
         """
-        one, (_, address, size, _, _, length) = borrowed(thread, descriptor), thread.arguments
+        one = borrowed(thread, descriptor)
+        (_, address, size, _, _, length) = thread.arguments
         if one is None or one.getsockopt(socket.SOL_SOCKET, socket.SO_TYPE) != socket.SOCK_STREAM:
             return False
         if thread.number == NUMBERS["recvfrom"]:
@@ -49,7 +52,8 @@ class LongReceives:
         elif messages.has_control(thread, address) and not self._sockets.tcp.of(thread, descriptor):
             return False
         else:
-            pieces, length = messages.pieces(thread, address), address + messages.NAME_LENGTH
+            pieces = messages.pieces(thread, address)
+            length = address + messages.NAME_LENGTH
             thread.poke(address + messages.CONTROL_LENGTH, bytes(12))  # and the flags
         thread.poke(length, bytes(4))
         self._fill(thread, descriptor, pieces=[piece for piece in pieces if piece[1]], got=0)
@@ -84,8 +88,11 @@ class LongReceives:
 
     @handles("recvmmsg")
     def _receive_many(self, thread: Thread, descriptor: int, vector: int, *more: int) -> None:
-        count, flags, timeout = min(more[0] & 0xFFFFFFFF, messages.VECTOR_MAX), more[1], more[2]
-        copy, key = thread.borrow(descriptor), (thread, vector)
+        count = min(more[0] & 0xFFFFFFFF, messages.VECTOR_MAX)
+        flags = more[1]
+        timeout = more[2]
+        copy = thread.borrow(descriptor)
+        key = (thread, vector)
         if copy < 0 or borrowed(thread, descriptor) is None or time_at(thread, timeout) == INVALID:
             return  # the kernel refuses it
         until_ns = self._waits.after(thread, time_at(thread, timeout))

@@ -60,7 +60,9 @@ class _End:
     """The supervisor's side of one guest's socket, with the packets that the guest has sent."""
 
     def __init__(self, serial: int, guest: TcpSocket, peer: Node) -> None:
-        self.serial, self.guest, self.node = serial, guest, guest.node
+        self.serial = serial
+        self.guest = guest
+        self.node = guest.node
         self.link = (self.node.name, peer.name)
         self.socket: socket.socket | None = None
         self.other = self
@@ -88,7 +90,8 @@ class Network:
         self.sent = select.epoll()
         """Ready when `collect` has something to do."""
         self.recording: Recording | None = None
-        self._scheduler, self._links = scheduler, links
+        self._scheduler = scheduler
+        self._links = links
         self._nodes = {socket.inet_aton(node.address): node for node in nodes}
         self._ends: dict[int, _End] = {}
         self._serial = 0
@@ -121,14 +124,17 @@ class Network:
         """
         server = self.node_at(target[0], guest.node)
         assert server is not None, "the caller has checked the address"
-        guest.peer, guest.state = target, SYN_SENT
+        guest.peer = target
+        guest.state = SYN_SENT
         accepted = TcpSocket(server, guest.family)
-        accepted.address, accepted.peer = target, guest.address
+        accepted.address = target
+        accepted.peer = guest.address
         self._serial += 2
         near = _End(self._serial, guest, server)
         near.other = _End(self._serial + 1, accepted, guest.node)
         near.other.other = near
-        near.socket, guest.spare = guest.spare, None
+        near.socket = guest.spare
+        guest.spare = None
         if near.socket is None:
             with self._socket(guest.node) as listener:
                 listener.bind(name := _name_of(near))
@@ -314,7 +320,9 @@ class Network:
                 due_ns = self._retry(end, retry_ns(end.losses))
                 end.losses += 1
             elif due_ns <= now_ns:
-                end.losses, end.other.heard_ns, end.other.probes = 0, now_ns, 0
+                end.losses = 0
+                end.other.heard_ns = now_ns
+                end.other.probes = 0
                 self._scheduler.changed[end.other.node] = None
                 hand_over: Any = self._write if isinstance(packet, bytes) else self._tell
                 if hand_over(end, packet):
@@ -405,13 +413,15 @@ class Network:
         elif other.closed:
             self._close(end)
         else:
-            end.closed, other.guest.state = True, CLOSE_WAIT
+            end.closed = True
+            other.guest.state = CLOSE_WAIT
             with suppress(OSError):
                 other.socket.shutdown(socket.SHUT_WR)
         return True
 
     def _open(self, client: _End) -> bool:
-        server, accepted = client.other, client.other.guest
+        server = client.other
+        accepted = client.other.guest
         assert client.socket is not None
         if _has_event(client.socket, select.POLLHUP):  # it has given up
             self._close(client)
@@ -425,7 +435,8 @@ class Network:
                 far.close()
                 return False
             if not error:
-                accepted.family, accepted.options = listener.family, listener.options.copy()
+                accepted.family = listener.family
+                accepted.options = listener.options.copy()
                 listener.waiting[name] = accepted
                 server.socket = far
                 self._ends[far.fileno()] = server
@@ -443,7 +454,8 @@ class Network:
     # -- options and timeouts --------------------------------------------------------------------
 
     def _establish(self, end: _End) -> None:
-        end.guest.state, end.guest.retune = ESTABLISHED, partial(self._tune, end)
+        end.guest.state = ESTABLISHED
+        end.guest.retune = partial(self._tune, end)
         end.heard_ns = self._scheduler.clock[NOW]
         self._watch(end, _EVERYTHING)
         self._tune(end)
@@ -464,8 +476,10 @@ class Network:
 
     def _probe(self, end: _End) -> None:
         """Keepalive, see tcp(7). A probe and its answer take no time."""
-        now_ns, guest = self._scheduler.clock[NOW], end.guest
-        idle_ns, silent_ns = setting(guest, options.IDLE_S) * SECOND_NS, now_ns - end.heard_ns
+        now_ns = self._scheduler.clock[NOW]
+        guest = end.guest
+        idle_ns = setting(guest, options.IDLE_S) * SECOND_NS
+        silent_ns = now_ns - end.heard_ns
         timeout_ns = guest.value(options.USER_TIMEOUT_MS) * MILLISECOND_NS
         is_over = end.probes >= setting(guest, options.PROBES)
         if end.packets:  # Linux sends these again instead
@@ -480,7 +494,8 @@ class Network:
         elif end.other.socket is None:
             self._abort(end.other)
         else:
-            end.heard_ns, end.probes = now_ns, 0
+            end.heard_ns = now_ns
+            end.probes = 0
             self._probe_at(end, now_ns + idle_ns)
 
     def _time_out(self, end: _End) -> None:
@@ -497,7 +512,8 @@ class Network:
         guest = end.guest
         if end.socket is None:
             return
-        guest.error, guest.keeps_port_until_ns = error, 0
+        guest.error = error
+        guest.keeps_port_until_ns = 0
         if guest.state == SYN_SENT:
             guest.refusal = error
         # A Unix socket shows POLLERR only if its peer is closed with bytes unread. So send one.
@@ -515,7 +531,9 @@ class Network:
             while end.filler:
                 end.filler -= len(end.socket.recv(end.filler))
             del self._ends[end.socket.fileno()]
-            end.guest.refusal, end.guest.spare, end.socket = errno.ECONNREFUSED, end.socket, None
+            end.guest.refusal = errno.ECONNREFUSED
+            end.guest.spare = end.socket
+            end.socket = None
 
     def _drop_packets(self, end: _End) -> None:
         end.packets.clear()
@@ -526,7 +544,8 @@ class Network:
         self._drop_packets(end)
         self._watch(end, _NOTHING)
         self._scheduler.changed[end.node] = None
-        end.guest.state, end.guest.retune = CLOSED, None
+        end.guest.state = CLOSED
+        end.guest.retune = None
         if end.socket is not None:
             del self._ends[end.socket.fileno()]
             end.socket.close()

@@ -63,7 +63,8 @@ class Scheduler:
         self._set = 0
         self._timers_max = _CANCELLED_MAX
         self._skewed: Node | None = None
-        self._stop_ns, self._stop = NEVER, Exception()
+        self._stop_ns = NEVER
+        self._stop = Exception()
         self._unread_ns = clock[NOW]
         """The time before the running thread's readings of the clock since its last call."""
         clock[READINGS_LEFT] = _READINGS_MAX
@@ -82,7 +83,8 @@ class Scheduler:
     def stop_at(self, when_ns: int, stop: Exception) -> None:
         """Raise `stop` at this time, also in the middle of a thread's turn, before its call."""
         # Users take the time from a trace of calls, which rounds it to microseconds.
-        self._stop_ns, self._stop = when_ns - 500, stop
+        self._stop_ns = when_ns - 500
+        self._stop = stop
         self.at(when_ns, throw, stop)
 
     def cancel(self, timer: list[Any]) -> None:
@@ -93,8 +95,10 @@ class Scheduler:
         """Let the call of `thread` take its time, once. Return False if others run before it."""
         if thread.began_ns:
             return True
-        clock, percent = self.clock, thread.node.cpu_percent
-        read_ns, took_ns = clock[NOW] - self._unread_ns, _CALL_NS
+        clock = self.clock
+        percent = thread.node.cpu_percent
+        read_ns = clock[NOW] - self._unread_ns
+        took_ns = _CALL_NS
         if read_ns >= _CALL_NS:
             took_ns = (read_ns // _MANY_READINGS_NS + 1) * _MANY_READINGS_NS
         clock[NOW] = thread.began_ns = self._unread_ns = self._unread_ns + took_ns
@@ -123,7 +127,9 @@ class Scheduler:
 
     def park(self, thread: Thread, until_ns: int) -> None:
         """Stop `thread` until `wake` or this time; then its handler is called again."""
-        thread.runs, thread.parked, thread.again = False, True, True
+        thread.runs = False
+        thread.parked = True
+        thread.again = True
         if until_ns < NEVER:
             thread.timer = self.at(until_ns, self.wake, thread)
 
@@ -138,7 +144,8 @@ class Scheduler:
         again = thread.again
         self._unpark(thread)
         self.park(thread, self.clock[NOW] + duration_ns)
-        thread.again, thread.suspended = again, True
+        thread.again = again
+        thread.suspended = True
 
     def add(self, thread: Thread, *, lags: bool) -> None:
         """Let a new thread run when it is drawn, or if it `lags`, a drawn time later."""
@@ -164,10 +171,15 @@ class Scheduler:
         """Return the thread that runs next; the clock jumps while all wait. One timer must
         be left.
         """
-        clock, timers, ready, changed = self.clock, self._timers, self._ready, self.changed
+        clock = self.clock
+        timers = self._timers
+        ready = self._ready
+        changed = self.changed
         if self._skewed is not None:
             self._skewed.clock.latest_ns = clock[NOW] + clock[MONOTONIC]
-            clock[MONOTONIC], clock[WALL], self._skewed = 0, EPOCH_NS, None
+            clock[MONOTONIC] = 0
+            clock[WALL] = EPOCH_NS
+            self._skewed = None
         while True:
             while timers[0][0] <= clock[NOW]:
                 _, _, action, argument = heappop(timers)
@@ -187,7 +199,8 @@ class Scheduler:
                 if not node.clock.right:
                     self._skewed = node
                     clock[MONOTONIC], clock[WALL] = node.clock.offsets(clock[NOW])
-                changed[node], self._unread_ns = None, clock[NOW]
+                changed[node] = None
+                self._unread_ns = clock[NOW]
                 return thread
             clock[NOW] = timers[0][0]
 

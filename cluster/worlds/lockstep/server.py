@@ -145,7 +145,8 @@ def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
             os._exit(bool(os.wait()[1]))
         call("prctl", _SET_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0)
         socket.sethostname("clients")
-        network, world = make_network(BRIDGE_ADDRESS), FixedWorld()
+        network = make_network(BRIDGE_ADDRESS)
+        world = FixedWorld()
     except OSError as error:
         reason = f"it may not make namespaces ({error.strerror}); a container needs --privileged"
         _reply(Ending(error=no_simulator(reason)))
@@ -199,7 +200,8 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
     """Run the simulation, end its guests and copy its files. `outside` leads to the real root
     folder.
     """
-    ending, logs = Ending(), Logs(simulation.nodes, outside, simulation.folder)
+    ending = Ending()
+    logs = Logs(simulation.nodes, outside, simulation.folder)
     with open(outside + (simulation.calls or os.devnull), "w", encoding="utf-8") as calls:
         supervisor = Supervisor(simulation, world, calls if simulation.calls else None, logs)
         signal.signal(signal.SIGALRM, lambda *_: _check(supervisor))
@@ -228,19 +230,23 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
             ending.down_since_ns = node.ended_ns - supervisor.began_ns
     if not ending.stopped:
         supervisor.tracer.kill_all()
-    tracer, now_ns = supervisor.tracer, supervisor.clock[NOW]
+    tracer = supervisor.tracer
+    now_ns = supervisor.clock[NOW]
     digest = blake2b(str(supervisor.fingerprint or tracer.fingerprint).encode(), digest_size=16)
     for block in chain.from_iterable(map(logs.blocks, logs.of_nodes)):
         digest.update(block)
-    ending.fingerprint, ending.executed = digest.hexdigest(), [*tracer.executed]
+    ending.fingerprint = digest.hexdigest()
+    ending.executed = [*tracer.executed]
     ending.load_ns = now_ns - supervisor.began_ns if supervisor.began_ns else 0
-    ending.simulated_ns, ending.calls = now_ns - START_NS, tracer.calls
+    ending.simulated_ns = now_ns - START_NS
+    ending.calls = tracer.calls
     ending.memory_bytes = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024
     ending.refused, ending.ignored = supervisor.departures()
     if supervisor.recording:
         supervisor.recording.store(Path(RUN), supervisor.began_ns)
     if supervisor.prepared.fills:
-        ending.kept, ending.opened = supervisor.prepared.kept, [*supervisor.names.opened]
+        ending.kept = supervisor.prepared.kept
+        ending.opened = [*supervisor.names.opened]
     if simulation.folder:
         ending.opened = [*supervisor.names.opened]
         for name in () if ending.stopped else simulation.nodes:
@@ -257,7 +263,8 @@ def _check(supervisor: Supervisor) -> None:
     hung_up.register(0, select.POLLRDHUP)
     if hung_up.poll(0):
         os._exit(1)
-    now_ns, began_ns = supervisor.clock[NOW], supervisor.began_ns
+    now_ns = supervisor.clock[NOW]
+    began_ns = supervisor.began_ns
     with suppress(OSError):
         os.write(0, POSITION.pack(now_ns - START_NS, now_ns - began_ns if began_ns else 0))
     supervisor.check_progress()

@@ -43,7 +43,8 @@ class _Server:
     """A running server. `module`, which arguments may follow, calls `serve` when it is run."""
 
     def __init__(self, module: str) -> None:
-        self.module, self.owner = module, os.getpid()
+        self.module = module
+        self.owner = os.getpid()
         self.socket, theirs = socket.socketpair()
         # Children inherit this. Programs order by addresses and hash them, so those must repeat.
         personality = ctypes.CDLL(None).personality

@@ -133,7 +133,8 @@ class SocketOptions:
 
     @handles("setsockopt")
     def _set(self, thread: Thread, descriptor: int, level: int, name: int, *more: int) -> None:
-        option, one = (int32(level), int32(name)), self._sockets.of(thread, descriptor)
+        option = (int32(level), int32(name))
+        one = self._sockets.of(thread, descriptor)
         self._sockets.have_timeouts |= option in _TIMEOUTS
         if what := _ignored(thread, option, more[0], is_tcp=one is not None):
             thread.node.ignored[what] = None
@@ -153,7 +154,8 @@ class SocketOptions:
 
     @handles("getsockopt")
     def _get(self, thread: Thread, descriptor: int, level: int, name: int, *more: int) -> None:
-        option, one = (int32(level), int32(name)), self._sockets.of(thread, descriptor)
+        option = (int32(level), int32(name))
+        one = self._sockets.of(thread, descriptor)
         if option in _OF_REAL_MACHINE:
             thread.refuse(_OF_REAL_MACHINE[option], errno.ENOPROTOOPT)
             return

@@ -53,7 +53,8 @@ class Sockets:
         self.tcp = network.sockets
         self._connects_datagrams = False
         """Whether a guest has connected a UDP socket to another node."""
-        self._network, self._waits = network, waits
+        self._network = network
+        self._waits = waits
         self._names = count()
         self._netlink_ports = count(1 << 30)
         """Above the ids of processes, which their first sockets get."""
@@ -83,7 +84,8 @@ class Sockets:
             else:
                 then(result)
 
-        one, at = borrowed(thread, descriptor), _FLAGS_OF_SEND[thread.number]
+        one = borrowed(thread, descriptor)
+        at = _FLAGS_OF_SEND[thread.number]
         if one is None or self.block(thread, descriptor, select.POLLOUT) != READY:
             return
         if one.family == socket.AF_UNIX:
@@ -195,7 +197,8 @@ class Sockets:
         if target[0] in BROADCASTS and not one.getsockopt(socket.SOL_SOCKET, socket.SO_BROADCAST):
             return -errno.EACCES
         size = messages.segment_size(thread, header) if header else 0
-        size, port = size or one.getsockopt(*messages.SEGMENT), one.getsockname()[1]
+        size = size or one.getsockopt(*messages.SEGMENT)
+        port = one.getsockname()[1]
         parts = [data[at : at + size] for at in range(0, len(data), size)] if size else []
         for part in parts or [data]:
             self._network.send_datagram(thread.node, port, target, part)
@@ -222,7 +225,8 @@ class Sockets:
 
     @handles("bind")
     def _bind(self, thread: Thread, descriptor: int, pointer: int, *_: int) -> None:
-        address, one = _address_at(thread, pointer), self.tcp.of(thread, descriptor)
+        address = _address_at(thread, pointer)
+        one = self.tcp.of(thread, descriptor)
         other = borrowed(thread, descriptor)
         if one is None and (address is None or other is None or not is_udp(other)):
             if other is not None:
@@ -271,7 +275,8 @@ class Sockets:
     @handles("shutdown", timed=False)
     def _shut_down(self, thread: Thread, descriptor: int, how: int, *_: int) -> None:
         """The other side of a Unix socket cannot tell a shutdown from a close."""
-        one, directions = self.tcp.of(thread, descriptor), int32(how) + 1
+        one = self.tcp.of(thread, descriptor)
+        directions = int32(how) + 1
         if one is None or directions not in (1, 2, 3):
             return
         if one.state == CLOSED:
@@ -283,8 +288,10 @@ class Sockets:
 
     @handles("connect")
     def _connect(self, thread: Thread, descriptor: int, pointer: int, *_: int) -> None:
-        target, node = _address_at(thread, pointer), thread.node
-        one, unix = self.tcp.of(thread, descriptor), borrowed(thread, descriptor)
+        target = _address_at(thread, pointer)
+        node = thread.node
+        one = self.tcp.of(thread, descriptor)
+        unix = borrowed(thread, descriptor)
         if one is None:
             if target is not None and unix is not None and is_udp(unix):
                 self._give_port(node, unix)
@@ -358,7 +365,8 @@ class Sockets:
 
     @handles("accept", "accept4")
     def _accept(self, thread: Thread, descriptor: int, pointer: int, length: int, *_: int) -> None:
-        copy, listener = thread.borrow(descriptor), self.tcp.of(thread, descriptor)
+        copy = thread.borrow(descriptor)
+        listener = self.tcp.of(thread, descriptor)
 
         def returned(accepted: int) -> None:
             if accepted >= 0 and listener is not None:
@@ -401,7 +409,8 @@ class Sockets:
 
     def _bind_udp(self, node: Node, one: socket.socket, address: Address) -> int:
         """Bind a socket, to the next free port if `address` has none. Return the error, or 0."""
-        host, port = addresses.as_text(address[0], one.family), address[1]
+        host = addresses.as_text(address[0], one.family)
+        port = address[1]
         for _ in range(PORTS):
             try:
                 one.bind((host, port or self.tcp.next_port(node)))
@@ -419,7 +428,8 @@ def _progress(one: TcpSocket, unix: socket.socket) -> int:
         one.error = 0
         take_error(unix)
     if one.spare is not None:
-        one.peer, one.refusal = None, 0
+        one.peer = None
+        one.refusal = 0
     one.connect_told = not error and one.state != SYN_SENT
     return errno.EALREADY if one.state == SYN_SENT else error
 

@@ -32,7 +32,8 @@ class StatusShortcuts:
         self._jumps: dict[int, bytes] = {}
         """By the address after a call. Each start of a program has the same addresses."""
         self._free = [*SHORTCUTS] if len(devices) <= _DEVICES_MAX else []
-        self._caller, self._calls = (0, 0), 0
+        self._caller = (0, 0)
+        self._calls = 0
         if self._free:
             page.write(SHORTCUTS.stop, pack(f"{len(devices)}Q", *devices))
 
@@ -44,7 +45,8 @@ class StatusShortcuts:
         if is_in_shortcut or thread.peek(after - len(_CALL), len(_CALL)) != _CALL:
             return
         caller = (thread.process.pid, after)
-        self._caller, self._calls = caller, self._calls + 1 if caller == self._caller else 1
+        self._calls = self._calls + 1 if caller == self._caller else 1
+        self._caller = caller
         if after not in self._jumps and self._free and self._calls >= _CALLS_MIN:
             address = self._free.pop()
             self._page.write(address, bytes.fromhex(CODE["status"]) + pack("q", after))

@@ -65,9 +65,14 @@ class Streams:
         assertions: AssertionFiles,
         recording: Recording | None,
     ) -> None:
-        self._long_receives, self._logs, self._recording = long_receives, logs, recording
-        self._scheduler, self._sockets, self._files = scheduler, sockets, files
-        self._step, self._world = scheduler.step, world
+        self._long_receives = long_receives
+        self._logs = logs
+        self._recording = recording
+        self._scheduler = scheduler
+        self._sockets = sockets
+        self._files = files
+        self._step = scheduler.step
+        self._world = world
         self._assertions = assertions
         self._tcp = sockets.tcp.by_inode
 
@@ -186,7 +191,8 @@ class Streams:
 
     def _write_file(self, thread: Thread, copy: int, flags: int, data: bytes) -> None:
         """Write to a file on a disk, which was opened with `flags`."""
-        offset, has_flags = thread.arguments[3], thread.number == _PWRITEV2
+        offset = thread.arguments[3]
+        has_flags = thread.number == _PWRITEV2
         if thread.number not in _AT_OFFSET:
             offset = -1
         elif offset < 0 and (offset, has_flags) != (-1, True):
@@ -218,10 +224,12 @@ class Streams:
         if self._sockets.fails(thread, descriptor, found, reads=False):
             return
         if thread.number == _SENDTO:
-            target, header = more[2], 0
+            target = more[2]
+            header = 0
             read = partial(_gathered, thread, address, more[0])
         else:
-            target, header = thread.integer(address), address
+            target = thread.integer(address)
+            header = address
             read = partial(messages.content, thread, header)
         if thread.number == _SENDMMSG:
             if self._sockets.send_datagrams(thread, descriptor, address, more[0] & 0xFFFFFFFF):
@@ -305,7 +313,8 @@ def _hide_sender(thread: Thread) -> None:
     """TCP gives no address with its bytes, and a Unix socket would give the name of its peer."""
     _, header, _, _, name, length = thread.arguments
     if thread.number != _RECVFROM:
-        name, length = thread.integer(header), header + messages.NAME_LENGTH
+        name = thread.integer(header)
+        length = header + messages.NAME_LENGTH
     then = thread.then
 
     def returned(count: int) -> None:

@@ -124,7 +124,8 @@ class RunnerEnded(NotModelled):
     def __init__(self, code: int, output: str) -> None:
         last = " ".join(output.splitlines()[-3:])
         super().__init__(f"the process of the clients has ended with exit code {code}: {last}")
-        self.code, self.output = code, output
+        self.code = code
+        self.output = output
 
 
 class Supervisor:
@@ -135,7 +136,8 @@ class Supervisor:
     def __init__(
         self, simulation: Simulation, world: FixedWorld, calls: TextIO | None, logs: Logs
     ) -> None:
-        self._simulation, self._world = simulation, world
+        self._simulation = simulation
+        self._world = world
         self.logs = logs
         self._moved = MovedFolders(simulation.moves, world)
         self._page = page = ClockPage()
@@ -158,7 +160,8 @@ class Supervisor:
         self._clients = Node(CLIENTS, BRIDGE_ADDRESS, simulation.seed)
         self.processor_time = ProcessorTime(self._clients, self._nodes.values())
         self.network = Network(scheduler, self.links, [self._clients, *self._nodes.values()])
-        waits, files = Waits(scheduler), Files(scheduler, [*self.disks.values()])
+        waits = Waits(scheduler)
+        files = Files(scheduler, [*self.disks.values()])
         sockets = Sockets(self.network, waits)
         self.recording = self._record() if simulation.folder else None
         receives = LongReceives(page.clock, sockets, waits)
@@ -174,7 +177,8 @@ class Supervisor:
             recording=self.recording,
         )
         transfers = Transfers(sockets, files, streams.writes_outside)
-        status, fifos = FileStatus(files, world, page.clock, sockets.tcp), Fifos(scheduler, waits)
+        status = FileStatus(files, world, page.clock, sockets.tcp)
+        fifos = Fifos(scheduler, waits)
         rule = simulation.name_rule
         self.names = Names(files, world, page, status=status, fifos=fifos, name_rule=rule)
         parts = [streams, receives, transfers, SocketOptions(sockets.tcp)]
@@ -241,7 +245,8 @@ class Supervisor:
         if now_s > self._cut_s + _CUT_GRACE_S:
             raise Stopped(None)
         if self._simulation.cut_s <= now_s < self._cut_s:
-            self._cut_s, self._must_tell_runner = now_s, True
+            self._cut_s = now_s
+            self._must_tell_runner = True
 
     def check_progress(self) -> None:
         """Raise NotModelled if a thread spins, or waits in the kernel. Call it about once a second.
@@ -249,7 +254,8 @@ class Supervisor:
         Neither depends on how busy this machine is: one is measured in processor time, the other is
         a state.
         """
-        thread, self.spinning = self._running, None
+        thread = self._running
+        self.spinning = None
         if thread is None or not thread.runs:
             return
         with suppress(OSError):  # it has just ended
@@ -258,7 +264,8 @@ class Supervisor:
             seen_ns, since_s, blocked = self._progress
             blocked = blocked + 1 if status[0] in b"SZ" else 0
             if seen_ns != self.clock[NOW]:
-                since_s, blocked = used_s, 0
+                since_s = used_s
+                blocked = 0
             self._progress = (self.clock[NOW], since_s, blocked)
             self.spinning = (thread.node.name, used_s - since_s)
             if blocked >= _BLOCKED_CHECKS:
@@ -272,7 +279,8 @@ class Supervisor:
 
     def _change_libraries(self, status: FileStatus) -> None:
         """Add the handlers that write jumps into the code of guests."""
-        tracer, page = self.tracer, self._page
+        tracer = self.tracer
+        page = self._page
         tracer.use([RandomDevice(page, tracer.handler_of("mmap"))])
         if self._log is None:  # it must get each call, and once
             tracer.use([StatusShortcuts(page, status, self._world.devices)])
@@ -436,7 +444,8 @@ class Supervisor:
     def limit(self, name: str, cpu_percent: int, open_files: int) -> None:
         """Limit the programs of a node; 0: no limit."""
         node = self._nodes[name]
-        node.cpu_percent, node.open_files = cpu_percent, open_files
+        node.cpu_percent = cpu_percent
+        node.open_files = open_files
         for pid in node.processes:
             programs.limit_files(pid, open_files)
 

@@ -54,7 +54,9 @@ class Tracer:
         """How many timed calls there were, and a hash of them."""
         self.executed: dict[str, None] = {}
         """The files of all programs that were executed."""
-        self._scheduler, self._page, self._log = scheduler, page, log
+        self._scheduler = scheduler
+        self._page = page
+        self._log = log
         self._threads: dict[int, Thread] = {}
         self._handlers = {NUMBERS[name]: (_nothing, False) for name in HARMLESS.split()}
         self._early = 0
@@ -88,8 +90,13 @@ class Tracer:
 
     def run(self, thread: Thread) -> None:
         """Run `thread` until it is parked or ends."""
-        tid, registers, pointer, log = thread.tid, thread.registers, thread.pointer, self._log
-        handlers, step, waitpid = self._handlers, self._scheduler.step, os.waitpid
+        tid = thread.tid
+        registers = thread.registers
+        pointer = thread.pointer
+        log = self._log
+        handlers = self._handlers
+        step = self._scheduler.step
+        waitpid = os.waitpid
         thread.runs = True
         if thread.again:
             thread.again = False
@@ -111,7 +118,8 @@ class Tracer:
             if ptrace(linux.GET_REGISTERS, tid, None, pointer):
                 thread.unreachable()
             a3, a5, a4, a2, a1, a0, number = _read_call(registers)
-            thread.number, thread.began_ns = number, 0
+            thread.number = number
+            thread.began_ns = 0
             thread.arguments = (a0, a1, a2, a3, a4, a5)
             handler, timed = handlers.get(number, _UNKNOWN)
             thread.handler = handler
@@ -167,7 +175,8 @@ class Tracer:
         """Wait for a thread whose process may end: the kernel reports its first thread after the
         others.
         """
-        thread.signal, self._ending = 0, None
+        thread.signal = 0
+        self._ending = None
         while True:
             tid, status = os.waitpid(-1, linux.ALL_THREADS)
             if tid == thread.tid:
@@ -183,7 +192,8 @@ class Tracer:
         if status == AT_RETURN:
             if ptrace(linux.GET_REGISTERS, thread.tid, None, thread.pointer):
                 thread.unreachable()
-            then, thread.then = thread.then, None
+            then = thread.then
+            thread.then = None
             if then is not None:
                 then(thread.registers[RESULT])
         elif not os.WIFSTOPPED(status):
@@ -209,23 +219,28 @@ class Tracer:
     def _cloned(self, parent: Thread, *, suspends: bool) -> None:
         parent.read_registers()
         clears, _, _, _, _, flags, number = _read_call(parent.registers)
-        parent.number, flags = number, flags if number == _CLONE else 0
+        parent.number = number
+        flags = flags if number == _CLONE else 0
         if flags & _NAMESPACES or (flags & _THREAD and not flags & _FILES):
             raise NotModelled(f"{parent}, with the flags {flags:#x}")
         message = ctypes.c_long()
         parent.request(linux.GET_EVENT, None, ctypes.byref(message))
-        tid, process = message.value, parent.process
+        tid = message.value
+        process = parent.process
         if tid != self._early:
             os.waitpid(tid, linux.ALL_THREADS)  # a new thread begins in a stop
         if not flags & _THREAD:
             process = Process(tid, process.program)
-            process.forked_by, process.on_fault = parent.tid, parent.process.on_fault
+            process.forked_by = parent.tid
+            process.on_fault = parent.process.on_fault
             process.signals_read = parent.process.signals_read
         child = self._new_thread(tid, process, lags=not flags & _THREAD and not suspends)
         child.clears = clears if flags & _CLEARS else 0
         if suspends:  # it would wait in the kernel, where no other thread gets a turn
             self._scheduler.park(parent, NEVER)
-            parent.again, parent.suspended, process.suspends = False, True, parent
+            parent.again = False
+            parent.suspended = True
+            process.suspends = parent
 
     def _executed(self, thread: Thread) -> None:
         process = thread.process
@@ -235,7 +250,8 @@ class Tracer:
         process.memory = os.open(f"/proc/{thread.tid}/mem", os.O_RDWR)
         process.futexes.clear()
         process.timers = {name: one for name, one in process.timers.items() if name < 0}
-        process.on_fault, process.contexts = b"", {}
+        process.on_fault = b""
+        process.contexts = {}
         self.executed[os.readlink(f"/proc/{thread.tid}/exe")] = None
         self._page.install(thread)
         self._release_parent(process)
@@ -278,7 +294,9 @@ class Tracer:
             self._forget(thread, status)
 
     def _forget(self, thread: Thread, status: int) -> None:
-        process, program, node = thread.process, thread.process.program, thread.node
+        process = thread.process
+        program = thread.process.program
+        node = thread.node
         self._scheduler.remove(thread)
         thread.release()
         thread.again = False
@@ -305,7 +323,8 @@ class Tracer:
             program.ended(os.waitstatus_to_exitcode(status))
 
     def _release_parent(self, process: Process) -> None:
-        parent, process.suspends = process.suspends, None
+        parent = process.suspends
+        process.suspends = None
         if parent is not None:
             self._scheduler.wake(parent)
 

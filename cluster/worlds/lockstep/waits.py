@@ -49,7 +49,8 @@ class Waits:
     """The handlers, and `wait` for those of other modules."""
 
     def __init__(self, scheduler: Scheduler) -> None:
-        self._scheduler, self._clock = scheduler, scheduler.clock
+        self._scheduler = scheduler
+        self._clock = scheduler.clock
 
     def after(self, thread: Thread, duration_ns: int) -> int:
         """Return the time of the world at which a timeout of the thread's call ends."""
@@ -109,7 +110,8 @@ class Waits:
 
     @handles("clock_nanosleep")
     def _sleep(self, thread: Thread, clock: int, absolute: int, time: int, *more: int) -> None:
-        time_ns, clock = time_at(thread, time), int32(clock)
+        time_ns = time_at(thread, time)
+        clock = int32(clock)
         if not time or time_ns == INVALID:
             return
         if clock not in _SLEEPING_CLOCKS:
@@ -147,7 +149,8 @@ class Waits:
 
     @handles("rt_sigtimedwait")
     def _take_signal(self, thread: Thread, wanted: int, _: int, timeout: int, *more: int) -> None:
-        timeout_ns, thread.signalled = time_at(thread, timeout), True
+        timeout_ns = time_at(thread, timeout)
+        thread.signalled = True
         if timeout_ns == INVALID or more[0] != _MASK_SIZE or not thread.peek(wanted, _MASK_SIZE):
             return
         until_ns = self.after(thread, timeout_ns)
@@ -156,22 +159,26 @@ class Waits:
 
     @handles("epoll_wait", "epoll_pwait", "epoll_pwait2")
     def _epoll(self, thread: Thread, epoll: int, _: int, most: int, *more: int) -> None:
-        exact, plain = thread.number == _EPOLL_EXACT, thread.number == _EPOLL_PLAIN
+        exact = thread.number == _EPOLL_EXACT
+        plain = thread.number == _EPOLL_PLAIN
         timeout_ns = time_at(thread, more[0]) if exact else _milliseconds(more[0])
         if timeout_ns == INVALID or int32(most) <= 0:
             return
-        until_ns, polled = self.after(thread, timeout_ns), [(epoll, select.POLLIN)]
+        until_ns = self.after(thread, timeout_ns)
+        polled = [(epoll, select.POLLIN)]
         if self.wait_for(thread, polled, until_ns, 0 if plain else more[1]) == TIMED_OUT:
             thread.answer(0)
 
     @handles("poll", "ppoll")
     def _poll(self, thread: Thread, entries: int, count: int, timeout: int, *more: int) -> None:
-        exact, count = thread.number == NUMBERS["ppoll"], count & 0xFFFFFFFF
+        exact = thread.number == NUMBERS["ppoll"]
+        count = count & 0xFFFFFFFF
         timeout_ns = time_at(thread, timeout) if exact else _milliseconds(timeout)
         data = thread.peek(entries, _POLLED.size * min(count, _POLLED_MAX))
         if timeout_ns == INVALID or len(data) < _POLLED.size * count:
             return
-        until_ns, polled = self.after(thread, timeout_ns), [*_POLLED.iter_unpack(data)]
+        until_ns = self.after(thread, timeout_ns)
+        polled = [*_POLLED.iter_unpack(data)]
         events: dict[int, int] = {}
         for descriptor, wanted in polled:
             if descriptor >= 0:
@@ -188,14 +195,16 @@ class Waits:
     def _select(self, thread: Thread, count: int, *arguments: int) -> None:
         """The kernel leaves the timeout as it is, see `system_calls.PERSONALITY`."""
         *sets, timeout, signals = arguments
-        unit_ns, count = 1000 if thread.number == NUMBERS["select"] else 1, int32(count)
+        unit_ns = 1000 if thread.number == NUMBERS["select"] else 1
+        count = int32(count)
         timeout_ns = time_at(thread, timeout, unit_ns)
         if timeout_ns == INVALID and unit_ns > 1:
             timeout_ns = _long_timeval(thread, timeout)
         if timeout_ns == INVALID or count < 0:
             return
         _forget_closed(thread)
-        until_ns, events = self.after(thread, timeout_ns), _selected(thread, count, sets)
+        until_ns = self.after(thread, timeout_ns)
+        events = _selected(thread, count, sets)
         mask = thread.integer(signals) if signals and unit_ns == 1 else 0
         ending = self.wait_for(thread, events.items(), until_ns, mask)
         if ending == TIMED_OUT:
@@ -211,7 +220,8 @@ class Waits:
         """
         thread.set({POINTER: thread.registers[POINTER] - 2, RESULT: thread.number})
         self._scheduler.park(thread, until_ns)
-        thread.again, thread.streak = False, 0
+        thread.again = False
+        thread.streak = 0
 
     def _rest(self, thread: Thread, duration_ns: int) -> None:
         self._scheduler.park(thread, self._clock[NOW] + duration_ns)

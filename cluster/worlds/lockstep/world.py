@@ -58,7 +58,8 @@ class _WholeLog(io.RawIOBase):
     """Reads a log with the part that has left the memory, see `cluster.worlds.lockstep.logs`."""
 
     def __init__(self, name: str) -> None:
-        self._name, self._offset = name, 0
+        self._name = name
+        self._offset = 0
 
     def readable(self) -> bool:
         return True
@@ -165,7 +166,8 @@ class SimulatedWorld(SystemWorld):
 
     async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
         """See `Moments`."""
-        loop, reached = asyncio.get_running_loop(), asyncio.Event()
+        loop = asyncio.get_running_loop()
+        reached = asyncio.Event()
         report, reporting = os.pipe()
         SUPERVISOR.moment.arm(nodes, moment, reporting)
         os.close(reporting)
