@@ -132,7 +132,9 @@ def _reasons(versions: dict[str, list[str]], copy: ProgramCopy, *, of_system: bo
     if of_system and "code" in versions:
         reasons += ["the simulator has changed (Reprise was {}, is {})".format(*versions["code"])]
     reasons += [f"the versions differ ({listed(others)})"] if others else []
-    return reasons or (["the program is in another folder"] if copy.is_moved else [])
+    if copy.is_moved and not reasons:
+        return ["this is a copy of the program, with other file times or other files beside it"]
+    return reasons
 
 
 def _words(differs: list[str], reasons: list[str], fingerprint: str) -> str:
