@@ -160,35 +160,11 @@ class Supervisor:
         self._clients = Node(CLIENTS, BRIDGE_ADDRESS, simulation.seed)
         self.processor_time = ProcessorTime(self._clients, self._nodes.values())
         self.network = Network(scheduler, self.links, [self._clients, *self._nodes.values()])
-        waits = Waits(scheduler)
-        files = Files(scheduler, [*self.disks.values()])
-        sockets = Sockets(self.network, waits)
         self.recording = self._record() if simulation.folder else None
-        receives = LongReceives(page.clock, sockets, waits)
         self.assertions = AssertionFiles(page.clock)
-        streams = Streams(
-            scheduler,
-            sockets,
-            files,
-            world,
-            long_receives=receives,
-            logs=logs,
-            assertions=self.assertions,
-            recording=self.recording,
-        )
-        transfers = Transfers(sockets, files, streams.writes_outside)
-        status = FileStatus(files, world, page.clock, sockets.tcp)
-        fifos = Fifos(scheduler, waits)
-        rule = simulation.name_rule
-        self.names = Names(files, world, page, status=status, fifos=fifos, name_rule=rule)
-        parts = [streams, receives, transfers, SocketOptions(sockets.tcp)]
         self._timers = Timers(scheduler)
-        parts += [self.names, status, Facts(page.clock), Refusals(), self._timers]
-        parts += [Futexes(scheduler, waits), ChildrenAndLocks(scheduler, waits)]
         self._spins = Spins(scheduler, page, self._draws("spins"), simulation.spin_s)
-        parts += [page, self._spins, AsynchronousIO(scheduler, waits, self.tracer.handler_of)]
-        self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
-        self._change_libraries(status)
+        self._add_handlers(scheduler, page, world)
         self.moment = ArmedMoment(scheduler, self.network, self.links, self._nodes, self._report)
         self._deadline: list[Any] = []
         self.set_deadline(_FIRST_DEADLINE_S * SECOND_NS)
@@ -206,6 +182,33 @@ class Supervisor:
         self._must_tell_runner = False
         self.spinning: tuple[str, float] | None = None
         """The node whose thread has kept the clock still at the last check, and the seconds."""
+
+    def _add_handlers(self, scheduler: Scheduler, page: ClockPage, world: FixedWorld) -> None:
+        waits = Waits(scheduler)
+        files = Files(scheduler, [*self.disks.values()])
+        sockets = Sockets(self.network, waits)
+        receives = LongReceives(page.clock, sockets, waits)
+        streams = Streams(
+            scheduler,
+            sockets,
+            files,
+            world,
+            long_receives=receives,
+            logs=self.logs,
+            assertions=self.assertions,
+            recording=self.recording,
+        )
+        transfers = Transfers(sockets, files, streams.writes_outside)
+        status = FileStatus(files, world, page.clock, sockets.tcp)
+        fifos = Fifos(scheduler, waits)
+        rule = self._simulation.name_rule
+        self.names = Names(files, world, page, status=status, fifos=fifos, name_rule=rule)
+        parts = [streams, receives, transfers, SocketOptions(sockets.tcp)]
+        parts += [self.names, status, Facts(page.clock), Refusals(), self._timers]
+        parts += [Futexes(scheduler, waits), ChildrenAndLocks(scheduler, waits)]
+        parts += [page, self._spins, AsynchronousIO(scheduler, waits, self.tracer.handler_of)]
+        self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
+        self._change_libraries(status)
 
     def run(self, runner: int, network: int) -> None:
         """Run the stopped child `runner`, which is in `network`, and all that it orders.
