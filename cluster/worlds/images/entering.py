@@ -144,26 +144,26 @@ def change_root(root: str) -> None:
 
 
 def join(pid: int, kinds: tuple[str, ...]) -> None:
-    """Enter these namespaces and the root folder of a running process."""
+    """Enter these namespaces of a running process."""
     spaces = [os.open(f"/proc/{pid}/ns/{kind}", os.O_RDONLY) for kind in kinds]
-    root = os.open(f"/proc/{pid}/root", os.O_PATH)
     for space in spaces:
         call("setns", space, 0)
         os.close(space)
-    os.chdir(root)
-    os.close(root)
-    os.chroot(".")
 
 
-def become_user(entry: Entry, word: str, environment: dict[str, str]) -> str:
-    """Become the container's user, complete `environment`, and return the program `word`."""
-    user, group, groups, home = _account(entry["user"], entry["further_groups"])
+def become_user(entry: Entry, word: str, environment: dict[str, str], root: str = "") -> str:
+    """Become the container's user, complete `environment`, and return the program `word`.
+
+    `root` becomes the root folder meanwhile: after a chroot no user namespace can be made.
+    """
+    user, group, groups, home = _account(entry["user"], entry["further_groups"], root)
     environment.setdefault("HOME", home)
     os.umask(0o022)
-    os.chdir(entry["folder"])
     is_real = has_many_users()
     if not is_real and (user or group):
         stand_for(user, group)
+    os.chroot(root or "/")
+    os.chdir(entry["folder"])
     for capability in range(64):
         if capability not in _CAPABILITIES and _libc.prctl(_DROP_CAPABILITY, capability, 0, 0, 0):
             break  # this kernel has no more
@@ -211,10 +211,10 @@ def call(function: str, *arguments: Any) -> int:
     return result
 
 
-def _account(given: str, further: list[str]) -> tuple[int, int, list[int], str]:
+def _account(given: str, further: list[str], root: str) -> tuple[int, int, list[int], str]:
     """Return user, group, all groups and the home folder for ``user`` or ``user:group``."""
     name, _, group = given.partition(":")
-    users, groups = _rows("/etc/passwd", 7), _rows("/etc/group", 4)
+    users, groups = _rows(below(root, "/etc/passwd"), 7), _rows(below(root, "/etc/group"), 4)
     user = _number(name or "0", users, "user")
     row = next((row for row in users if row[2] == str(user)), ["-", "", "", "0", "", "/"])
     listed = [] if group else [one[2] for one in groups if row[0] in one[3].split(",")]

@@ -91,8 +91,7 @@ class ImageRoot:
             for path in _MACHINE:
                 mount(path, entering.below(self._data, path), flags=BIND | RECURSIVE)
             entering.mount_all(self._entry)
-            os.chroot(self._data)
-        return entering.become_user(self._entry, word, environment)
+        return entering.become_user(self._entry, word, environment, self._data)
 
     def inside(self, path: str) -> str:
         """Return the guests' name for a file of the supervisor."""
