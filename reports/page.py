@@ -254,6 +254,7 @@ def _about(results: RunResult, nodes: int, end_ns: int) -> list[tuple[str, str]]
         ("promise", results.promise),
         ("source of the promise", results.promise_source),
         ("model of the disk", results.disk_rule),
+        ("limits", "; ".join(results.not_honoured)),
         ("world", results.world),
         ("seed", results.get("seed")),
         ("nodes", nodes or None),

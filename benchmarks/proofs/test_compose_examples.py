@@ -14,7 +14,11 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(__file__).parents[2]
 EXAMPLES = ROOT / "examples/compose"
-CONTROLS = {"etcd/compose.yaml": {"DATA": "/scratch"}, "redis-sentinel/system.py": {"SYNC": "no"}}
+CONTROLS = {
+    "etcd/compose.yaml": {"DATA": "/scratch"},
+    "redis-sentinel/system.py": {"SYNC": "no"},
+    "antithesis/compose.yaml": {"SYNC": "no"},
+}
 
 
 @pytest.fixture
@@ -36,11 +40,12 @@ def reprise(tmp_path, require):
     return output
 
 
-@pytest.mark.parametrize("world", ["local", "sim"])
+@pytest.mark.parametrize("world", ["local", "sim", "docker"])
 @pytest.mark.parametrize("example", CONTROLS)
 def test_an_example_is_valid_and_its_control_is_not(reprise, example, world):
     """In simulation the failure replays byte for byte."""
-    words = ["run", "set", "--system", EXAMPLES / example, "--world", world]
+    workload = "test-commands" if "antithesis" in example else "set"
+    words = ["run", workload, "--system", EXAMPLES / example, "--world", world]
 
     safe, control = reprise(*words), reprise(*words, **CONTROLS[example])
 

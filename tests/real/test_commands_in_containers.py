@@ -54,6 +54,9 @@ COMMANDS = {
 @pytest.fixture
 def file(tmp_path: Path, require) -> Path:
     require("fuse", "mounts disks that lose power")
+    require("compose", "resolves the file")
+    require("redis", "is in the image")
+    require("etcd", "is in an image of the examples")
     docker_lab.image()
     subprocess.run([ROOT / "examples/compose/base-images.sh"], check=True)
     scripts = {f"main/{name}": f"#!/bin/sh\n{text}" for name, text in COMMANDS.items()}
@@ -87,7 +90,7 @@ def test_a_command_sees_its_container_as_the_file_describes_it(file: Path, world
     assert ("serial_driver_endless", "info") in {(one.f, one.type) for one in result.history}
     assert seen in (result.folder / "nodes/box/commands.log").read_text()
     assert (file.parent / "given/note").read_text() == "mine"
-    assert ("reaches only volumes;" in str(result.data["not_honoured"])) == (world == "docker")
+    assert ("reaches only volumes" in str(result.data["not_honoured"])) == (world == "docker")
 
 
 def test_no_command_runs_without_setup_complete(file: Path) -> None:

@@ -1,4 +1,4 @@
-"""Compose files in the worlds local and sim, beside Compose itself."""
+"""Compose files in each world, beside Compose itself."""
 
 from __future__ import annotations
 
@@ -104,7 +104,7 @@ def under_compose(tmp_path_factory):
     return {node: seen_in(text) for node, text in logs.items()}
 
 
-@pytest.mark.parametrize("world", ["local", "sim"])
+@pytest.mark.parametrize("world", ["local", "sim", "docker"])
 def test_an_image_sees_what_it_sees_under_compose(tmp_path, under_compose, world):
     """Arguments, variables, user, names, volumes and files after a restart. The host's stay."""
     result = run(probing_project(tmp_path), world, "kill", "db", "other-one")

@@ -16,9 +16,8 @@ from cluster.worlds.assertion_writes import MOUNTED_FILE
 from cluster.worlds.docker.further_command import FurtherCommand
 from cluster.worlds.docker.system_host import ContainerHost
 from cluster.worlds.docker.system_program import ContainerProgram
-from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.limits import limit_open_files
-from cluster.worlds.images.node_files import FILLED, NodeFiles, Site
+from cluster.worlds.images.node_files import FILLED, NodeFiles, Site, filled
 from cluster.worlds.isolated.process import RunningProgram
 
 if TYPE_CHECKING:
@@ -38,7 +37,7 @@ def limit_of_power_losses(containers: Mapping[str, deployment.Container]) -> str
     """Return what the verdict says about power losses in this world."""
     bare = [node for node in without_volumes(containers) if not is_spared(containers[node])]
     named = f", and there is none on {', '.join(bare)}" if bare else ""
-    return f"in docker a power loss reaches only volumes{named}; in local and sim also other files"
+    return f"in docker a power loss reaches only volumes{named}"
 
 
 class ComposeHost(ContainerHost):
@@ -51,13 +50,7 @@ class ComposeHost(ContainerHost):
 
     def fill(self, site: Site) -> None:
         """Give the volumes their first content. Raises WorldFailed."""
-        disk, beside = (str(self.disk.source / name) for name in ("files", "image"))
-        try:
-            Path(beside).mkdir(mode=0o700)
-            self.files = NodeFiles(self.name, site, disk=disk, beside=beside)
-            self.files.fill(only_mounts=True)
-        except OSError as error:
-            raise WorldFailed(f"{self.name}: its files cannot be copied: {error}") from error
+        self.files = filled(self.name, site, self.disk.source, only_mounts=True)
 
     def expect_assertions(self) -> Path:
         return Path("/", MOUNTED_FILE)

@@ -19,6 +19,7 @@ import msgspec
 from cluster.systems.compose.antithesis import OUTPUT_FILE, OUTPUT_FOLDER, OUTPUT_VARIABLE
 from cluster.systems.compose.deployment import Container, Mount, hosts_file
 from cluster.worlds.assertion_writes import MOUNTED_FILE
+from cluster.worlds.errors import WorldFailed
 from cluster.worlds.images.cache import Image
 from cluster.worlds.images.entering import below, without_links
 
@@ -177,6 +178,17 @@ class NodeFiles:
         if copies := self._copies(mount):
             return below(copies, target)
         return site.data_of(self._node) + without_links(target, self._disk.__add__)
+
+
+def filled(node: str, site: Site, source: Path, *, only_mounts: bool = False) -> NodeFiles:
+    """Fill the mounted disk with this `source` folder. Raises WorldFailed."""
+    try:
+        (source / "image").mkdir(mode=0o700)
+        files = NodeFiles(node, site, disk=str(source / "files"), beside=str(source / "image"))
+        files.fill(only_mounts=only_mounts)
+    except OSError as error:
+        raise WorldFailed(f"{node}: its files cannot be copied: {error}") from error
+    return files
 
 
 def _is_within(path: str, folders: Collection[str]) -> bool:

@@ -9,8 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cluster.worlds.assertion_writes import MOUNTED_FILE
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.images.node_files import NodeFiles, Site
+from cluster.worlds.images.node_files import NodeFiles, Site, filled
 from cluster.worlds.isolated.host import IsolatedHost
 from cluster.worlds.isolated.orders import BOOT_ID
 from cluster.worlds.isolated.process import Program
@@ -30,13 +29,7 @@ class ImageHost(IsolatedHost):
 
     def fill(self, site: Site) -> None:
         """Give the disk the files of the image. Raises WorldFailed."""
-        disk, beside = (str(self.disk.source / name) for name in ("files", "image"))
-        try:
-            Path(beside).mkdir(mode=0o700)
-            self.files = NodeFiles(self.name, site, disk=disk, beside=beside)
-            self.files.fill()
-        except OSError as error:
-            raise WorldFailed(f"{self.name}: its files cannot be copied: {error}") from error
+        self.files = filled(self.name, site, self.disk.source)
 
     def expect_assertions(self) -> Path:
         return Path("/", MOUNTED_FILE)

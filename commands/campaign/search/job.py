@@ -75,6 +75,8 @@ _SHOWN = (
     "program",
     "nodes",
     "services",
+    "node_groups",
+    "not_honoured",
     "promise",
     "promise_source",
     "disk_rule",

@@ -20,7 +20,8 @@ EXIT_CODE: Final = "exit_code"
 TOO_SLOW: Final = "it did not end in time; raise final_timeout_s"
 """The error of a command that was killed although no fault was left."""
 
-_NO_FAULTS: Final = ("heal", "resume", "disk-heal", "clock-right", "dropped")
+_NO_FAULTS: Final = ("heal", "resume", "disk-heal", "clock-right", "dropped", "cut-clients")
+"""The last one cuts off this machine, where no command runs."""
 
 
 class ExitCodes:

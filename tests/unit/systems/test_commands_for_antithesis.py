@@ -20,7 +20,7 @@ from cluster.worlds.assertion_writes import Write
 from cluster.worlds.images.command_files import command_files
 from cluster.worlds.system.assertions import complete_setup
 from cluster.worlds.tape import Tape
-from commands.campaign.systems.plan import plan_system
+from commands.campaign.systems.plan import plan_system, system_with_options
 from harness.checkers.checker import Run
 from harness.errors import UserMistake
 from harness.history.faults import healing_position
@@ -277,3 +277,12 @@ def test_only_its_own_line_completes_the_setup():
 
     assert not complete_setup(Write(0, 1, data) for data in others)
     assert complete_setup(Write(0, 1, data) for data in others + pieces)
+
+
+def test_without_volumes_docker_has_no_power_losses_by_default():
+    """They could take nothing there."""
+    kind = composed(deployment("a/anytime_x"), Path("/compose.yaml"))
+
+    for world, has_them in (("docker", False), ("local", True)):
+        system = system_with_options(kind, Scenario(workload="test-commands", world=world))
+        assert ("power" in system.faults) == has_them
