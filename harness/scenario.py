@@ -148,7 +148,7 @@ class Drawn(
     burst: Annotated[int, msgspec.Meta(ge=1, le=CONCURRENCY_MAX)] = 1
     """How many operations begin at once."""
     waiting_rate: Annotated[float, msgspec.Meta(ge=0, le=RATE_HZ_MAX)] = 0.0
-    """The highest rate while an episode waits for a failover or a start; 0: no limit."""
+    """The highest rate while the run waits for a failover or a start; 0: no limit."""
 
 
 class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

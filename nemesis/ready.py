@@ -10,6 +10,7 @@ from typing import Protocol, cast, runtime_checkable
 
 from cluster.node_names import is_majority
 from cluster.systems.system import System
+from cluster.worlds.run_signals import outage
 from cluster.worlds.world import Programs, World
 from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.recovery import AWAIT_SERVICE
@@ -113,7 +114,7 @@ class ReadyNemesis:
         and why.
         """
         if operation.f == AWAIT_SERVICE:
-            served = await until(world, cast("ReadyChecks", world).serves)
+            served = await outage(world, until(world, cast("ReadyChecks", world).serves))
             return operation.completed("info", {"serves": served})
         behind = dict(await until_ready(world))
         lost = behind.keys() - broken_at(world.trace())

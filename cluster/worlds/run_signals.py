@@ -1,12 +1,34 @@
 """`RunSignals`: what faults and checkers tell the generators of a run while it goes on."""
 
+from collections.abc import Awaitable
+from typing import TypeVar
+
 import msgspec
+
+from cluster.worlds.world import World
+
+Result = TypeVar("Result")
 
 
 class RunSignals(msgspec.Struct):
     """The world of a system has one; `harness.runner.signalled` has the generators."""
 
     waiting_since_ns: int | None = None
-    """Since when an episode has been waiting for a failover or a start."""
+    """Since when the nemesis has been waiting for a failover or a start."""
     has_failed: bool = False
     """Whether the history so far is invalid, so that further faults would only cost time."""
+
+
+def signals_of(world: World) -> RunSignals:
+    """Return the signals of `world`; for the reference cluster, some that nothing follows."""
+    return getattr(world, "signals", RunSignals())
+
+
+async def outage(world: World, wait: Awaitable[Result]) -> Result:
+    """Carry out a wait during which clients can achieve little; their load may be thin."""
+    signals = signals_of(world)
+    signals.waiting_since_ns = world.now_ns()
+    try:
+        return await wait
+    finally:
+        signals.waiting_since_ns = None

@@ -6,14 +6,14 @@ import shlex
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from contextlib import closing, suppress
-from typing import Any, ClassVar, Final, TypeVar, cast
+from typing import Any, ClassVar, Final, cast
 
 import msgspec
 
 from cluster.node_names import service_of
 from cluster.requests import Request
 from cluster.worlds.damage import DamageImpossible
-from cluster.worlds.run_signals import RunSignals
+from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import (
     DiskCrash,
@@ -37,8 +37,6 @@ from nemesis.fault_arguments import Arguments, FaultKind
 from nemesis.package import ListedNemesis
 from nemesis.partition import between, star
 from nemesis.ready import until_ready
-
-Result = TypeVar("Result")
 
 _MS: Final = 1_000_000
 FIRST_PATIENCE_NS: Final = {True: 15 * SECOND_NS, False: 4 * SECOND_NS}
@@ -99,7 +97,6 @@ class _Runner:
             Crashes(self._faults) if is_program else ReferenceSteps(self._faults, self._saw)
         )
         self._patience = Patience(getattr(world, "failover_ns", FIRST_PATIENCE_NS[is_program]))
-        self._signals: RunSignals = getattr(world, "signals", RunSignals())
         self._work_ns = WORK_NS[is_program]
         self._serve_everywhere: bool | None = None
         """Whether clients succeed at every node of a healthy cluster; None: not seen yet."""
@@ -128,8 +125,7 @@ class _Runner:
             self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
             self._crashes.enter(faults.members)
         for number, text in enumerate(value["steps"], 1):
-            is_late = 0 < value.get("end_ns", 0) < self._world.now_ns()
-            if (is_late or self._signals.has_failed) and number < len(value["steps"]):
+            if self._must_end(value.get("end_ns", 0)) and number < len(value["steps"]):
                 continue
             done["steps"].append(text)
             await self._step(*shlex.split(text))
@@ -139,6 +135,9 @@ class _Runner:
         await self.undo()
         done["counts"]["files replaced"], self._crashes.replaced = self._crashes.replaced, 0
         return {**done, "counts": dict(+done["counts"]), "nodes": [*faults.hit]}
+
+    def _must_end(self, end_ns: int) -> bool:
+        return 0 < end_ns < self._world.now_ns() or signals_of(self._world).has_failed
 
     async def undo(self) -> None:
         """Undo all faults."""
@@ -330,14 +329,6 @@ class _Runner:
 
     # -- waits -------------------------------------------------------------------------------------
 
-    async def _outage(self, wait: Awaitable[Result]) -> Result:
-        """Carry out a wait during which clients can achieve little; their load may be thin."""
-        self._signals.waiting_since_ns = self._world.now_ns()
-        try:
-            return await wait
-        finally:
-            self._signals.waiting_since_ns = None
-
     async def await_crash(self) -> None:
         limit_ns, self._crash_wait_ns = self._crash_wait_ns or self._work_ns, 0
         recovering, self._recovering = self._recovering, []
@@ -405,7 +396,7 @@ class _Runner:
             return
         self._lost_ns, before = self._world.now_ns(), self._faults.newest_leader
         election = wait_until(self._world, self._faults.leader, self._patience.limit_ns)
-        if await self._outage(election):
+        if await outage(self._world, election):
             self._saw(f"{await self._faults.leader() or 'another node'} leads")
             if isinstance(self._world, Programs) and self._faults.newest_leader == before:
                 self._lost_ns = -1  # perhaps there was no failover
@@ -428,7 +419,7 @@ class _Runner:
             return clients.writes >= least
 
         lost_ns, self._lost_ns = self._lost_ns, -1
-        if not await self._outage(wait_until(world, written, self._patience.limit_ns)):
+        if not await outage(world, wait_until(world, written, self._patience.limit_ns)):
             self._patience.in_vain()
             self._saw("no write was acknowledged")
             return False
@@ -460,7 +451,9 @@ class _Runner:
         await faults.follow_members()
         whole = [node for node in faults.members if node not in faults.damaged]
         if isinstance(self._world, Programs):
-            self._done["not_ready"] = dict(await self._outage(until_ready(self._world, whole)))
+            self._done["not_ready"] = dict(
+                await outage(self._world, until_ready(self._world, whole))
+            )
             if self._done["not_ready"]:
                 return
         await self.await_writes(str(CALM_WRITES))

@@ -39,6 +39,7 @@ class Kind(NamedTuple):
 
 _QUIET: Final = Load((5.0, 20.0), writes_max=(10,))
 _LIGHT: Final = Load((20.0, 40.0, 40.0, 100.0), writes_max=(10, 30, 100))
+_BRISK: Final = Load((100.0,))
 _MEDIUM: Final = Load((100.0, 200.0, 300.0))
 _HEAVY: Final = Load((1000.0,))
 _FULL: Final = Load((5000.0,))
@@ -71,7 +72,7 @@ KINDS: Final = (
     Kind(MORE_NODES, Size( 1, 0, 14.0, _MEDIUM), Size( 1, 0, 4.0, _LIGHT)),
     Kind(MUCH_DATA,  Size( 1, 1,  8.0, _HEAVY),  Size( 1, 1, 4.0, _MEDIUM)),
     Kind(QUIET,      Size( 1, 1, 15.0, _QUIET),  Size( 1, 1, 8.0, _QUIET)),
-    Kind(CRASH,      Size( 0, 0,  0.5, _MEDIUM), Size( 0, 0, 0.5, _MEDIUM)),
+    Kind(CRASH,      Size( 0, 0,  0.5, _MEDIUM), Size( 0, 0, 0.5, _BRISK)),
 )
 """Of two kinds with equal shares, the upper one comes first in a search."""
 # fmt: on
@@ -88,22 +89,22 @@ isolation fails under contention.
 
 CLUSTER_EPISODES: Final = (
     "leader_cut_off",
-    "elections",
     "bare_majorities",
+    "clean_restarts",
+    "elections",
     "all_maintenance",
     "between_rounds",
-    "interrupted_failovers",
-    "clean_restarts",
     "failing_disk",
     "leader_frozen",
+    "interrupted_failovers",
+    "crash_at_step",
     "wrong_clocks",
     "state_transfer",
     "crashes_in_recovery",
-    "crash_at_step",
     "partial_partition",
     "idle_clients",
-    "elections",
     "member_replaced",
+    "elections",
     "late_messages",
 )
 SINGLE_EPISODES: Final = (
@@ -116,6 +117,7 @@ SINGLE_EPISODES: Final = (
     "wrong_clocks",
 )
 """The kinds of episode with which seeds begin, in turns; for nodes that fail over, and for others.
-A minute has time for few episodes, so random ones would leave out whole kinds of fault. Elections
-come twice, because the program's own timers decide whether one goes as it was meant to.
+A minute has time for few episodes, so random ones would leave out whole kinds of fault. Cheap kinds
+come early. Elections come twice, because the program's own timers decide whether one goes as it
+was meant to.
 """

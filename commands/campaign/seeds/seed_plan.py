@@ -109,7 +109,7 @@ def plan_trial(given: Scenario) -> Scenario:
         rate=TRIAL_HZ * len(workloads_in(given.workload)),
         time_limit_s=TRIAL_S,
         options={**TRIAL_TIMEOUTS, **given.options},
-        drawn=Drawn(kind=TRIAL),
+        drawn=Drawn(kind=TRIAL, waiting_rate=WAITING_HZ),
     )
 
 
