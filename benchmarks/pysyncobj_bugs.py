@@ -1,7 +1,7 @@
 """Two bugs of PySyncObj 0.3.17, shown with the library alone: messages are handed from node to
 node.
 
-docs/shipped-systems.md explains them.
+docs/shipped-systems.md explains the first, and benchmarks/README.md the second.
 
     python benchmarks/pysyncobj_bugs.py
 """

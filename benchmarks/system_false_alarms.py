@@ -2,7 +2,7 @@
 
 With these settings each system promises to keep what it acknowledged, so an invalid run is a
 mistake of a checker or of a fault, or a bug of that system: look at it. Runs that failed are kept
-in the store; docs/shipped-systems.md explains the known ones. With --seeds every shipped system has
+in the store; benchmarks/README.md explains the known ones. With --seeds every shipped system has
 so many short runs of its default faults. Without it three systems have runs of half a minute with
 all faults.
 

@@ -2,6 +2,7 @@
 that is thin.
 """
 
+import re
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -16,6 +17,17 @@ _WHY: Final = {
     "cut off": "cut off, with no violation until then",
     "unchecked": "cut off, with no time to check the history",
 }
+_FAULTS: Final = {
+    "power": "power loss",
+    "packet": "bad link",
+    "clients": "cut of the clients",
+    "clock": "drifting clock",
+    "realtime": "wrong clock",
+    "disk": "failing disk",
+    "damage": "damaged file",
+}
+"""Nemesis -> its fault, where its name does not say that."""
+_FIRST_PLURAL: Final = re.compile(r"(?<=ss|sh|ch)es\b|s\b")
 
 
 def runs_phrase(runs: Mapping[str, int]) -> str:
@@ -39,4 +51,13 @@ def thin_phrase(thin: Mapping[str, Any]) -> str:
     """Return what a thin search lacks, and the budget that would do; ``""`` for any other."""
     if not thin:
         return ""
-    return f"thin: no {', '.join(thin['missing'])} yet (--budget {thin['budget']} should do)"
+    missing = " or ".join(_FAULTS.get(name, name) for name in thin["missing"])
+    return f"thin: no {missing} yet (--budget {thin['budget']} should do)"
+
+
+def happened_phrase(happened: Mapping[str, int]) -> str:
+    """Return ``2 restarts, 1 crash in recovery``; `happened` names everything in the plural."""
+    return ", ".join(
+        counted(count, _FIRST_PLURAL.sub("", what, count=1), what)
+        for what, count in happened.items()
+    )

@@ -17,7 +17,7 @@ from xml.sax.saxutils import escape, quoteattr
 
 import msgspec
 
-from cluster.command_name import REPRISE
+from cluster.command_name import REPRISE, as_called
 from harness import code_version
 from harness.errors import UserMistake
 from harness.history.shown import printable
@@ -44,6 +44,7 @@ from reports.wording import start_phrase
 
 __all__ = [
     "can_shrink",
+    "printed_summary",
     "render_junit",
     "render_night",
     "render_summary",
@@ -63,7 +64,7 @@ _TONES = {
 
 def write_pages(plan: NightPlan, night: NightFolder) -> None:
     """Write all pages with the entries finished so far. Each file is replaced atomically."""
-    view = night_view(plan, night.progress(), started=night.path.name, past=_past(plan, night))
+    view = _view(plan, night)
     for run in (run for row in view.rows for run in row.runs):
         night.include(Path(run.report).parent)
     index = night.index.relative_to(night.path.parents[2])
@@ -148,8 +149,17 @@ def render_junit(view: NightView) -> str:
     return printable("\n".join([*lines, "</testsuite></testsuites>", ""]))
 
 
-def render_summary(view: NightView, index: Path) -> str:
-    """Return the run as a few lines of text."""
+def printed_summary(plan: NightPlan, night: NightFolder) -> str:
+    """Return the summary for this terminal: its paths open from the current folder."""
+    return render_summary(_view(plan, night), night.index, is_portable=False)
+
+
+def _view(plan: NightPlan, night: NightFolder) -> NightView:
+    return night_view(plan, night.progress(), started=night.path.name, past=_past(plan, night))
+
+
+def render_summary(view: NightView, index: Path, *, is_portable: bool = True) -> str:
+    """Return the run as a few lines of text; if it `is_portable`, for any copy of its store."""
     counts = ", ".join(f"{count} {grade}" for grade, count in view.counts.items())
     lines = [f"{view.name}, started {start_phrase(view.started)}: {counts}"]
     names = [" ".join(row.name.splitlines()) for row in view.rows]
@@ -169,7 +179,10 @@ def render_summary(view: NightView, index: Path) -> str:
         below = guarantee_table(_proved(row)) if row.grade == "passed" else []
         for run in _unexpected(row):
             below += textwrap.wrap(details(run).finding, 86, break_on_hyphens=False)
-            below += [f"reproduce: {details(run).command}", f"report: {_in_store(run)}/report.html"]
+            here = as_called(details(run).results.command or run.command)
+            command = details(run).command if is_portable else here
+            report = f"{_in_store(run)}/report.html" if is_portable else run.report
+            below += [f"reproduce: {command}", f"report: {report}"]
         lines += [f"{'':<14}{line}" for line in below]
     code = f"  code:  {code_version.environment()['code']}"
     return printable("\n".join([*lines, code, f"  index: {index}", ""]))

@@ -72,6 +72,10 @@ _FAULTS: Final = {
     "pause": "the pause of",
     "clock-set": "the wrong wall clock of",
     "clock-rate": "the drift of the clock of",
+    "disk-eio": "the failing disk of",
+    "disk-full": "the full disk of",
+    "disk-slow": "the slow disk of",
+    "disk-flip": "inverted bits in the files of",
     "hold": "a held message of",
     "stall": "a stalled thread of",
 }

@@ -11,7 +11,11 @@ import click
 import page_commands
 import pytest
 
+from commands.campaign.run.shared_plan import node_names
+from commands.campaign.run.world_abilities import CAPABILITIES, named_nemeses
+from commands.campaign.systems.faults import check_faults
 from commands.cli.error_handling import COMMANDS
+from harness.scenario import REFERENCE, Scenario
 from nemesis.catalogue import CATALOGUE
 from nemesis.episodes.steps import VERBS
 
@@ -206,3 +210,26 @@ def test_every_nemesis_and_step_is_listed() -> None:
 def test_every_command_explains_itself(command: str) -> None:
     """Each command has a help text."""
     assert importlib.import_module(f"commands.cli.{command}").command.help
+
+
+def lacking_nemeses(world: str, system: str) -> list[str]:
+    """The nemeses that a cluster has in some world, but not in this one."""
+
+    def possible(where: str) -> list[str]:
+        scenario = Scenario(workload="set", system=system, world=where, nemesis=["all"])
+        if system == REFERENCE:
+            return named_nemeses(scenario, {"nodes": node_names(scenario.nodes)})
+        return check_faults(scenario)
+
+    return sorted({name for one in CAPABILITIES for name in possible(one)} - {*possible(world)})
+
+
+def test_the_table_of_worlds_is_that_of_the_code() -> None:
+    """If it is not, the message has the rows to copy."""
+    rows = ""
+    for world in CAPABILITIES:
+        lacking = [lacking_nemeses(world, system) for system in ("etcd", REFERENCE)]
+        cells = [", ".join(f"`{name}`" for name in names) or "nothing" for names in lacking]
+        rows += f"| `{world}` | {' | '.join(cells)} |\n"
+
+    assert rows in prose(ROOT / "docs/faults.md"), rows

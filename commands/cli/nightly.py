@@ -250,8 +250,10 @@ def _stop(process: Any, cleanup_s: float = ENDING_GRACE_S) -> None:
 
 def _print_result(plan: NightPlan, night: NightFolder, *, json: bool, quiet: bool) -> int:
     """Print the summary and return the exit code."""
+    from reports.night_page import printed_summary
+
     outcomes = night.progress().outcomes
     grades = [grade(step, outcomes[number]) for number, step in enumerate(plan.steps)]
-    text = f"{night.summary.read_text(encoding='utf-8')}  store: {night.path.parents[2]}"
+    text = printed_summary(plan, night).rstrip()
     print_result(text, msgspec.json.decode(night.results.read_bytes()), json=json, quiet=quiet)
     return _EXITS[worst(grades)]

@@ -27,7 +27,7 @@ from harness.records.failure_cause import Cause
 from harness.run_result import RunResult, Summary
 from harness.store import open_run
 from harness.verdict import STIMULI
-from reports.accounts import aside_phrase, runs_phrase, thin_phrase
+from reports.accounts import aside_phrase, happened_phrase, runs_phrase, thin_phrase
 from reports.guarantees import faults_phrase, guarantee_table, guarantees
 from reports.services import services_phrase
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
@@ -117,11 +117,10 @@ def print_summary(
 
 
 def _went_through(summary: Summary) -> list[str]:
-    happened = ", ".join(f"{count:,} {what}" for what, count in summary.happened.items())
     others = [words for words in summary.never if words not in summary.never_yet]
     return [
         *_wrapped("  faults:    ", faults_phrase([summary])),
-        *_wrapped("  rests on:  ", happened),
+        *_wrapped("  rests on:  ", happened_phrase(summary.happened)),
         *(line for words in summary.never_yet for line in _wrapped("  never yet: ", words)),
         *(line for words in others for line in _wrapped("  never:     ", words)),
     ]
@@ -166,7 +165,8 @@ def print_worlds(summaries: Sequence[Summary], places: Sequence[str]) -> None:
     lines = [f"VALID  {runs[0].workload}: {where}" if whole else f"passed only with {where}:"]
     lines += [*guarantee_lines(runs), *_wrapped("  faults:    ", faults_phrase(runs))]
     lines += _promise(runs[0], verbose=False)
-    click.echo("\n".join([*lines, *(f"  report:    {one.report}" for one in runs)]))
+    lines += [f"  report of {place}: {one.report}" for one, place in passed]
+    click.echo("\n".join(lines))
 
 
 def guarantee_lines(results: Iterable[Mapping[str, Any]]) -> list[str]:

@@ -33,14 +33,20 @@ class Progress(Protocol):
 
 
 class PlainProgress:
-    """Progress as lines, such as ``searching 40/100  3 failed``.
+    """Progress as lines, such as ``searching: 40 of 100 seeds done  3 failed``.
 
     They come less and less often, and when the words of the note change.
     """
 
     def __init__(
-        self, what: str, total: int, stream: TextIO, now_ns: Callable[[], int] = time.monotonic_ns
+        self,
+        what: str,
+        total: int,
+        stream: TextIO,
+        now_ns: Callable[[], int] = time.monotonic_ns,
+        unit: str = "",
     ) -> None:
+        self._unit = unit
         self._what = what
         self._total = total
         self._stream = stream
@@ -58,8 +64,14 @@ class PlainProgress:
             return
         self._next_ns = now_ns + self._interval_ns
         self._interval_ns = min(2 * self._interval_ns, 12 * PLAIN_LINE_INTERVAL_NS)
-        of_total = f"/{self._total}" if self._total else ""
-        self.say(f"{self._what} {done}{of_total}" + (f"  {note}" if note else ""))
+        self.say(self._counted(done) + (f"  {note}" if note else ""))
+
+    def _counted(self, done: int) -> str:
+        if not self._unit:
+            return f"{self._what} {done}/{self._total}".removesuffix("/0")
+        amount = f"{done} of {self._total}" if self._total else f"{done}"
+        plural = "" if (self._total or done) == 1 else "s"
+        return f"{self._what}: {amount} {self._unit}{plural} done"
 
     def say(self, line: str) -> None:
         print(line, file=self._stream, flush=True)
@@ -76,17 +88,17 @@ class _Silent:
 
 
 @contextmanager
-def progress(what: str, total: int, *, quiet: bool) -> Iterator[Progress]:
+def progress(what: str, total: int, *, quiet: bool, unit: str = "") -> Iterator[Progress]:
     """Show progress for `total` steps of `what` (``"searching"``) until the block ends.
 
-    A `total` of 0 means unknown.
+    A `total` of 0 means unknown. `unit` says what is counted, unless `what` or the notes do.
     """
     if quiet or sys.stderr is None:
         yield _Silent()
     elif not sys.stderr.isatty():
-        yield PlainProgress(what, total, sys.stderr)
+        yield PlainProgress(what, total, sys.stderr, unit=unit)
     else:
-        with _rich(what, total) as bar:
+        with _rich(what, total, unit) as bar:
             yield bar
 
 
@@ -120,7 +132,7 @@ def ticking(bar: Progress, budget_s: float | None) -> Iterator[Callable[[int, st
 
 
 @contextmanager
-def _rich(what: str, total: int) -> Iterator[Progress]:
+def _rich(what: str, total: int, unit: str) -> Iterator[Progress]:
     from rich.console import Console
     from rich.progress import BarColumn, MofNCompleteColumn, TextColumn, TimeElapsedColumn
     from rich.progress import Progress as Bar
@@ -129,6 +141,7 @@ def _rich(what: str, total: int) -> Iterator[Progress]:
         TextColumn("{task.description}"),
         BarColumn(),
         MofNCompleteColumn(),
+        TextColumn(f"{unit}s" if unit else ""),
         TimeElapsedColumn(),
         TextColumn("{task.fields[note]}", style="dim", markup=False),
     )

@@ -69,21 +69,18 @@ from harness.errors import UserMistake
 def command(
     run: Path, world: str | None, times: int | None, json: bool, quiet: bool, **values: Any
 ) -> int:
-    """Repeat the run in the folder RUN. Exit with 0 if it is identical byte for byte, else with
-    255.
+    """Repeat the run in the folder RUN, or check the image of a cause of explore --run again.
 
-    If your program has changed since the run and the seed passes, try further seeds. Exit with 0 if
-    one fails in the same way, else with 2. After other changes, exit with 0 if the verdict is the
-    same.
+    A simulated run repeats byte for byte. If your program has changed and the seed passes, further
+    seeds are tried. A run in real time is repeated several times, with its faults at their recorded
+    times. With --world, the failure is reproduced in another world.
 
-    With --world, reproduce its failure in another world. Exit with 0 if it occurs there, else with
-    2.
-
-    The failing run of a system in real time is repeated several times, with its faults at
-    their recorded times. Exit with 0 if it failed again at least once, else with 2.
-
-    For a cause of explore --run, check its image again. Exit with 0 if that fails, else with 2.
-    """
+    \b
+    The exit code says whether it was reproduced, not whether it is valid:
+      0    it was identical, or it failed again
+      2    it did not fail again, or has another verdict
+      255  a simulated run differs although nothing has changed
+    """  # noqa: D301 - click needs the backspace itself
     from harness.records.crash_causes import cause_folder
 
     if folder := cause_folder(run):

@@ -141,7 +141,7 @@ def _in_one_world(scenario: Scenario, request: Request, store: Store, start_time
     if not is_quick or request.seed is not None:
         with _showing_stages(what, QUICK_S if is_quick else 0.0, quiet=request.quiet):
             return run_seed(scenario, store, start_time, request.reach)
-    with progress(what, SEEDS, quiet=request.quiet) as bar:
+    with progress(what, SEEDS, quiet=request.quiet, unit="seed") as bar:
         return run_seeds(
             scenario,
             store,

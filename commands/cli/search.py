@@ -145,7 +145,7 @@ def command(
         seeds = USUAL_SEEDS if quick else REAL_TIME_SEEDS
     with (
         _accounting_for_a_failed_start(request),
-        progress(what, seeds or 0, quiet=request.quiet) as bar,
+        progress(what, seeds or 0, quiet=request.quiet, unit="seed") as bar,
         ticking(bar, budget_s) as count,
     ):
         summary = run_seeds(
@@ -299,7 +299,7 @@ def _search_like(
         )
     failure = failure_for_world(open_run(run), known_in(open_run(run)), "sim")
     seeds = seeds or (USUAL_SEEDS if budget_s is None else None)
-    with progress("searching for the failure", seeds or 0, quiet=request.quiet) as bar:
+    with progress("searching for the failure", seeds or 0, quiet=request.quiet, unit="seed") as bar:
         summary = search_reproduction(
             failure,
             Store(request.store),

@@ -38,12 +38,16 @@ def command(
 ) -> int:
     """Reduce the failing run in the folder RUN to a smaller one that fails for the same cause.
 
-    Write scenario.toml, test_shrunk.py and shrink.html to RUN/shrunk. Exit with 255 if replays of
-    the result differ.
+    Write scenario.toml, test_shrunk.py and shrink.html to RUN/shrunk. A run in real time is
+    shrunk by repeating it, one run at a time.
 
-    The run of a system in real time is shrunk by repeating it, one run at a time. Exit with
-    2 if the result does not fail reliably.
-    """
+    \b
+    The exit code says whether shrinking worked, not whether the run is valid:
+      0    the smaller run fails reliably
+      2    it does not (in real time)
+      254  there is nothing to shrink, or nothing smaller was found
+      255  its replays differ (in simulation)
+    """  # noqa: D301 - click needs the backspace itself
     from commands.campaign.subjects.catalogue import subject_of_run
     from commands.cli.stored_run import carry_out, job_for
     from harness.store import open_run

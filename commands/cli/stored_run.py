@@ -38,7 +38,7 @@ def job_for(run: RunFolder, values: Mapping[str, Any], *, quiet: bool) -> Job:
         run=run,
         known=known_in(run, copy),
         copy=copy,
-        progress=partial(progress, quiet=quiet),
+        progress=partial(progress, quiet=quiet, unit="run"),
         prepare=partial(prepare_worlds, reach=reach),
         reach=reach,
     )

@@ -171,7 +171,7 @@ def test_an_embedded_cluster_ends_with_its_search(tmp_path: Path, number: signal
         assert command.stdout is not None
         assert command.stderr is not None
         try:
-            lines = (line for line in command.stderr if not line.startswith("searching set 0"))
+            lines = (line for line in command.stderr if not line.startswith("searching set: 0"))
             assert next(lines).startswith("searching set")
             os.killpg(command.pid, signal.SIGINT) if number == signal.SIGINT else command.kill()
             ready, _, _ = select.select([command.stdout], [], [], TIMEOUT_S)

@@ -30,7 +30,7 @@ def searching(store: Path) -> subprocess.Popen[bytes]:
         start_new_session=True,
     )
     assert search.stderr is not None
-    first = next(line for line in search.stderr if not line.startswith(b"searching set 0 "))
+    first = next(line for line in search.stderr if not line.startswith(b"searching set: 0 "))
     assert first.startswith(b"searching set"), "no seed was run"
     return search
 

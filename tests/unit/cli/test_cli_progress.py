@@ -84,3 +84,13 @@ def test_a_search_shows_that_time_passes_before_any_seed_has_ended(monkeypatch) 
 
     with ticking(bar, 50):
         assert re.fullmatch(r"searching 0  \d+ s of 50 s", lines.get())
+
+
+def test_a_line_says_what_it_counts() -> None:
+    """So it does with a total and without one."""
+    stream = io.StringIO()
+
+    for total in (0, 5):
+        PlainProgress("searching", total, stream, unit="seed").at(1)
+
+    assert stream.getvalue() == "searching: 1 seed done\nsearching: 1 of 5 seeds done\n"

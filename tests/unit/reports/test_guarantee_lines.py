@@ -11,6 +11,7 @@ from commands.cli.output import WIDTH, finding_lines, guarantee_lines, print_wor
 from harness.checkers.evidence import EVIDENCE_MAX
 from harness.run_result import Summary
 from harness.scenario import Scenario
+from reports.accounts import happened_phrase
 from reports.guarantees import faults_phrase, guarantees
 from workloads.catalogue import ON_REFERENCE
 
@@ -107,3 +108,12 @@ def test_a_finding_is_wrapped_and_names_the_limit_that_it_reached(count: int) ->
     assert max(map(len, lines)) <= WIDTH
     assert f"and {count - 1} more like it" in text
     assert ("keeps at most 100 findings" in text) is (count == EVIDENCE_MAX)
+
+
+def test_what_happened_once_is_in_the_singular() -> None:
+    """Only the noun that is counted changes."""
+    happened = {"power losses": 1, "crashes in recovery": 1, "calls of compress": 1, "restarts": 2}
+
+    assert happened_phrase(happened) == (
+        "1 power loss, 1 crash in recovery, 1 call of compress, 2 restarts"
+    )
