@@ -136,9 +136,9 @@ class _Search:
             for other, pair, sign in self._links[account]:
                 if other not in reached:
                     bound = amounts[pair].greatest if sign > 0 else amounts[pair].least
-                    if room := abs(bound - self._flow[pair]):
+                    if capacity := abs(bound - self._flow[pair]):
                         reached.add(other)
-                        paths.append((other, min(most, room), [*path, (pair, sign)]))
+                        paths.append((other, min(most, capacity), [*path, (pair, sign)]))
         return False
 
     def _move(self, pair: _Pair, amount: int) -> None:
