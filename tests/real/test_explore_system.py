@@ -5,8 +5,10 @@ cluster, and by a fault of a scenario.
 from __future__ import annotations
 
 import json
+import signal
 import subprocess
 import sys
+import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -296,3 +298,43 @@ def test_a_scenario_cuts_the_power_at_an_fsync(tmp_path: Path) -> None:
     found = json.loads(done.stdout)
     assert found["facts"]["power_losses"] == 1
     assert found["valid"] is True
+
+
+DEAF = """
+import asyncio, pathlib
+from cluster.systems.system import System
+
+class Deaf(System):
+    port = 7000
+
+    def command(self, node):
+        return ["sleep", "600"]
+
+    def client(self, node):
+        return None
+
+    async def prepare(self, node):
+        pathlib.Path(__file__).with_name("waiting").touch()
+        while True:
+            try:
+                await asyncio.sleep(600)
+            except BaseException:
+                pass
+"""
+
+
+def test_one_ctrl_c_ends_an_exploration_whose_system_ignores_it(tmp_path):
+    """Its disk is unmounted."""
+    (tmp_path / "deaf.py").write_text(DEAF)
+    words = [sys.executable, "-P", ROOT / "commands/cli/__main__.py", "explore"]
+    with subprocess.Popen([*words, "--system", "./deaf.py"], cwd=tmp_path) as process:
+        try:
+            while not (tmp_path / "waiting").exists():
+                assert process.poll() is None
+                time.sleep(0.02)
+            process.send_signal(signal.SIGINT)
+            assert process.wait(100) == 130
+        finally:
+            process.kill()
+
+    assert str(tmp_path) not in Path("/proc/mounts").read_text()

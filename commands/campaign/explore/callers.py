@@ -13,7 +13,7 @@ from cluster.worlds.host.recording.operations import SYNCS, Recording, Stack
 
 _IO_VERB = re.compile(
     r"[fpx]?(writev?|(data)?sync|flush|truncate|allocate|open)|resize|len|rename|remove|unlink"
-    r"|create|mkdir|retry"
+    r"|create|mkdir|retry|copy|cp"
 )
 _IO_WORD = re.compile(
     r"at|all|to|and|set|do|try|full|fully|exact|raw|safe|robust|must|inner|impl|internal|vectored"

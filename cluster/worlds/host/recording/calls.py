@@ -75,7 +75,7 @@ class Calls:
     ) -> None:
         self._start = len(files.operations)
         self._may_fail: list[int] = []
-        self._writes_back = self._needs_disk = False
+        self._writes_back = self._needs_disk = self._binds = False
         self._refused: dict[str, None] = {}
         self._uncertain: dict[int, None] = {}
         self._files, self._stacks, self._terminal = files, stacks, terminal
@@ -112,6 +112,7 @@ class Calls:
             refused=[*self._refused],
             short_writes=self._short_writes,
             outside=[*self._outside],
+            binds=self._binds,
             late_output=self._filters.late,
             needs_disk=self._needs_disk,
             writes_back=self._writes_back,
@@ -159,6 +160,7 @@ class Calls:
             ("io_setup io_uring_setup", lambda call, *_: self._refuse(call, errno.ENOSYS)),
             ("rt_sigreturn", lambda *_: None),  # it ends `Call.handle_signal`
             ("sendto sendmsg sendmmsg", self._send),
+            ("bind", self._bind),
         ]
 
     # -- content -----------------------------------------------------------------------------------
@@ -232,6 +234,9 @@ class Calls:
             self.tracer.has_message = True
         else:
             self.catch_up()
+
+    def _bind(self, *_: object) -> None:
+        self._binds = True
 
     def _truncate(self, call: Call, which: int, size: int, *_: int) -> None:
         path = call.link(which) if call.name == "ftruncate" else call.path(AT_CWD, which)

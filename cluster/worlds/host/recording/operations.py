@@ -154,6 +154,8 @@ class Recording(msgspec.Struct, kw_only=True):
     """What was refused because it cannot be recorded: keys of `calls.CURES`."""
     outside: list[str] = []
     """The files outside the folder that it has changed."""
+    binds: bool = False
+    """Whether it has given a socket an address."""
     late_output: bool = False
     """Whether a line was held back on its way from the program to the terminal."""
     needs_disk: bool = False

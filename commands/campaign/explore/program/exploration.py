@@ -260,7 +260,7 @@ class Explorer:
     def _trials(
         self, method: Callable[..., Trial], waiting: deque[Any], go_on: Callable[[], bool]
     ) -> Iterator[tuple[Any, Trial]]:
-        """Yield each task with its trial. One with a new failure counts only if it ran alone."""
+        """Yield each task with its trial. One with a new failure must show it alone too."""
         end_s = self._began_s + self._request.budget_s * _FOR_TRYING
         order = {task: at for at, task in enumerate(waiting)}
         suspects: dict[Any, Trial] = {}
@@ -277,13 +277,24 @@ class Explorer:
                 else:
                     yield task, trial
             for task in sorted(suspects, key=lambda one: order[one]):
-                if self._has_news(trial := suspects.pop(task)):
+                if self._has_news(trial := suspects.pop(task)) and not self._is_confirmed(trial):
                     trial = self.workers.ask(method, task, [*self._known], end_s + _LATE_S)
                     if not self._has_news(trial) and trial.complete:
                         self._use_one_core(_NOT_ALONE)
                     elif not self._has_news(trial):
                         self._result.unknown.append(f"a failure was not confirmed; {_LONGER}")
                 yield task, trial
+
+    def _is_confirmed(self, trial: Trial) -> bool:
+        """Check only its images again, which is enough if the runs share no file and no port."""
+        recording = self._checked.disk.recording
+        if trial.problem or recording.outside or recording.binds:
+            return False
+        return all(
+            cause.kind != NO_RECOVERY and self.workers.ask(Trials.fails_again, cause)
+            for cause in trial.causes.values()
+            if cause.image
+        )
 
     def _has_news(self, trial: Trial) -> bool:
         return bool(trial.problem) or any(

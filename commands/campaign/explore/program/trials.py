@@ -140,6 +140,11 @@ class Trials:
         lay_out()
         return self.workplace.watch(self._steps.check, limit_s, output)[0]
 
+    def fails_again(self, cause: CrashCause) -> bool:
+        """Return whether the check fails on the stored image of a cause."""
+        limit_s = hang_s(self._first.check_s)
+        return bool(self.check_kept(Path(cause.image), limit_s, with_output=True).symptom)
+
     def keep(self, state: CrashState, cause: CrashCause) -> CrashCause:
         """Store the image of a cause in the scratch folder, and return the cause with its path."""
         return self._keep(self._disk, state, cause)
