@@ -45,7 +45,7 @@ def run(file: Path, world: str, fault: str, *targets: str):
 workload = "register"
 world = "{world}"
 rate = 60.0
-time_limit_s = 1.5
+time_limit_s = {1.5 if world == "sim" else 3.0}
 options = {{ keys = 20 }}
 
 [[faults]]
@@ -127,7 +127,8 @@ def test_a_power_loss_reaches_files_outside_volumes(tmp_path, monkeypatch, world
 
     lost = [one.files for one in RunFolder(result.folder).read_trace() if hasattr(one, "names")]
     assert lost[0][0][0].startswith("appendonlydir/")
-    assert result.valid is False or world == "local"  # there a read need not come in time
+    if world == "sim":  # on a busy machine no read may come before the next write
+        assert result.valid is False
 
 
 def test_a_replay_has_the_variables_of_its_run_and_knows_its_image(tmp_path, monkeypatch):
@@ -158,6 +159,21 @@ def test_a_job_that_cannot_start_ends_the_run_with_its_log(tmp_path):
 
     with pytest.raises(HarnessError, match=r"(?s)job ended with exit code 127.*has no user who"):
         run(written(tmp_path, ONE_REDIS + job), "sim", "kill", "db")
+
+
+def test_a_job_may_wait_by_restarts_and_need_not_be_declared(tmp_path):
+    """It fails once, and then ends well although it is never healthy."""
+    job = """  job:
+    image: reprise-example-redis
+    command: sh -c 'cat /tried || ! echo second >/tried'
+    healthcheck: {test: exit 1}
+    restart: on-failure
+"""
+
+    result = run(written(tmp_path, ONE_REDIS + job), "sim", "power-loss", "db")
+
+    assert result.valid is True, result.data["evidence"]
+    assert (result.folder / "nodes/job/node.log").read_text().count("second") == 1
 
 
 def test_the_compose_file_of_this_project_is_read():

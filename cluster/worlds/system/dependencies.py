@@ -91,7 +91,7 @@ class FirstStart:
             return await readiness.why_unhealthy(slot) or await _why_closed(slot)
         if container.is_job:
             return "this job has not ended"
-        if slot.may_be_job and self._is_busy(slot):
+        if slot.may_be_job(is_first_start=True) and not container.health and self._is_busy(slot):
             return "it is still writing"
         return (await readiness.not_ready(self._system, [slot])).get(name, "")
 

@@ -54,12 +54,8 @@ class NodeSlot:
         self.service = service
         self.host = host
         self.container = container
-        self.may_be_job = container is not None and (
-            container.is_job or not (container.health or node.port or has_client(type(service)))
-        )
-        """Whether an end with exit code 0 means that its work is done."""
         self.is_done = False
-        """Whether it has ended so. It is then never started again, and never counts as down."""
+        """Whether it has ended as a job. It is never started again, and never counts as down."""
         self.unhealthy = ("", 0.0)
         """Why its last health check failed, and until when that answer holds."""
         self.turn = asyncio.Lock()
@@ -98,6 +94,17 @@ class NodeSlot:
         """That of its newest process, as that sees it; ``""``: it has none, or it was read."""
         self._completed_setup = False
         self._asserted: set[tuple[str, str, str]] = set()
+
+    def may_be_job(self, *, is_first_start: bool) -> bool:
+        """Return whether an end with exit code 0 means that its work is done.
+
+        A job that uses the image of a server has its health check too.
+        """
+        if self.container is None:
+            return False
+        serves = self.node.port or has_client(type(self.service))
+        is_checked = self.container.health is not None and not is_first_start
+        return self.container.is_job or not (serves or is_checked)
 
     def serve(self, began_ns: int) -> None:
         """Record a request that succeeded and began at `began_ns`; see `SystemConnection`."""

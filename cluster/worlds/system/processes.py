@@ -169,7 +169,7 @@ class NodeProcesses(WallTimeline):
 
     def _ended(self, slot: NodeSlot, exit_code: int, at_ns: int) -> None:
         slot.running, slot.exit_code = False, exit_code
-        if slot.may_be_job and exit_code == 0 and not slot.intent:
+        if exit_code == 0 and not slot.intent and slot.may_be_job(is_first_start=not self._is_up):
             slot.is_done = slot.served = True
             slot.incarnations[-1].ended_ns = at_ns - self.start_ns if self._is_up else 0
             self._trace += slot.new_assertions(self.start_ns)

@@ -105,7 +105,7 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
         executable=[relative(file) for file in sorted({main, *files}) if os.access(file, os.X_OK)],
         extensions={name: relative(file) for name, file in extensions.items() if file in files},
         python_path=[relative(one) for one in found.python_path_used if one.is_relative_to(root)],
-        deployment=used.deployment and record_of(used.deployment, Path(scenario.system)),
+        deployment=record_of(used.deployment, Path(scenario.system)) if used.deployment else None,
     )
 
 
