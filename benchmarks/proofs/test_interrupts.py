@@ -30,7 +30,6 @@ from cluster.worlds.host.orphans import adopt_orphans, children
 from cluster.worlds.host.programs import LocalRunner
 from harness.toml_writer import dumps
 from tests.real.test_ssh_links import held
-from tests.real.test_systems_in_containers import containers_of
 from tests.real.test_systems_over_ssh import STORE
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -113,7 +112,7 @@ def left_here(folder: Path, harness: int, run: str) -> list[object]:
     links = Path("/tmp").glob("reprise-*-nodes/*")
     left += [link for link in links if link.resolve().is_relative_to(folder)]
     with closing(connect()) as client:
-        left += containers_of(client, harness)
+        left += docker_lab.made_by(client, harness)
     if run:
         rules = LocalRunner()(["nft", "list", "tables"]) + LocalRunner()(["iptables-save"])
         left += [rule for rule in rules.splitlines() if f"{crc32(run.encode()):08x}" in rule]
