@@ -143,8 +143,8 @@ class Drawn(
     """The kinds of its first episodes; further ones are random."""
     writes_max: Count = 0
     """The most writes that a step of an episode waits for; 0: no limit."""
-    stops_episode: bool = False
-    """Whether the episode that is under way at the time limit skips its further faults."""
+    budget_s: Seconds = 0.0
+    """What the search had left: an episode that lasts longer skips its further faults. 0: none."""
     burst: Annotated[int, msgspec.Meta(ge=1, le=CONCURRENCY_MAX)] = 1
     """How many operations begin at once."""
     waiting_rate: Annotated[float, msgspec.Meta(ge=0, le=RATE_HZ_MAX)] = 0.0

@@ -1,13 +1,12 @@
 """The options in which stored scenarios may have what is now `harness.scenario.Drawn`."""
 
-from collections.abc import Mapping
-from typing import Annotated, Any, Final
+from typing import Annotated, Final
 
 import msgspec
 from msgspec.structs import replace
 
 from harness.generator import SECOND_NS
-from harness.scenario import SECONDS_MAX, Count
+from harness.scenario import SECONDS_MAX, Count, Scenario
 from nemesis.episodes.program_schedule import possible_openings
 from nemesis.episodes.schedule import Scope
 
@@ -33,8 +32,9 @@ _SINGLE_TURNS: Final = (
 """The first episodes of each turn. With a limit of writes, each of them was a turn of its own."""
 
 
-def with_old_options(scope: Scope, options: Mapping[str, Any]) -> Scope:
-    """Return `scope` with what `options` say about episodes."""
+def with_old_options(scope: Scope, scenario: Scenario) -> Scope:
+    """Return `scope` with what the options of `scenario` say about episodes."""
+    options = scenario.options
     scope = replace(
         scope,
         end_ns=round(options.get("episodes_end_s", 0) * SECOND_NS) or scope.end_ns,
@@ -43,7 +43,9 @@ def with_old_options(scope: Scope, options: Mapping[str, Any]) -> Scope:
     if (turn := options.get("episodes_turn")) is None:
         return scope
     turns: list[tuple[str, ...]] = [*(_CLUSTER_TURNS if scope.fails_over else _SINGLE_TURNS)]
+    possible = possible_openings(scope)
     if scope.writes_max:
-        possible = possible_openings(scope)
         turns = [(name,) for names in turns for name in dict.fromkeys(names) if name in possible]
-    return replace(scope, first=turns[turn] if turn < len(turns) else ())
+    first = tuple(name for names in turns[turn : turn + 1] for name in names if name in possible)
+    limit_ns = round(scenario.time_limit_s * SECOND_NS) if len(first) > 1 else 0
+    return replace(scope, first=first, random_end_ns=limit_ns)

@@ -27,7 +27,7 @@ from commands.cli.options import (
     system_option,
     verbose_option,
 )
-from commands.cli.output import finish, print_json, print_notice
+from commands.cli.output import account_lines, finish, print_json, print_notice
 from commands.cli.parameter_types import DURATION
 from commands.cli.progress import progress, ticking
 from commands.cli.timestamps import start_time_now
@@ -200,6 +200,9 @@ def _conclude(summary: Summary, request: Request) -> int:
     if summary.run:
         quiet = request.json and request.quiet
         finish(summary, quiet=quiet, verbose=request.verbose, all_runs=True)
+    elif not summary.runs["not_started"]:
+        lines = ["the budget ended before any seed; give a larger one", *account_lines(summary)]
+        print_notice("\n".join(lines))
     if request.json:
         print_json(summary)
     return exit_for(summary.valid, interrupted=summary.interrupted)

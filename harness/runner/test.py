@@ -102,6 +102,7 @@ def arrange(
     faults: Generatorish = None,
     exact: Generatorish = None,
     outlasts: bool = False,
+    opening: Generatorish = None,
     closing: Generatorish = None,
     healing: Generatorish = None,
     ending: Generatorish = None,
@@ -116,8 +117,8 @@ def arrange(
     begins when all operations of the previous one have completed.
 
     With `outlasts` the load ends `AFTER_FAULTS_NS` after the last fault is done, and the
-    limit is for their beginning; the fault `closing` comes after it. `signals` end the faults of a
-    run that has failed, and hold the load to `waiting_hz` in a wait.
+    limit is for their beginning; `opening` comes before it and `closing` after it. `signals` end
+    the faults of a run that has failed, and hold the load to `waiting_hz` in a wait.
     """
 
     def until_failed(inner: Generator) -> Generator:
@@ -132,7 +133,7 @@ def arrange(
         all_faults = [time_limit(time_limit_ns, any_of(nemesis(faults), exact)), nemesis(closing)]
         # Each waits for the one before.
         rest = [nemesis(sleep(AFTER_FAULTS_NS)), nemesis(sleep(0))]
-        limited = beside([*map(until_failed, all_faults), *rest], load)
+        limited = beside([nemesis(opening), *map(until_failed, all_faults), *rest], load)
     until_healed = [limited, nemesis(healing)]
     return phases(
         *([until_healed] if workload.outlasts_healing else until_healed),

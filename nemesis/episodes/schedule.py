@@ -52,6 +52,8 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
     first: tuple[str, ...] = ()
     among_services: bool = False
     """Whether the system has other services than that of `nodes`."""
+    random_end_ns: int = 0
+    """For `nemesis.old_options`: after this time only `first` begin, until three times as late."""
 
     @property
     def fails_over(self) -> bool:
@@ -278,6 +280,7 @@ class _Episodes(msgspec.Struct, frozen=True):
     draw: Draw
     coming: tuple[str, ...] = ()
     """The next openings."""
+    begun: int = 0
     ended: bool = False
 
     def operation(self, context: Context) -> Answer:
@@ -286,6 +289,8 @@ class _Episodes(msgspec.Struct, frozen=True):
             return None
         if context.some_free_process() is None:
             return PENDING
+        if 0 < self.scope.random_end_ns <= context.time_ns and self.begun >= len(self.scope.first):
+            return None
         opening, *coming = self.coming or shuffled(context, self.kinds)
         steps = self.draw(opening, self.scope, context.random)
         value = {
@@ -296,7 +301,7 @@ class _Episodes(msgspec.Struct, frozen=True):
         item = Operation(
             time_ns=context.time_ns, process=NEMESIS, type="info", f=EPISODE, value=value
         )
-        return item, msgspec.structs.replace(self, coming=tuple(coming))
+        return item, msgspec.structs.replace(self, coming=tuple(coming), begun=self.begun + 1)
 
     def update(self, context: Context, event: Operation) -> Generator:
         """See `Generator`."""
@@ -317,6 +322,7 @@ def episodes(
         generator=nemesis(_Episodes(scope, tuple(kinds or openings(scope)), draw, tuple(first))),
         needs=frozenset(VERBS[verb].needs for verb in scope.verbs) - {""},
         outlasts=True,
+        overrun=3 if scope.random_end_ns else 1,
     )
 
 

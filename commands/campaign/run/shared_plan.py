@@ -158,6 +158,10 @@ def make_test(
     """
     exact = exact_faults(scenario.faults) if scenario.faults else None
     limit_ns = round(scenario.time_limit_s * SECOND_NS)
+    opening: Sequence[Generatorish] = ()
+    if scenario.drawn.kind and faults.outlasts and not scenario.faults:
+        # A slow first answer must not use up a short seed.
+        opening, before_faults = before_faults, ()
     return Test(
         name=scenario.name or scenario.workload,
         workload=scenario.workload,
@@ -175,6 +179,7 @@ def make_test(
             else [*before_faults, sleep(WARM_UP_NS), faults.generator],
             exact=exact if listed is None else any_of(listed, exact),
             outlasts=faults.outlasts,
+            opening=[*opening],
             closing=faults.closing,
             healing=[{"f": "resume"}, faults.final_generator, {"f": "start"}, *after_healing],
             ending=ending,

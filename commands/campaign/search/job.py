@@ -37,7 +37,7 @@ from commands.campaign.search.many_seeds import (
 from commands.campaign.search.real_time_runs import RealTimeRuns
 from commands.campaign.search.run_brief import CUT_OFF, AttemptResult, RunBrief
 from commands.campaign.search.simulated_runs import SimulatedRuns, most_replayed
-from commands.campaign.search.thin import with_faults_judged
+from commands.campaign.search.thin import with_faults_judged, with_workloads_judged
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.single_run import run_seed
 from harness.errors import RunFailed
@@ -318,7 +318,7 @@ def _summary(scenario: Scenario, found: Search, mode: SearchMode, folder: RunFol
         **accounts_of(found.briefs, found.aside),
     )
     drawn = subject_of(scenario.system).searching.kinds_of_fault(scenario, profiles=mode.profiles)
-    return with_faults_judged(summary, drawn, found.facts)
+    return with_faults_judged(with_workloads_judged(summary, found.owed), drawn, found.facts)
 
 
 def _summed_summary(scenario: Scenario, found: Search, shown: Summary) -> Summary:

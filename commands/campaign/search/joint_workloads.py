@@ -38,6 +38,8 @@ class WorkloadTurns:
         self._workloads = [*workloads]
         self._due: dict[int, str] = {}
         """By the number of a seed: a workload that has just failed a trial."""
+        self.suspects: set[str] = set()
+        """The workloads that were invalid in a trial. No search passes unless they pass alone."""
         is_known = system not in _ANY_PROGRAM and any(system == one.name for one in SHIPPED)
         self.untried = "" if is_known else next((one for one in workloads if "+" in one), "")
         """The joint run that needs a trial before any seed may have it."""
@@ -54,6 +56,8 @@ class WorkloadTurns:
             return ()
         names, failed = workloads_in(joint), _failed(trial.checkers)
         apart = [name for name in names if name in failed] or names
+        if trial.brief.valid is False:
+            self.suspects.update(apart)
         rest = "+".join(name for name in names if name not in apart)
         self._workloads.remove(joint)
         self._workloads[:0] = filter(None, [rest, *apart])

@@ -41,13 +41,14 @@ from commands.campaign.search.run_brief import (
 )
 from commands.campaign.search.simulated_runs import SimulatedRuns
 from commands.campaign.search.steering import Steering
+from commands.campaign.seeds.kinds_of_run import CRASH
 from commands.campaign.seeds.seed_plan import Place, plan_trial
 from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.checker import Valid
 from harness.checkers.run.episode_facts import LAST_EPISODE
 from harness.records.cause_groups import CAUSES_KEPT_MAX, Group, grouped
 from harness.records.coverage import Cell
-from harness.scenario import Scenario
+from harness.scenario import Scenario, workloads_in
 
 SELF_CHECK_SHARE = 0.01
 """Fraction of the runs that are carried out twice."""
@@ -125,6 +126,8 @@ class Search(msgspec.Struct, frozen=True, kw_only=True):
     """Workload -> the checkers' verdicts on its newest run that passed."""
     workloads: dict[int, str] = {}
     """The number of a seed -> the workload whose turn it was, if they take turns."""
+    owed: list[str] = []
+    """Workloads that still need a seed before the search may pass."""
     wall_s: float
     cpu_s: float
     interrupted: bool
@@ -154,6 +157,7 @@ class _Progress:
         self._number = done
         self._seeds = inf if seeds is None else seeds
         self._turns = WorkloadTurns(mode.workloads, scenario.system)
+        self._kinds: set[str] = set()
         self._trials: list[str] = []
         self.workloads: dict[int, str] = {}
 
@@ -214,6 +218,15 @@ class _Progress:
             )
         return self._set_aside(trial, runner, keeps=bool(apart))
 
+    def owed(self) -> list[str]:
+        """Return the workloads without which the search cannot pass: those that a trial found
+        invalid, and those that a very short first seed left out if it stayed the only one.
+        """
+        needed = {*self._turns.suspects}
+        if self._kinds == {CRASH} and len(self.briefs) == 1:
+            needed.update(workloads_in(self.workloads.get(0, self._scenario.workload)))
+        return sorted(needed.difference(*map(workloads_in, self.passed)))
+
     def _must_count(self, cut: AttemptResult) -> bool:
         """Return whether a run that the budget cut off counts as an unknown seed: it was stuck, or
         it is the first and no other has a verdict.
@@ -252,6 +265,7 @@ class _Progress:
                 self._kept[brief.valid] += 1
             self._causes.add(brief.cause)
         if brief.valid is True:
+            self._kinds.add(attempt.scenario.kind)
             self.passed[attempt.scenario.workload] = reached.checkers
         self.stops = self.stops or brief.valid is False
         self.briefs.append(brief)
@@ -378,6 +392,7 @@ def _summed(runs: _Progress, wall_s: float, *, interrupted: bool) -> Search:
         causes=grouped(briefs),
         cells=runs.steering.runs_by_cell(),
         passed=runs.passed,
+        owed=runs.owed(),
         workloads=runs.workloads,
         wall_s=wall_s,
         cpu_s=sum(brief.cpu_s for brief in briefs),

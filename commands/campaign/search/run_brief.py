@@ -105,7 +105,7 @@ class AttemptResult(msgspec.Struct, frozen=True):
             for name in _NO_MATTER_OF_TIME
             if name in self.checkers
         )
-        return self.brief.valid == "unknown" and not self.brief.aside and not is_defect
+        return self.brief.valid == "unknown" and self.brief.aside in ("", TRIAL) and not is_defect
 
 
 def result_of(attempt: Attempt, results: RunResult) -> AttemptResult:
@@ -131,10 +131,9 @@ def _as_trial(result: AttemptResult, results: RunResult) -> AttemptResult:
     """Set a trial aside, unless it has a finding that shared keys cannot excuse."""
     checkers, what = results.checkers, f"{results.workload} without faults"
     result = result.with_brief(is_trial=True, fingerprint="")
-    if any(checkers[name].valid is False for name in _OF_THE_PROGRAM if name in checkers):
+    is_finding = any(checkers[name].valid is False for name in _OF_THE_PROGRAM if name in checkers)
+    if is_finding or result.brief.aside == CUT_OFF:
         return result
-    if results.is_cut_off:
-        return result.with_brief(valid="unknown", aside=CUT_OFF, cause=_CUT_CAUSE)
     if results.valid is not True:
         found = "".join(f": {summary(one)}" for one in results.evidence[:1])
         what += (
@@ -160,4 +159,7 @@ def unchecked(attempt: Attempt, spent: str = "", folder: str = "") -> AttemptRes
 
 def with_second_try(first: AttemptResult, second: AttemptResult) -> list[AttemptResult]:
     """Return both runs of a seed; the `second` replaces the `first` only if it has a verdict."""
-    return [first if second.brief.aside else first.with_brief(aside=REPLACED), second]
+    return [
+        first.with_brief(aside=REPLACED) if second.brief.aside in ("", TRIAL) else first,
+        second,
+    ]

@@ -1,4 +1,4 @@
-"""Judge whether the seeds of a search had the faults that it draws. Pure.
+"""Judge whether the seeds of a search had its workloads, and the faults that it draws. Pure.
 
 A search in which none struck proves nothing about faults. One that ended before each kind had
 struck passes, but is *thin*.
@@ -32,6 +32,15 @@ def with_faults_judged(
     if struck or facts.get("crash_points_hit"):
         return summary.replace(thin={"missing": missing, "budget": budget})
     what = f"no run with faults has ended; search longer (--budget {budget})"
+    return summary.replace(valid="unknown", evidence=[{"checker": STIMULI, "what": what}])
+
+
+def with_workloads_judged(summary: Summary, owed: Collection[str]) -> Summary:
+    """Return a valid `summary` as unknown if its search has `owed` a seed to some workloads."""
+    if summary.valid is not True or not owed:
+        return summary
+    budget = _sufficient_budget(summary.wall_s, summary.seeds)
+    what = f"no seed of {', '.join(owed)} has ended; search longer (--budget {budget})"
     return summary.replace(valid="unknown", evidence=[{"checker": STIMULI, "what": what}])
 
 

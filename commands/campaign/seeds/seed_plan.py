@@ -6,6 +6,7 @@ the system's safe settings are drawn from the seed itself. What the user chose s
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from math import ceil, inf
@@ -23,6 +24,7 @@ from commands.campaign.systems.joint_scenarios import with_workloads
 from harness.scenario import (
     ALL_NEMESES,
     NO_NEMESIS,
+    SECONDS_MAX,
     SURVIVABLE,
     TRIAL,
     Drawn,
@@ -38,9 +40,12 @@ Item = TypeVar("Item")
 
 LOAD_MIN_S: Final = 2.0
 """No seed is made shorter than this to fit the budget."""
-EPISODE_MAX_S: Final = 60.0
-EPISODE_MAX_LENGTHS: Final = 5
-"""A seed completes its last episode if so many seconds, or times its length, are left for that."""
+SPARE_MIN_S: Final = 10.0
+"""With less time left, the first seed may be the only one, so it is no `kinds.CRASH`."""
+FIXED_TURNS: Final = 5
+"""So many kinds of run, and of episode, begin every long search. Its first seed decides how it goes
+on, so that searches with time for few seeds do not all leave out the same.
+"""
 SECOND_RUN_MIN_S: Final = 8.0
 SIMULATED_SECOND_RUN: Final = 5
 """A simulation would only repeat itself, so its second run is so many times as long."""
@@ -92,12 +97,13 @@ def plan_seed(given: Scenario, system: System, chosen: AbstractSet[str], place: 
     plan = given
     if len(system.versions) < 2 and {*given.nemesis} <= {ALL_NEMESES, SURVIVABLE}:
         kind, turn = _kind_at(place, given, system, chosen)
-        plan = _with_faults(given, system, kind, turn)
+        plan = _with_faults(given, system, place, kind, turn)
         plan = _with_deadline(plan, system, place, is_chosen="time_limit_s" in chosen)
         plan = _with_pace(plan, draw)
     plan = _with_clients(_with_settings(plan, system, draw), draw)
-    kept = {name: getattr(given, name) for name in ("rate", "concurrency") if name in chosen}
-    return replace(plan, **kept)
+    if "rate" in chosen:
+        plan = replace(plan, rate=given.rate, drawn=replace(plan.drawn, waiting_rate=0.0))
+    return replace(plan, concurrency=given.concurrency) if "concurrency" in chosen else plan
 
 
 def plan_trial(given: Scenario) -> Scenario:
@@ -155,13 +161,21 @@ def _kind_at(
     may_crash = not given.nemesis and not {"kill", "power"}.isdisjoint(system.faults)
     may_be_short = given.workload != TEST_COMMANDS and not chosen & {"rate", "time_limit_s"}
     if place.is_long and may_crash and may_be_short:
-        if not number:
+        if not number and place.left_s >= SPARE_MIN_S:
             return kinds.CRASH, 0
-        number -= 1
-    order = in_turns(_shares(given, system, chosen))
+        number = max(0, number - 1)
+    order = _rotated(in_turns(_shares(given, system, chosen)), given, place)
     rounds, position = divmod(number, len(order))
     kind = order[position]
     return kind, rounds * order.count(kind) + order[:position].count(kind)
+
+
+def _rotated(order: Sequence[str], given: Scenario, place: Place) -> list[str]:
+    """Return `order` as this search has it, see `FIXED_TURNS`."""
+    fixed = FIXED_TURNS if place.is_long else 1
+    rest = deque(order[fixed:])
+    rest.rotate(place.number - given.seed)
+    return [*order[:fixed], *rest]
 
 
 def _shares(given: Scenario, system: System, chosen: AbstractSet[str]) -> dict[str, int]:
@@ -184,7 +198,7 @@ def _shares(given: Scenario, system: System, chosen: AbstractSet[str]) -> dict[s
     return shares
 
 
-def _with_faults(given: Scenario, system: System, kind: str, turn: int) -> Scenario:
+def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn: int) -> Scenario:
     """Return the nodes and the faults of a seed that has this `turn` among those of its `kind`."""
     nodes = {kinds.ONE_NODE: 1, kinds.MORE_NODES: max(system.sizes, default=given.nodes)}
     nemesis = {
@@ -204,7 +218,8 @@ def _with_faults(given: Scenario, system: System, kind: str, turn: int) -> Scena
     scope = episode_scope(plan, system)
     order = kinds.CLUSTER_EPISODES if scope.fails_over else kinds.SINGLE_EPISODES
     possible = possible_openings(scope)
-    first = _first_episodes([name for name in order if name in possible], turn)
+    names = _rotated([name for name in order if name in possible], given, place)
+    first = _first_episodes(names, turn)
     return replace(plan, drawn=replace(plan.drawn, episodes=first))
 
 
@@ -220,15 +235,15 @@ def _first_episodes(order: Sequence[str], turn: int) -> tuple[str, ...]:
 
 def _with_deadline(plan: Scenario, system: System, place: Place, *, is_chosen: bool) -> Scenario:
     """Return `plan` with its time limit. This is the one place that decides how long a seed is."""
-    length_s = plan.time_limit_s
+    length_s, left_s = plan.time_limit_s, max(place.left_s, LOAD_MIN_S)
     if not is_chosen:
         length_s = _sizes(plan)[plan.kind].seconds
         length_s *= min(kinds.GROWTH_MAX, 1 + place.number / kinds.GROWTH_SEEDS)
         if _is_single(plan, system) and plan.kind in (EPISODES, kinds.ONE_NODE):
             length_s *= kinds.SINGLE_NODE_LENGTH
-        length_s = min(round(length_s, 1), max(place.left_s, LOAD_MIN_S))
-    is_last = place.left_s - length_s < min(EPISODE_MAX_S, EPISODE_MAX_LENGTHS * length_s)
-    return replace(plan, time_limit_s=length_s, drawn=replace(plan.drawn, stops_episode=is_last))
+        length_s = min(round(length_s, 1), left_s)
+    budget_s = max(length_s, left_s) if left_s < SECONDS_MAX else 0.0
+    return replace(plan, time_limit_s=length_s, drawn=replace(plan.drawn, budget_s=budget_s))
 
 
 def _with_pace(plan: Scenario, draw: Stream) -> Scenario:

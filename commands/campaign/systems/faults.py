@@ -147,9 +147,9 @@ def episode_scope(scenario: Scenario, system: System) -> Scope:
         among_services=bool(services_of(system)),
         first=drawn.episodes,
         writes_max=drawn.writes_max,
-        end_ns=round(scenario.time_limit_s * SECOND_NS) if drawn.stops_episode else 0,
+        end_ns=round(drawn.budget_s * SECOND_NS),
     )
-    return with_old_options(scope, scenario.options)
+    return with_old_options(scope, scenario)
 
 
 def check_faults(

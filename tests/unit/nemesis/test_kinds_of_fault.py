@@ -58,7 +58,7 @@ def test_the_first_seeds_of_a_search_have_every_kind_of_fault(world: str) -> Non
 @pytest.mark.parametrize(
     ("options", "first"),
     [
-        ({"episodes_turn": 1}, ("failing_disk", *["elections"] * 3)),
+        ({"episodes_turn": 1, "profile": "episodes"}, ("failing_disk", *["elections"] * 3)),
         ({"episodes_turn": 2, "episodes_writes_max": 5}, ("state_transfer",)),
         ({"episodes_turn": 7}, ()),
     ],

@@ -97,7 +97,7 @@ def test_transactions_on_a_single_node_mostly_run_at_full_speed() -> None:
     assert (kinds.count("full speed"), kinds.count("episodes")) == (5, 2)
 
 
-@pytest.mark.parametrize(("left_s", "length_s"), [(inf, 14), (20, 14), (7.3, 7.3), (-5, 2)])
+@pytest.mark.parametrize(("left_s", "length_s"), [(inf, 12), (20, 12), (7.3, 7.3), (-5, 2)])
 def test_only_a_drawn_length_is_shortened_to_fit_the_budget(left_s, length_s) -> None:
     """A length that the user gave stays, and so does that of faults which the user named."""
     [drawn] = seeds("etcd", 1, left_s=left_s)
@@ -108,9 +108,9 @@ def test_only_a_drawn_length_is_shortened_to_fit_the_budget(left_s, length_s) ->
     assert "recovery_timeout_s" not in drawn.options
 
 
-@pytest.mark.parametrize(("left_s", "end_s"), [(600, 0), (20, 14), (7, 7)])
-def test_an_episode_near_the_end_of_the_budget_stops_at_the_deadline(left_s, end_s) -> None:
-    """With time to spare it is completed."""
+@pytest.mark.parametrize(("left_s", "end_s"), [(inf, 0), (48, 48), (7, 7)])
+def test_an_episode_is_completed_as_far_as_the_budget_allows(left_s, end_s) -> None:
+    """One with slow failovers takes longer than its seed."""
     [drawn] = seeds("etcd", 1, left_s=left_s)
 
     assert episode_scope(drawn, Etcd()).end_ns == end_s * 10**9
@@ -269,3 +269,19 @@ def test_shrinking_first_tries_each_workload_alone_with_its_options() -> None:
         ("set", {"read_percent": 5, "slow": True}),
         ("register+set", {"register.keys": 2, "set.read_percent": 5, "slow": True}),
     ]
+
+
+@pytest.mark.parametrize("is_long", [False, True])
+def test_searches_with_time_for_few_seeds_do_not_all_leave_out_the_same(is_long: bool) -> None:
+    """Their first seeds differ."""
+    drawn = [one for first in range(19) for one in seeds("etcd", 8, is_long=is_long, seed=first)]
+
+    assert {one.kind for one in drawn} >= CLUSTER_KINDS
+    assert "between_rounds" in {name for one in drawn for name in one.drawn.episodes}
+
+
+def test_a_rate_that_the_user_chose_also_holds_in_waits() -> None:
+    """A drawn one does not."""
+    [drawn], [given] = seeds("etcd", 1), seeds("etcd", 1, rate=900.0)
+
+    assert (drawn.drawn.waiting_rate, given.drawn.waiting_rate, given.rate) == (50, 0, 900)

@@ -14,7 +14,7 @@ import pytest
 from commands.campaign.search import job, real_time_runs
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import budget_from
-from commands.campaign.search.many_seeds import SearchState
+from commands.campaign.search.many_seeds import SearchMode, SearchState
 from commands.campaign.search.real_time_runs import besides_load_s, left_for_load_s
 from commands.campaign.search.run_brief import AttemptResult, RunBrief, unchecked
 from commands.campaign.search.seed_hosts import idle_share
@@ -73,7 +73,11 @@ def found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
             **options,
         }
         summary = job.run_seeds(
-            SCENARIO, Store(tmp_path), "20260102T030405.678Z", progress=lambda *_: None, **usual
+            usual.pop("scenario", SCENARIO),
+            Store(tmp_path),
+            "20260102T030405.678Z",
+            progress=lambda *_: None,
+            **usual,
         )
         kept = [int(path.read_text()) for path in tmp_path.glob("set/*/seed")]
         return summary, sorted(kept)
@@ -376,3 +380,32 @@ def test_runs_and_their_cleanup_end_within_a_tenth_or_five_seconds(budget_s, lim
 
     assert budget_s <= budget.cut_s + budget.cleanup_s <= limit_s - 1
     assert budget.first_end_s == max(budget_s, 40)
+
+
+def test_the_short_first_seed_alone_is_no_pass_for_the_workloads_that_it_left_out(found) -> None:
+    """One further seed has them all."""
+    single = msgspec.structs.replace(SCENARIO, nodes=1)
+    how = {"scenario": single, "mode": SearchMode(profiles=True, workloads=("register+set",))}
+
+    alone, _ = found(True, *[cut_off()] * 9, **how)
+    both, _ = found(True, True, *[cut_off()] * 8, **how)
+
+    assert (alone.valid, both.valid) == ("unknown", True)
+    assert "no seed of register has ended" in alone.evidence[0]["what"]
+
+
+@pytest.mark.parametrize(
+    ("runs", "valid"),
+    [((False, True), "unknown"), ((False, True, True), True), (("unknown", True, True), True)],
+)
+def test_workloads_that_were_invalid_in_a_trial_must_pass_alone(found, runs, valid) -> None:
+    """A trial that proved nothing is made once more."""
+    system = str(Path(__file__).parents[2] / "support/elusive/system.py")
+    own = msgspec.structs.replace(SCENARIO, system=system, nodes=1)
+    seeds = runs.count(True) - runs.count("unknown")
+
+    summary, _ = found(
+        *runs, scenario=own, seeds=seeds, mode=SearchMode(workloads=("register+set",))
+    )
+
+    assert (summary.valid, summary.runs["begun"]) == (valid, len(runs))
