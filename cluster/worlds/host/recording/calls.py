@@ -420,8 +420,10 @@ class Calls:
         self.catch_up()
 
     def _changed_outside(self, path: str) -> None:
-        if self._terminal and path not in self._outside and is_stored(os.path.realpath(path)):
-            self._outside[os.path.realpath(path)] = None
+        if self._terminal and path not in self._outside:
+            with suppress(OSError):  # a link in /proc is gone
+                if is_stored(real := os.path.realpath(path)):
+                    self._outside[real] = None
 
     def _moved_outside(self, old: str, new: str) -> None:
         self._changed_outside(new)

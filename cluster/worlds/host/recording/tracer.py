@@ -151,8 +151,10 @@ class Call:
         return f"{start}/{path}" if path else start
 
     def real_path(self, folder: int, address: int) -> str:
-        """Return the same without links."""
-        return os.path.realpath(self.path(folder, address))
+        """Return the same without links; ``""`` if a link in /proc is closed to us, or gone."""
+        with suppress(OSError):
+            return os.path.realpath(self.path(folder, address))
+        return ""
 
     def within(self, path: str) -> str:
         """Return a path that leads this process where an absolute one leads the thread."""
@@ -204,7 +206,7 @@ class Tracer:
                         self._postponed_at_s = time.monotonic()
                     self._postponed[thread] = status
                 except (Killed, FileNotFoundError, ProcessLookupError):
-                    continue  # with the last two, its folder in /proc is gone
+                    continue  # it has ended, and its folder in /proc may be gone
             elif thread == pid:
                 return os.waitstatus_to_exitcode(status)
 
