@@ -13,8 +13,9 @@ Result = TypeVar("Result")
 class RunSignals(msgspec.Struct):
     """The world of a system has one; `harness.runner.signalled` has the generators."""
 
-    waiting_since_ns: int | None = None
-    """Since when the nemesis has been waiting for a failover or a start."""
+    is_waiting: bool = False
+    waits: int = 0
+    """Whether the nemesis waits for a failover or a start, and how many such waits have begun."""
     has_failed: bool = False
     """Whether the history so far is invalid, so that further faults would only cost time."""
 
@@ -27,8 +28,9 @@ def signals_of(world: World) -> RunSignals:
 async def outage(world: World, wait: Awaitable[Result]) -> Result:
     """Carry out a wait during which clients can achieve little; their load may be thin."""
     signals = signals_of(world)
-    signals.waiting_since_ns = world.now_ns()
+    signals.is_waiting = True
+    signals.waits += 1
     try:
         return await wait
     finally:
-        signals.waiting_since_ns = None
+        signals.is_waiting = False

@@ -36,6 +36,9 @@ class ThinInWaits(Wrapper, frozen=True):
     gap_ns: int
     inner: Generator
     last_ns: int = 0
+    waits: int = 0
+    thin_ns: int = 0
+    """The time of the last operation, the waits until then, and when the newest becomes thin."""
 
     def operation(self, context: Context) -> Answer:
         """See `Generator`."""
@@ -45,7 +48,8 @@ class ThinInWaits(Wrapper, frozen=True):
         item, left = answer
         if type(item) is not Operation:
             return item, replace(self, inner=left)
-        since_ns = self.signals.waiting_since_ns
-        if since_ns is not None and since_ns + DENSE_NS < item.time_ns < self.last_ns + self.gap_ns:
+        waits = self.signals.waits
+        thin_ns = self.thin_ns if waits == self.waits else context.time_ns + DENSE_NS
+        if self.signals.is_waiting and thin_ns < item.time_ns < self.last_ns + self.gap_ns:
             item = retimed(item, self.last_ns + self.gap_ns)
-        return item, ThinInWaits(self.signals, self.gap_ns, left, item.time_ns)
+        return item, ThinInWaits(self.signals, self.gap_ns, left, item.time_ns, waits, thin_ns)
