@@ -161,6 +161,21 @@ def test_a_job_that_cannot_start_ends_the_run_with_its_log(tmp_path):
         run(written(tmp_path, ONE_REDIS + job), "sim", "kill", "db")
 
 
+def test_a_wrong_password_is_named_long_before_the_timeout(tmp_path):
+    """A search would use up its budget, and ask for a larger one."""
+    wrong = ONE_REDIS.replace("password: word", "password: other")
+
+    with pytest.raises(HarnessError, match=r"db refuses the login .*WRONGPASS.*x-reprise"):
+        run(written(tmp_path, wrong), "sim", "kill", "db")
+
+
+def test_a_mount_of_a_missing_file_is_named(tmp_path):
+    """Without its configuration a program may lose writes, which would look like its bug."""
+    file = written(tmp_path, ONE_REDIS + "    volumes: [./redis.cnf:/etc/redis.conf]\n")
+
+    assert "redis.cnf does not exist" in loading.load_deployment(file).notes[-1]
+
+
 def test_a_job_may_wait_by_restarts_and_need_not_be_declared(tmp_path):
     """It fails once, and then ends well although it is never healthy."""
     job = """  job:

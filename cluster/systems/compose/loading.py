@@ -71,6 +71,8 @@ def _deployment(path: Path, text: str, inputs: str) -> Deployment:
     found = deployment_of(project, images)
     if (override := path.with_suffix(f".override{path.suffix}")).exists():
         notes.append(f"{override.name} is not read; merge the files with `docker compose config`")
+    missing = sorted({one for one in found.host_paths() if not Path(one).exists()})
+    notes += [f"{one} does not exist, so an empty folder is mounted" for one in missing]
     names = {*map("".join, _VARIABLE.findall(text.replace("$$", ""))), "COMPOSE_PROFILES"}
     return msgspec.structs.replace(
         found,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import time
 from collections.abc import Awaitable, Callable, Mapping
 
@@ -20,6 +21,9 @@ FIRST_START_S = 120.0
 _QUIET_NS, _BUSY_MAX_NS = 1_000_000_000, 20_000_000_000
 """A container that cannot be asked is ready once it writes nothing, or at the second time."""
 _STARTS_MAX = 20
+_LOGIN_REFUSED = re.compile(r"NOAUTH|WRONGPASS|password authentication failed")
+_LOGIN_S = 10.0
+"""How long a node may refuse the login: its entrypoint may still be creating users."""
 _ONE_USER = (
     "Without root a container has only one user, so its entrypoint cannot change to another: "
     "give the service `user:`, or run this as root. "
@@ -50,6 +54,8 @@ class FirstStart:
         """Nodes, each with a condition that it has met."""
         self._written: dict[str, tuple[object, int]] = {}
         """Node -> how much it has written, and since when."""
+        self._refusing_s: dict[str, float] = {}
+        """Node -> since when it has refused the login."""
 
     async def run(self) -> None:
         """Return when all jobs have ended and all other nodes are ready. Raises WorldFailed."""
@@ -93,7 +99,20 @@ class FirstStart:
             return "this job has not ended"
         if slot.may_be_job(is_first_start=True) and not container.health and self._is_busy(slot):
             return "it is still writing"
-        return (await readiness.not_ready(self._system, [slot])).get(name, "")
+        reason = (await readiness.not_ready(self._system, [slot])).get(name, "")
+        if _LOGIN_REFUSED.search(reason):
+            self._note_refused_login(name, reason)
+        return reason
+
+    def _note_refused_login(self, name: str, reason: str) -> None:
+        """Raise WorldFailed if that lasts, and no job is left that could create the user."""
+        jobs = [self._slots[job] for job, one in self._containers.items() if one.is_job]
+        now_s = time.monotonic()
+        lasts = now_s > self._refusing_s.setdefault(name, now_s) + _LOGIN_S
+        if lasts and all(job.is_done for job in jobs):
+            raise WorldFailed(
+                f"{name} refuses the login ({reason}); give user and password in its x-reprise"
+            )
 
     def _is_busy(self, slot: NodeSlot) -> bool:
         """It may be a job, or a replica that copies its primary; a fault would break either."""

@@ -379,7 +379,7 @@ class Explorer:
         ):
             result.unknown.append(
                 "all output came after the last operation on the disk; "
-                "print and flush each acknowledgement at once"
+                "print and flush each acknowledgement at once, and make at least two writes"
             )
         if first.unrecorded:
             files = ", ".join(map(legible, first.unrecorded[:3]))
