@@ -152,8 +152,8 @@ def test_a_killed_worker_loses_no_seed_and_other_code_gets_none(
     with reprise(tmp_path, *search, "--scheduler", machines.address) as far:
         assert far.stderr is not None
         printed = []
-        while not printed or not re.match("searching set [1-9]", printed[-1]):
-            printed.append(far.stderr.readline())
+        while not printed or not re.match("searching set: [1-9]", printed[-1]):
+            printed.append(next(far.stderr))
         killed.kill()
         found, rest = far.communicate(timeout=TIMEOUT_S)
 

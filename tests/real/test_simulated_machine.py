@@ -98,7 +98,7 @@ attempt(os.open, "f", os.O_RDONLY), attempt(os.open, "f", os.O_WRONLY)
 
 STATUS_CALLS = """
 stat lstat fstat newfstatat statfs fstatfs chmod fchmod fchmodat chown lchown fchown fchownat utime
-utimes futimesat utimensat
+utimes futimesat utimensat chroot
 """
 TIMES = """
 def times(name):
@@ -119,6 +119,12 @@ for name in (b"a", b"/dev/shm/%s" % uuid.uuid4().hex.encode()):
     os.write(file, b"x"), show(*times(name)), os.unlink(name)
 """,
         " ".join(2 * ["1 2 3 4 5 6 5 7 EINVAL 5 7 5 now"]),
+    ),
+    "the root folder may be entered again": (
+        """
+made("a"), os.chroot("/"), show(int(os.path.exists("a")))
+""",
+        "1",
     ),
     "a symbolic link has times of its own": (
         TIMES

@@ -8,14 +8,14 @@ import select
 from collections.abc import Callable, Mapping
 from random import Random
 from struct import Struct
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from cluster.worlds.lockstep.clocks import NodeClock
 from cluster.worlds.lockstep.linux import AT_CWD, GET_REGISTERS, SET_REGISTERS, int32, libc, ptrace
 from cluster.worlds.lockstep.system_calls import NAMES, NUMBERS, Handler, NotModelled
 
 if TYPE_CHECKING:
-    from cluster.worlds.lockstep.image_roots import ImageRoot
+    from cluster.worlds.images.node_files import NodeFiles
 
 RESULT, CALL, POINTER, FLAGS, STACK = 10, 15, 16, 18, 19
 """Places of the registers rax, orig_rax, rip, eflags and rsp."""
@@ -32,6 +32,19 @@ _syscall, _GET_DESCRIPTOR = libc.syscall, NUMBERS["pidfd_getfd"]
 _PATH_MAX = 4096
 
 
+class Root(Protocol):
+    """The root folder of a container, see `cluster.worlds.lockstep.image_roots.ImageRoot`."""
+
+    files: NodeFiles
+    running: int
+
+    def prepare_start(self) -> None: ...
+    def enter(self, word: str, environment: dict[str, str]) -> str: ...
+    def inside(self, path: str) -> str: ...
+    def outside(self, start: str, path: str, *, follow: bool) -> str: ...
+    def opened(self, path: str) -> str: ...
+
+
 class Node:
     """A simulated machine. That of the runner has the clients."""
 
@@ -41,7 +54,7 @@ class Node:
         self.entropy = Random(f"{seed}/entropy/{name}")  # noqa: S311 - it must repeat
         self.seed, self.boots = seed, 0
         """It boots again after each power loss."""
-        self.root: ImageRoot | None = None
+        self.root: Root | None = None
         """That of its container, if it has one."""
         self.network = -1
         """The descriptor of its network namespace."""

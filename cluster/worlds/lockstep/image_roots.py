@@ -123,7 +123,7 @@ class ImageRoot:
         """Return the supervisor's name for what the kernel calls an open file of any container."""
         node = self._nodes.get(path.removeprefix(_NODES).partition("/")[0])
         root = node.root if node else None
-        if root is None or not f"{path}/".startswith(f"{root._data}/"):  # noqa: SLF001 - of this class
+        if not isinstance(root, ImageRoot) or not f"{path}/".startswith(f"{root._data}/"):  # noqa: SLF001 - of this class
             return path
         return root._shown(path.removeprefix(root._data))  # noqa: SLF001 - as above
 

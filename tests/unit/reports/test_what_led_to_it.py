@@ -61,7 +61,7 @@ def test_a_fault_ends_when_another_replaces_it_or_says_that_it_lasts(tmp_path: P
         "the partition n1 → n3 begins, and lasts to the end"
     )
     assert lines[150] == "process killed; the pause of n2 ends, after 10 ms"
-    assert lines[170] == "the fault disk-eio of n1 begins, and lasts to the end"
+    assert lines[170] == "the failing disk of n1 begins, and lasts to the end"
 
 
 def test_headline_and_list_name_the_same_read(tmp_path: Path) -> None:
