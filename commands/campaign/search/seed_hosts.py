@@ -46,7 +46,7 @@ JOBS_MIN: Final = 2
 JOBS_FOR_EACH_CORE: Final = 4
 IDLE_MIN: Final = 0.3
 """Another seed begins only while the processors are idle for this share of the time."""
-IDLE_LOOKS: Final = 4
+IDLE_LOOKS: Final = 3
 """So many looks after the last seed began tell that."""
 END_S: Final = 20.0
 """How long a run whose search is gone may take to undo its faults."""

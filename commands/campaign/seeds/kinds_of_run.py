@@ -40,6 +40,7 @@ class Kind(NamedTuple):
 _QUIET: Final = Load((5.0, 20.0), writes_max=(10,))
 _LIGHT: Final = Load((20.0, 40.0, 40.0, 100.0), writes_max=(10, 30, 100))
 _BRISK: Final = Load((100.0,))
+_MIXED: Final = Load((60.0, 100.0, 100.0, 300.0))
 _MEDIUM: Final = Load((100.0, 200.0, 300.0))
 _HEAVY: Final = Load((1000.0,))
 _FULL: Final = Load((5000.0,))
@@ -63,13 +64,13 @@ left the log.
 KINDS: Final = (
     # Size(share in a cluster, share on a single node, seconds, load)
     #                in real time                in simulation
-    Kind(EPISODES,   Size(12, 5, 12.0, _MEDIUM), Size(12, 5, 3.0, _LIGHT)),
+    Kind(EPISODES,   Size(12, 5, 12.0, _MIXED),  Size(12, 5, 3.0, _LIGHT)),
     Kind(FULL_SPEED, Size( 1, 2,  4.0, _FULL),   Size( 1, 2, 0.5, _HEAVY)),
     Kind(DAMAGE,     Size( 9, 0, 10.0, _MEDIUM), Size( 9, 0, 6.0, _MEDIUM)),
     Kind(ONE_NODE,   Size( 2, 0, 10.0, _MEDIUM), Size( 1, 0, 3.0, _LIGHT)),
     Kind(TIMED,      Size( 0, 0,  0.0, _MEDIUM), Size( 3, 1, 5.0, _LIGHT)),
     Kind(DENSE,      Size( 1, 1,  8.0, _MEDIUM), Size( 1, 1, 4.0, _LIGHT)),
-    Kind(MORE_NODES, Size( 1, 0, 12.0, _MEDIUM), Size( 1, 0, 4.0, _LIGHT)),
+    Kind(MORE_NODES, Size( 1, 0, 12.0, _MIXED),  Size( 1, 0, 4.0, _LIGHT)),
     Kind(MUCH_DATA,  Size( 1, 1,  8.0, _HEAVY),  Size( 1, 1, 4.0, _MEDIUM)),
     Kind(QUIET,      Size( 1, 1, 15.0, _QUIET),  Size( 1, 1, 8.0, _QUIET)),
     Kind(CRASH,      Size( 0, 0,  0.5, _MEDIUM), Size( 0, 0, 0.5, _BRISK)),

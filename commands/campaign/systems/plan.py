@@ -70,9 +70,9 @@ from workloads.on_systems import (
 BURST = "burst"
 """The option for how many operations begin at once. They contend also at a low rate."""
 
-SIMULATED_READERS_SLOWER = 3
-"""The readers of a joint run pause up to so many times as long in simulation, where each operation
-costs processor time.
+READERS_SLOWER = 3
+"""The readers of a joint run pause up to so many times as long in a simulation or a search, where
+the processor time of each operation is taken from other seeds.
 """
 
 NAME_RULE = "names"
@@ -297,7 +297,7 @@ def _joint_load(
     """Return the load of several workloads at so many `nodes`. Raises UserMistake."""
     names = workloads_in(scenario.workload)
     period = threads_each(scenario.concurrency, nodes)
-    slower = min(len(names), SIMULATED_READERS_SLOWER) if scenario.simulated else 1
+    slower = min(len(names), READERS_SLOWER) if scenario.simulated or scenario.drawn.kind else 1
     parts: list[Part] = []
     drawn: dict[str, Any] = {}
     promises: dict[str, str] = {}
