@@ -149,6 +149,8 @@ class Drawn(
     """How many operations begin at once."""
     waiting_rate: Annotated[float, msgspec.Meta(ge=0, le=RATE_HZ_MAX)] = 0.0
     """The highest rate while the run waits for a failover or a start; 0: no limit."""
+    ends_early: bool = False
+    """Whether a simulation makes no further faults once its history is invalid."""
 
 
 class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

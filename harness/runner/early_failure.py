@@ -1,4 +1,4 @@
-"""Check the history of a run in real time while it grows, to end a failing run early.
+"""Check the history of a run while it grows, to end a failing run early.
 
 These checks give no verdict. The run heals its faults and makes its last reads as any other, and is
 then judged by all checkers.
@@ -19,6 +19,8 @@ from harness.verdict import safety_checkers
 INTERVAL_NS: Final = SECOND_NS // 2
 PAUSE_IN_CHECKS: Final = 20
 """Clients stand still during a check, so the next one waits for so many times its duration."""
+GROWTH: Final = 0.25
+"""Each check reads the whole history, so it also waits until the run is so much older."""
 EVENTS_MAX: Final = 20_000
 """A longer history is only checked at its end."""
 
@@ -46,4 +48,5 @@ async def watch_for_failure(
         if signals.has_failed:
             journal.note(world.now_ns(), "the history is invalid, so no further fault begins")
             return
-        await world.sleep(max(INTERVAL_NS, PAUSE_IN_CHECKS * (cpu_ns() - began_ns)))
+        pause_ns = max(PAUSE_IN_CHECKS * (cpu_ns() - began_ns), round(GROWTH * world.now_ns()))
+        await world.sleep(max(INTERVAL_NS, pause_ns))

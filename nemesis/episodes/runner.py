@@ -416,7 +416,7 @@ class _Runner:
             return False
 
         async def written(least: int = 1) -> bool:
-            return clients.writes >= least
+            return clients.writes >= (1 if signals_of(world).has_failed else least)
 
         lost_ns, self._lost_ns = self._lost_ns, -1
         if not await outage(world, wait_until(world, written, self._patience.limit_ns)):

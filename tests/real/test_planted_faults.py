@@ -11,6 +11,8 @@ from pathlib import Path
 import pytest
 
 import reprise
+from commands.cli import main
+from commands.cli.exit_codes import Exit
 from harness.store import Store
 from tests.support.fragile import system as fragile
 from tests.support.quorum import system as quorum
@@ -18,14 +20,14 @@ from tests.support.quorum import system as quorum
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 
-def run(store: Path, opening: str, mistake: str) -> reprise.Result:
+def run(store: Path, opening: str, mistake: str, **drawn) -> reprise.Result:
     return reprise.run(
         "register" if opening == "wrong_clocks" else "set",
         system=fragile.__file__,
         world="sim",
         nemesis=["episodes"],
         options={"mistake": mistake},
-        drawn={"episodes": [opening], "writes_max": 5},
+        drawn={"episodes": [opening], "writes_max": 5, **drawn},
         rate=30.0,
         concurrency=2,
         time_limit_s=0.7,
@@ -59,6 +61,19 @@ def test_the_store_without_a_bug_passes(
 
     assert result.valid is True, result.data["evidence"]
     assert result.data["facts"][table][fact] > 0
+
+
+@pytest.mark.parametrize("has_bug", [True, False])
+def test_only_a_simulated_seed_that_is_invalid_ends_early(tmp_path: Path, has_bug: bool) -> None:
+    """Its replay ends at the same moment. The seed without the bug gets to its last crash."""
+    mistake = next(name for name, kind in fragile.MISTAKES.items() if kind == "wrong_clocks")
+
+    result = run(tmp_path, "wrong_clocks", mistake if has_bug else "none", ends_early=True)
+
+    [folder] = Store(tmp_path).runs()
+    episodes = result.data["facts"]["episodes"]["episodes"]
+    assert (result.valid, episodes) == ((False, 1) if has_bug else (True, 2))
+    assert not has_bug or main(["replay", str(folder.path), f"--store={tmp_path}"]) == Exit.VALID
 
 
 def run_quorum(store: Path, **fields) -> reprise.Result:

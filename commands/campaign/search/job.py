@@ -80,8 +80,6 @@ _SHOWN = (
     "promise",
     "promise_source",
     "disk_rule",
-    "node_groups",
-    "not_honoured",
     "zeros",
     "refused",
     "ignored",

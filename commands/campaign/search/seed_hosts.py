@@ -36,6 +36,7 @@ from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import Budget
 from commands.campaign.search.parallel_runs import WorkerDied
 from commands.campaign.search.run_brief import AttemptResult, unchecked
+from commands.campaign.systems.observation import OF_EARLY_CHECKS
 from harness.run_result import Summary
 from harness.scenario import Scenario
 from harness.store import RunFolder, Store
@@ -51,8 +52,8 @@ IDLE_LOOKS: Final = 3
 END_S: Final = 20.0
 """How long a run whose search is gone may take to undo its faults."""
 
-_PRELOADED: Final = ("commands.campaign.search.job", "harness.checkers.linearizable.compiled")
-"""What every seed would import; the second module loads numpy."""
+_PRELOADED: Final = ("commands.campaign.search.job", "reprise", *OF_EARLY_CHECKS)
+"""What most seeds would import."""
 _CUT: Final = signal.SIGUSR1
 """Cuts a run off, see `commands.campaign.run.cutting_off`."""
 

@@ -39,8 +39,7 @@ class Kind(NamedTuple):
 
 _QUIET: Final = Load((5.0, 20.0), writes_max=(10,))
 _LIGHT: Final = Load((20.0, 40.0, 40.0, 100.0), writes_max=(10, 30, 100))
-_BRISK: Final = Load((200.0,))
-"""A first seed needs operations that overlap, or it misses stale reads."""
+_BRISK: Final = Load((100.0,))
 _MIXED: Final = Load((60.0, 100.0, 100.0, 300.0))
 _MEDIUM: Final = Load((100.0, 200.0, 300.0))
 _HEAVY: Final = Load((1000.0,))

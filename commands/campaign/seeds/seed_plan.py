@@ -160,7 +160,9 @@ def _kind_at(
     number = place.number
     may_crash = not given.nemesis and not {"kill", "power"}.isdisjoint(system.faults)
     may_be_short = given.workload != TEST_COMMANDS and not chosen & {"rate", "time_limit_s"}
-    if place.is_long and may_crash and may_be_short:
+    # Starts and elections make a simulated cluster's crash cost almost as much as a whole seed.
+    is_cheap = not given.simulated or _is_single(given, system)
+    if place.is_long and may_crash and may_be_short and is_cheap:
         if not number and place.left_s >= SPARE_MIN_S:
             return kinds.CRASH, 0
         number = max(0, number - 1)
@@ -243,7 +245,9 @@ def _with_deadline(plan: Scenario, system: System, place: Place, *, is_chosen: b
             length_s *= kinds.SINGLE_NODE_LENGTH
         length_s = min(round(length_s, 1), left_s)
     budget_s = max(length_s, left_s) if left_s < SECONDS_MAX else 0.0
-    return replace(plan, time_limit_s=length_s, drawn=replace(plan.drawn, budget_s=budget_s))
+    ends_early = plan.simulated and plan.kind != kinds.CRASH
+    drawn = replace(plan.drawn, budget_s=budget_s, ends_early=ends_early)
+    return replace(plan, time_limit_s=length_s, drawn=drawn)
 
 
 def _with_pace(plan: Scenario, draw: Stream) -> Scenario:

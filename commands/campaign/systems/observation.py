@@ -29,6 +29,13 @@ from workloads import antithesis
 
 Beside = Callable[[SystemWorld], Coroutine[Any, Any, None]]
 
+OF_EARLY_CHECKS = (
+    "harness.runner.early_failure",
+    "harness.checkers.linearizable.compiled_search",
+    "harness.checkers.transactions.judge",
+)
+"""Modules that load numpy. A process from which seeds are forked imports them for all."""
+
 
 class Observed(msgspec.Struct, frozen=True, kw_only=True):
     """A run before its verdict. `methods` and `first_start_ns` are those of its plan."""
@@ -138,13 +145,15 @@ def _without_file(journal: Journal) -> Journal:
 
 
 def _end_early_if_it_fails(plan: SystemPlan, world: SystemWorld, journal: Journal) -> None:
-    """Watch a seed of a search in real time. Listed faults are all carried out."""
-    if may_be_cut() and not plan.scenario.faults and plan.scenario.kind != TRIAL:
+    """Watch a seed of a search, and its replay in simulation. Listed faults are all carried out."""
+    scenario = plan.scenario
+    is_watched = scenario.drawn.ends_early if scenario.simulated else may_be_cut()
+    if is_watched and not scenario.faults and scenario.kind != TRIAL:
         from harness.runner.early_failure import watch_for_failure  # noqa: PLC0415 - loads numpy
 
-        world.spawn(
-            watch_for_failure(plan.test, world, journal, world.signals, time.thread_time_ns)
-        )
+        # Computing takes no time in a simulation.
+        cpu_ns = (lambda: 0) if scenario.simulated else time.thread_time_ns
+        world.spawn(watch_for_failure(plan.test, world, journal, world.signals, cpu_ns))
 
 
 async def _watch_the_time(world: SystemWorld) -> None:

@@ -43,7 +43,7 @@ from commands.campaign.run.stages import START, report_simulated, report_stage
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems import runner
 from commands.campaign.systems.execution import judge_system, name_rule, store_scenario
-from commands.campaign.systems.observation import Observed
+from commands.campaign.systems.observation import OF_EARLY_CHECKS, Observed
 from commands.campaign.systems.plan import all_methods, plan_system, system_with_options
 from commands.campaign.systems.preparation import preparation_of
 from harness.checkers.checker import Run, Verdict
@@ -89,7 +89,7 @@ def run_simulator(
     if is_file(scenario.system):  # nodes see one name of its folder, however the user wrote it
         file = Path(scenario.system)
         scenario = msgspec.structs.replace(scenario, system=str(file.parent.resolve() / file.name))
-    run = partial(_simulate, interrupt=interrupt, moves=moves)
+    run = partial(_simulate, interrupt=interrupt, moves=moves, modules=_modules_for(scenario))
     prepared = preparation_of(scenario, partial(run, recorded=None, load=False), moves)
     archive = prepared.archive if prepared else None
     ending = run(scenario, recorded, load=load, archive=archive, **wanted)
@@ -102,6 +102,14 @@ def run_simulator(
     return ending
 
 
+def _modules_for(scenario: Scenario) -> str:
+    """Return the runner's module, and those that it loads once, or each run would import them."""
+    modules = [runner.__name__]
+    modules += ["reprise"] if is_file(scenario.system) else []
+    modules += OF_EARLY_CHECKS if scenario.drawn.kind else []
+    return " ".join(modules)
+
+
 def _simulate(
     scenario: Scenario,
     recorded: Recorded,
@@ -109,6 +117,7 @@ def _simulate(
     *,
     load: bool,
     moves: tuple[Move, ...],
+    modules: str,
     **wanted: Any,
 ) -> Ending:
     versions: dict[str, str] = {}
@@ -157,9 +166,8 @@ def _simulate(
         moves=moves,
         **wanted,
     )
-    loaded = " reprise" if is_file(scenario.system) else ""  # or each run would import it
     with world_errors():
-        return simulate(runner.__name__ + loaded, simulation, interrupt, partial(_report, scenario))
+        return simulate(modules, simulation, interrupt, partial(_report, scenario))
 
 
 def _in_old_project(task: runner.Task, moves: Sequence[Move]) -> runner.Task:

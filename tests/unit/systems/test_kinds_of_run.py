@@ -229,13 +229,14 @@ def test_an_episode_waits_for_no_more_writes_than_its_scope_allows() -> None:
 
 @pytest.mark.parametrize("chosen", [{}, {"rate": 7.0}, {"nemesis": ["kill"]}])
 @pytest.mark.parametrize("world", ["local", "sim"])
-def test_a_long_search_begins_with_a_moment_of_load_and_a_crash(world, chosen) -> None:
-    """It does not if the user has chosen rate or faults."""
-    usual = seeds("etcd", 2, world=world, **chosen)
-    first, second = seeds("etcd", 2, world=world, is_long=True, **chosen)
-    subject_of("etcd").check(first)
+@pytest.mark.parametrize("system", ["etcd", "redis"])
+def test_a_long_search_begins_with_a_moment_of_load_and_a_crash(system, world, chosen) -> None:
+    """It does not if the user has chosen rate or faults, or for a simulated cluster."""
+    usual = seeds(system, 2, world=world, **chosen)
+    first, second = seeds(system, 2, world=world, is_long=True, **chosen)
+    subject_of(system).check(first)
 
-    if chosen:
+    if chosen or (system, world) == ("etcd", "sim"):
         assert [first, second] == usual
     else:
         assert (first.time_limit_s, first.nemesis) == (0.5, ["episodes"])
