@@ -55,3 +55,13 @@ def test_workers_end_with_their_search(tmp_path: Path, number: signal.Signals) -
         finally:
             with suppress(ProcessLookupError):
                 os.killpg(search.pid, signal.SIGKILL)
+
+
+def test_a_signal_that_also_ends_the_workers_gives_no_traceback(tmp_path: Path) -> None:
+    """The command `timeout` sends one to the whole group."""
+    with searching(tmp_path / "store") as search:
+        os.killpg(search.pid, signal.SIGTERM)
+        _, errors = search.communicate(timeout=GONE_S)
+
+    assert search.returncode == Exit.INTERRUPTED
+    assert b"Traceback" not in errors

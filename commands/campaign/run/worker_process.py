@@ -48,9 +48,12 @@ def worker_pool(jobs: int, stop: c_bool | None = None) -> ProcessPoolExecutor:
 
 
 def end_pool(pool: ProcessPoolExecutor, calls: Sequence[Future[Any]]) -> None:
-    """End the workers, whose flag is set; kill them if one of `calls` does not look at it."""
-    running = [call for call in calls if not call.cancel()]
-    if wait(running, _STOP_S).not_done:
+    """End the workers, whose flag is set; kill them if one of `calls` does not look at it.
+
+    Calls that have not begun see the flag too. If they were cancelled, Python 3.11 would print a
+    traceback at the death of a worker.
+    """
+    if wait(calls, _STOP_S).not_done:
         for process in [*pool._processes.values()]:  # noqa: SLF001 - public from Python 3.14 on
             process.kill()
     pool.shutdown(wait=True, cancel_futures=True)
