@@ -41,7 +41,7 @@ from commands.campaign.search.run_brief import (
 )
 from commands.campaign.search.simulated_runs import SimulatedRuns
 from commands.campaign.search.steering import Steering
-from commands.campaign.seeds.kinds_of_run import CRASH
+from commands.campaign.seeds.kinds_of_run import CRASH, FULL_SPEED, QUIET
 from commands.campaign.seeds.seed_plan import Place, plan_trial
 from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.checker import Valid
@@ -157,7 +157,7 @@ class _Progress:
         self._number = done
         self._seeds = inf if seeds is None else seeds
         self._turns = WorkloadTurns(mode.workloads, scenario.system)
-        self._kinds: set[str] = set()
+        self._kinds: list[str] = []
         self._trials: list[str] = []
         self.workloads: dict[int, str] = {}
 
@@ -220,10 +220,10 @@ class _Progress:
 
     def owed(self) -> list[str]:
         """Return the workloads without which the search cannot pass: those that a trial found
-        invalid, and those that a very short first seed left out if it stayed the only one.
+        invalid, and those of the first seed if only kinds of run with one workload have ended.
         """
         needed = {*self._turns.suspects}
-        if self._kinds == {CRASH} and len(self.briefs) == 1:
+        if sum(kind in (CRASH, FULL_SPEED, QUIET) for kind in self._kinds) == len(self.briefs):
             needed.update(workloads_in(self.workloads.get(0, self._scenario.workload)))
         return sorted(needed.difference(*map(workloads_in, self.passed)))
 
@@ -265,7 +265,7 @@ class _Progress:
                 self._kept[brief.valid] += 1
             self._causes.add(brief.cause)
         if brief.valid is True:
-            self._kinds.add(attempt.scenario.kind)
+            self._kinds.append(attempt.scenario.kind)
             self.passed[attempt.scenario.workload] = reached.checkers
         self.stops = self.stops or brief.valid is False
         self.briefs.append(brief)

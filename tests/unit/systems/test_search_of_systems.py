@@ -394,6 +394,16 @@ def test_the_short_first_seed_alone_is_no_pass_for_the_workloads_that_it_left_ou
     assert "no seed of register has ended" in alone.evidence[0]["what"]
 
 
+def test_a_seed_at_full_speed_does_not_make_up_for_them(found) -> None:
+    """It too has only one workload."""
+    single = msgspec.structs.replace(SCENARIO, nodes=1)
+    mode = SearchMode(profiles=True, workloads=("counter+register+set",))
+
+    summary, _ = found(True, cut_off(), True, *[cut_off()] * 7, scenario=single, mode=mode)
+
+    assert (summary.valid, summary.seeds) == ("unknown", 2)
+
+
 @pytest.mark.parametrize(
     ("runs", "valid"),
     [((False, True), "unknown"), ((False, True, True), True), (("unknown", True, True), True)],
