@@ -112,7 +112,7 @@ EVENTS: Final[dict[str, _Kind]] = {
 }
 """The kinds of events.
 
-In order: a crash point reached, or acted on; a new role; a leader other than the last one; a node
+In order: a crash point reached, or acted on; a new role; a leader that replaces another; a node
 restarted, or stopped; a halt; a snapshot taken, or installed; an entry applied; a configuration in
 force; a fault of the world; an operation.
 """
@@ -148,7 +148,8 @@ class TriggerMatcher:
     def __init__(self, triggers: Sequence[Trigger]) -> None:
         self._watches = [_Watch(number, trigger) for number, trigger in enumerate(triggers)]
         self._roles: dict[str, str] = {}
-        self._leader = ""
+        self._leaders: dict[str, bool] = {}
+        """The leaders that were not replaced -> whether they still lead."""
 
     @property
     def watching(self) -> bool:
@@ -168,17 +169,30 @@ class TriggerMatcher:
         return [(number, event.node) for number in fired]
 
     def _update_roles(self, event: Event | Operation) -> bool:
-        """Update roles and leader; return whether the leader is another node than the last one. The
-        first leader is no change.
-        """
+        """Update roles and leaders; return whether a leader replaces another node."""
         if type(event) is RoleChanged:
             self._roles[event.node] = event.role
             if event.role == "leader" and service_of(event.node) == OWN:
-                before, self._leader = self._leader, event.node
-                return before not in ("", event.node)
+                return self._add_leader(event)
         elif type(event) is Started:
             self._roles.pop(event.node, None)
+        if type(event) in (RoleChanged, Started, Stopped) and event.node in self._leaders:
+            self._leaders[event.node] = False
         return False
+
+    def _add_leader(self, event: RoleChanged) -> bool:
+        """Return whether the node replaces a leader. A system has no terms and may have several
+        leaders, so there it replaces only those that have stopped or stepped down.
+        """
+        comes_back = not self._leaders.pop(event.node, True)
+        before = len(self._leaders)
+        if event.term:
+            self._leaders.clear()
+        elif not comes_back:
+            self._leaders = {node: leads for node, leads in self._leaders.items() if leads}
+        has_replaced = len(self._leaders) < before
+        self._leaders[event.node] = True
+        return has_replaced
 
 
 def _role_of(event: Any, role: str) -> str:

@@ -67,12 +67,14 @@ class Leadership:
         self._known = {name: len(self._slots[name].incarnations) for name in leaders}
         if among is not None and len(before) > 1:  # those that were not asked lead other shards
             self._known |= {name: before[name] for name in before if name not in among}
+        # A node that takes over a further shard becomes a leader again.
+        gained = [name for name in self._newest if leaders.count(name) > self._newest.count(name)]
         self._newest = leaders or self._newest
         for name, incarnation in before.items():
             if self._known.get(name) != incarnation and self._slots[name].running:
                 self._record(role_of(name, len(self._slots[name].incarnations), "follower"))
         for name, incarnation in self._known.items():
-            if before.get(name) != incarnation:
+            if before.get(name) != incarnation or name in gained:
                 self._record(role_of(name, incarnation, "leader"))
         return leaders
 

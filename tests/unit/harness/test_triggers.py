@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from cluster.trace import Event, Fault, Halted, Passed, RoleChanged, Started, Stopped
+from cluster.worlds.system.leadership import Leadership
+from cluster.worlds.system.node import role_of
 from commands.campaign.run.simulation import simulate
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
@@ -77,6 +81,41 @@ def test_a_leader_that_comes_back_is_no_change() -> None:
     trigger = Trigger(event="leader-changed")
 
     assert came(trigger, role("n1", "leader"), role("n1", "follower"), role("n1", "leader")) == []
+
+
+@pytest.mark.parametrize(
+    ("answers", "successors"),
+    [
+        (["n1", "", "n1", "n2", "", "n1"], ["n2", "n1"]),
+        (["n1 n2", "n1 n2 n3", "n1 n1 n2 n3"], []),
+        (["n1 n2", "n2", "n1 n2", "", "n1 n2"], []),
+        (["n1 n2", "n2", "n2 n3", "n1 n2"], ["n3", "n1"]),
+        (["n2 n3", "", "n1 n2"], ["n1"]),
+        (["n1 n2 n3", "n2 n3", "n2 n3 n3"], ["n3"]),
+    ],
+)
+def test_one_of_several_leaders_changes_when_it_is_replaced(answers, successors) -> None:
+    """Its successor may lead another shard already. The leader of a further shard is no change."""
+    service = Mock(leader=lambda _nodes: next(left).split())
+    slots = [Mock(service=service, incarnations=[1]) for _ in range(3)]
+    for number, slot in enumerate(slots, 1):
+        slot.node.name = f"n{number}"
+    left, events = iter(answers), []
+    leadership = Leadership(slots, events.append)
+
+    for _ in answers:
+        asyncio.run(leadership.update())
+
+    triggers = [Trigger(event="leader-changed", nth=nth) for nth in (1, 2, 3)]
+    assert [node for one in triggers for _, node in came(one, *events)] == successors
+
+
+def test_the_successor_of_a_killed_leader_of_a_system_is_a_change() -> None:
+    """A node that is down does not step down."""
+    first, second, third = (role_of(node, 1, "leader") for node in ("n1", "n2", "n3"))
+    killed = Stopped(node="n1", incarnation=1, cause="kill", exit_code=-9)
+
+    assert came(Trigger(event="leader-changed"), first, second, killed, third) == [(3, "n3")]
 
 
 @pytest.mark.parametrize(
