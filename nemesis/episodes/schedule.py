@@ -289,7 +289,9 @@ class _Episodes(msgspec.Struct, frozen=True):
             return None
         if context.some_free_process() is None:
             return PENDING
-        if 0 < self.scope.random_end_ns <= context.time_ns and self.begun >= len(self.scope.first):
+        is_late = 0 < self.scope.end_ns <= context.time_ns
+        may_overrun = self.begun < len(self.scope.first) and not is_late
+        if 0 < self.scope.random_end_ns <= context.time_ns and not may_overrun:
             return None
         opening, *coming = self.coming or shuffled(context, self.kinds)
         steps = self.draw(opening, self.scope, context.random)
