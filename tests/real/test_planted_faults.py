@@ -111,6 +111,17 @@ def test_several_leaders_are_no_change_of_the_leader(tmp_path: Path) -> None:
     assert run_quorum(tmp_path, nemesis=["none"]).data["facts"]["leader_changes"] == 0
 
 
+def test_a_stored_budget_does_not_shorten_a_longer_time_limit(tmp_path: Path) -> None:
+    """An episode that begins after that budget still makes its faults."""
+    drawn = {"episodes": ["crashes"], "budget_s": 0.1}
+
+    run_quorum(tmp_path, nemesis=["episodes"], drawn=drawn, time_limit_s=2.0)
+
+    history = next(iter(Store(tmp_path).runs())).read_history().operations
+    _, completed, *_ = (one for one in history if one.f == "episode")
+    assert completed.value["nodes"]
+
+
 def test_the_load_is_thin_only_while_an_episode_waits(tmp_path: Path) -> None:
     """No write succeeds while messages take longer than a round may."""
     value = {"steps": ["slow-motion 400", "await-writes 1", "sleep 1000", "await-calm"]}

@@ -138,6 +138,8 @@ def episode_scope(scenario: Scenario, system: System) -> Scope:
     kind, drawn = type(system), scenario.drawn
     for name in drawn.episodes:
         check_word("drawn.episodes:", name, OPENINGS)
+    # A stored seed may be run again with a time limit beyond the budget of its search.
+    end_s = max(drawn.budget_s, scenario.time_limit_s) if drawn.budget_s else 0
     scope = Scope(
         nodes=own_nodes(system, scenario.nodes),
         verbs=("resume", *(verb for verb in [*verbs, *_HELPING] if VERBS[verb].needs in able)),
@@ -147,7 +149,7 @@ def episode_scope(scenario: Scenario, system: System) -> Scope:
         among_services=bool(services_of(system)),
         first=drawn.episodes,
         writes_max=drawn.writes_max,
-        end_ns=round(drawn.budget_s * SECOND_NS),
+        end_ns=round(end_s * SECOND_NS),
     )
     return with_old_options(scope, scenario)
 
