@@ -23,6 +23,8 @@ class Crashes:
         self.learned = LearnedSteps()
         self.replaced = 0
         """How many files were created, renamed or deleted under load."""
+        self.recovering: list[str] = []
+        """The nodes that were down when a crash was armed."""
         self._faults = faults
         self._world = cast("Programs", faults.world)
         self._learns = "disk-ledger" in faults.world.capabilities
@@ -48,18 +50,23 @@ class Crashes:
                     )
             self._places[node] = (phase, now_ns, world.disk_position(node), world.log_end(node))
 
-    async def arm_disk(self, nodes: Sequence[str], crash: DiskCrash) -> None:
-        """Arm `crash` on the disks of `nodes`."""
-        await self.disarm()
-        self._armed, self._how = [*nodes], "power" if crash.power else "kill"
+    async def arm_disk(self, nodes: Sequence[str], how: str, when: str, *step: Any) -> None:
+        """Arm a crash on the disks of `nodes`."""
+        await self._arm(nodes, how)
+        operation, pattern, number = step
+        crash = DiskCrash(operation, pattern, int(number), when == "after", how == "power")
         for node in nodes:
             await cast("DiskCrashes", self._world).arm_disk(node, crash)
 
     async def arm_log(self, nodes: Sequence[str], how: str, pattern: str) -> None:
         """Let `await_crash` stop each of `nodes` at the next line of its log that matches."""
+        await self._arm(nodes, how, pattern)
+        self._log_positions = {node: self._world.log_end(node) for node in nodes}
+
+    async def _arm(self, nodes: Sequence[str], how: str, pattern: str = "") -> None:
+        self.recovering = [node for node in nodes if not self._faults.world.running(node)]
         await self.disarm()
         self._armed, self._how, self._pattern = [*nodes], how, pattern
-        self._log_positions = {node: self._world.log_end(node) for node in nodes}
 
     async def await_crash(
         self, limit_ns: int, too_late: Callable[[], bool] = lambda: False

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from functools import partialmethod
 from itertools import permutations
 from typing import Final, Literal, cast
 
@@ -24,12 +25,13 @@ from nemesis.partition import Links, between, links_of
 from nemesis.process import at_once, start_all
 from nemesis.targets import leader_of, leaders_of, resolve_all, service_words
 
+MS_NS: Final = 1_000_000
 DRIFT_PPM: Final = 500_000
 """How much slower a slow clock runs, and how much faster all others."""
 
 
 class Faults:
-    """Makes faults, and undoes them node by node. It lasts for the whole run."""
+    """Makes the faults of verbs, and undoes them node by node. It lasts for the whole run."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -48,6 +50,8 @@ class Faults:
         """Nodes that need not come back."""
         self.failing: dict[str, str] = {}
         """Node -> the error of its disk. It may stop or refuse to work until it is restored."""
+        self.errors_before: dict[str, int] = {}
+        """Node whose disk was made to fail last -> its errors until then."""
         self.hit: dict[str, None] = {}
         """All nodes that the present episode has hit."""
         self.deposed = ""
@@ -160,7 +164,7 @@ class Faults:
         for node in nodes if how else ():
             self.out[node] = "down" if self.out.get(node) == "down" else how
 
-    async def stop(self, nodes: Sequence[str], how: str) -> None:
+    async def stop(self, nodes: Sequence[str], how: str = "stop") -> None:
         """``kill`` `nodes`, cut their ``power``, or ``stop`` them cleanly, at the same moment."""
         self.note(nodes, "down")
         if how == "stop":
@@ -168,6 +172,9 @@ class Faults:
         else:
             crash = self.world.power_loss if how == "power" else self.world.kill
             await at_once(self.world, crash, nodes)
+
+    kill = partialmethod(stop, how="kill")
+    power = partialmethod(stop, how="power")
 
     async def pause(self, nodes: Sequence[str]) -> None:
         """Pause `nodes`."""
@@ -190,38 +197,39 @@ class Faults:
         links = [*dict.fromkeys([*(link for cut in self._cuts.values() for link in cut), *more])]
         await (self.world.cut(links) if links or self._in_slow_motion else self.world.heal())
 
-    async def slow_links(self, nodes: Sequence[str], delay_ns: int) -> None:
+    async def slow_links(self, nodes: Sequence[str], delay_ms: str) -> None:
         """Delay everything from and to `nodes`."""
         self.note(nodes)
         self._slow_links = True
-        links = between(
-            nodes, [one for one in (*self.members, *self.elsewhere) if one not in nodes]
-        )
-        await cast("LinkFaults", self.world).degrade(links, LinkFault(delay_ns=delay_ns))
+        rest = [one for one in (*self.members, *self.elsewhere) if one not in nodes]
+        slow = LinkFault(delay_ns=int(delay_ms) * MS_NS)
+        await cast("LinkFaults", self.world).degrade(between(nodes, rest), slow)
 
-    async def slow_motion(self, delay_ns: int) -> None:
+    async def slow_motion(self, delay_ms: str) -> None:
         """Delay all messages between nodes, if this machine can."""
         if self._can_delay:
             self._in_slow_motion = True
             links = [*permutations([*self.members, *self.elsewhere], 2)]
+            slow = LinkFault(delay_ns=int(delay_ms) * MS_NS)
             try:
-                await cast("LinkFaults", self.world).degrade(links, LinkFault(delay_ns=delay_ns))
+                await cast("LinkFaults", self.world).degrade(links, slow)
             except WorldFailed:
                 self._in_slow_motion = self._can_delay = False
                 await self.world.heal()
                 await self.set_links()
 
-    async def slow_disks(self, nodes: Sequence[str], extra_ns: int) -> None:
+    async def slow_disk(self, nodes: Sequence[str], extra_ms: str) -> None:
         """Let every sync of `nodes` take longer, until they restart."""
         self.note(nodes)
         self._slow_disks += nodes
-        slow = DiskFault(kind="slow", extra_ns=extra_ns)
+        slow = DiskFault(kind="slow", extra_ns=int(extra_ms) * MS_NS)
         for node in nodes:
             await cast("DiskFaults", self.world).disk_fault(node, slow)
 
-    async def fail_disks(self, nodes: Sequence[str], error: str, pattern: str) -> None:
+    async def fail_disk(self, nodes: Sequence[str], error: str, pattern: str) -> None:
         """Let the files of `nodes` that match `pattern` fail with `error`."""
         self.note(nodes)
+        self.errors_before = {one: cast("Programs", self.world).disk_errors(one) for one in nodes}
         kind: Literal["full", "eio"] = "full" if error == FULL else "eio"
         for node in nodes:
             self.failing[node] = kind if self.failing.get(node) != "eio" else "eio"
@@ -245,7 +253,7 @@ class Faults:
             await cast("DiskFaults", self.world).disk_heal(node)
         self._slow_disks = [node for node in self._slow_disks if node not in nodes]
 
-    async def slow_clocks(self, nodes: Sequence[str]) -> None:
+    async def slow_clock(self, nodes: Sequence[str]) -> None:
         """Let the timers of `nodes` run slowly, and those of the others fast."""
         self.note(nodes)
         self._drifting = [*dict.fromkeys([*self._drifting, *self.members, *nodes])]
@@ -253,14 +261,21 @@ class Faults:
             drift_ppm = -DRIFT_PPM if node in nodes else DRIFT_PPM
             await cast("ClockFaults", self.world).clock_rate(node, drift_ppm)
 
-    async def jump_clocks(self, nodes: Sequence[str], offset_ns: int) -> None:
+    async def jump_clock(self, nodes: Sequence[str], offset_ms: str) -> None:
         """Set the wall clocks of `nodes` wrong."""
         self.note(nodes)
         self._jumped += nodes
         for node in nodes:
-            await cast("RealtimeFaults", self.world).set_realtime(node, offset_ns, 0)
+            await cast("RealtimeFaults", self.world).set_realtime(node, int(offset_ms) * MS_NS, 0)
 
-    def release(self) -> None:
+    async def hold_message(self, nodes: Sequence[str]) -> None:
+        self.note(nodes)
+        cast("Moments", self.world).hold_message(nodes)
+
+    async def hold_writes(self) -> None:
+        cast("Programs", self.world).hold_writes(held=True)
+
+    async def release(self) -> None:
         """Let held writes and messages go."""
         if "hold-writes" in self.world.capabilities:
             cast("Programs", self.world).hold_writes(held=False)
@@ -285,7 +300,7 @@ class Faults:
 
     async def undo(self) -> list[str]:
         """Undo every fault but damage; return the nodes that were started."""
-        self.release()
+        await self.release()
         started = await self.restore([*{**self.out, **self.failing}])
         await self._heal_disks(self._slow_disks)
         if self._slow_links or self._in_slow_motion:

@@ -35,13 +35,12 @@ class ReferenceSteps(Crashes):
     def __init__(self, faults: Faults, saw: Callable[[str, str], None]) -> None:
         super().__init__(faults)
         self._saw = saw
-        self._point = ""
         self._spares_used: list[str] = []
 
     async def arm_point(self, nodes: list[str], how: Any, pattern: str, nth: str) -> None:
         """Arm all crash points that match; the first that is reached strikes."""
         await self.disarm()
-        self._armed, self._how, self._point = [*nodes], how, pattern
+        self._armed, self._how, self._pattern = [*nodes], how, pattern
         group = self._faults.group
         for node in nodes:
             for point in points_matching(pattern):
@@ -57,7 +56,7 @@ class ReferenceSteps(Crashes):
                 self._faults.note([node], "down")
 
     async def _strike(self, node: str) -> str:
-        return "" if self._faults.world.running(node) else f"point {self._point}"
+        return "" if self._faults.world.running(node) else f"point {self._pattern}"
 
     async def change(self, nodes: list[str], kind: str) -> None:
         """Ask for a change of members as soon as one of `nodes` leads, and until it is not
@@ -116,7 +115,7 @@ class ReferenceSteps(Crashes):
 
     async def damage_log(self, nodes: Sequence[str], seed: str) -> None:
         """Kill the nodes, and invert a bit in their logs."""
-        await self._faults.stop(nodes, "kill")
+        await self._faults.kill(nodes)
         path = f"g{self._faults.group}/wal"
         damage = FileDamage(kind="flip", path=path, seed=int(seed), spared_bytes=TAIL_BYTES)
         for node in nodes:

@@ -15,21 +15,12 @@ from cluster.requests import Request
 from cluster.worlds.damage import DamageImpossible
 from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.tape import Stream
-from cluster.worlds.world import (
-    DiskCrash,
-    DiskFaults,
-    FileDamage,
-    FileFaults,
-    MemberChanges,
-    Moments,
-    Programs,
-    World,
-)
+from cluster.worlds.world import DiskFaults, FileDamage, FileFaults, MemberChanges, Programs, World
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
-from nemesis.episodes.faults import Faults
+from nemesis.episodes.faults import MS_NS, Faults
 from nemesis.episodes.reference_steps import ReferenceSteps
 from nemesis.episodes.steps import EPISODE, FULL, check_steps
 from nemesis.episodes.waits import Clients, Patience, wait_until
@@ -38,7 +29,6 @@ from nemesis.package import ListedNemesis
 from nemesis.partition import between, star
 from nemesis.ready import until_ready
 
-_MS: Final = 1_000_000
 FIRST_PATIENCE_NS: Final = {True: 15 * SECOND_NS, False: 4 * SECOND_NS}
 WORK_NS: Final = {True: 3 * SECOND_NS, False: SECOND_NS}
 """How long the first failover may take, and the time for work that a step waits for (many writes, a
@@ -46,7 +36,7 @@ maintenance operation, a crash point), by whether the nodes are other people's p
 """
 LOG_WAIT_NS: Final = 60 * SECOND_NS
 CALM_WRITES: Final = 10
-REACTION_NS: Final = 300 * _MS
+REACTION_NS: Final = 300 * MS_NS
 """How long a node has to end or go on after an error of its disk, and again once that is healed;
 also how long its recovery may go on after it has begun to serve.
 """
@@ -87,7 +77,9 @@ class EpisodeNemesis(ListedNemesis):
 
 
 class _Runner:
-    """Has a method for each verb, which takes the nodes of its role and then its other words."""
+    """Each verb is a method of this class, or else of its `Crashes` or `Faults`. It takes the nodes
+    of its role and then its other words.
+    """
 
     def __init__(self, world: World, clients: Clients) -> None:
         self._world, self._clients = world, clients
@@ -105,18 +97,13 @@ class _Runner:
         self._is_broken = False
         """Whether a node did not come back; further episodes would only hide why."""
         self._crash_wait_ns = 0
-        self._errors_before: dict[str, int] = {}
-        """Node whose disk was made to fail -> its errors until then."""
-        self._recovering: list[str] = []
-        """The nodes that were down when a crash was armed."""
-        self._maintaining = self._group = 0
+        self._maintaining = 0
         self._done: dict[str, Any] = {}
 
     async def run(self, value: dict[str, Any]) -> dict[str, Any]:
         """Carry out one episode and return what happened."""
         faults = self._faults
         await faults.begin(value.get("order", self._world.nodes), value.get("group", 0))
-        self._group = value.get("group", 0)
         self._done = {"steps": [], "seen": [], "counts": Counter(), "struck": {}}
         done = self._done
         if self._is_broken:
@@ -149,8 +136,11 @@ class _Runner:
         if words and not words[0].isdecimal():
             arguments[0] = await self._faults.nodes_in(words[0])
             self._saw(f"{verb} {','.join(arguments[0][:1] if verb == 'lead' else arguments[0])}")
-        name = verb.replace("-", "_")
-        await getattr(self if hasattr(self, name) else self._crashes, name)(*arguments)
+        await self._method(verb)(*arguments)
+
+    def _method(self, verb: str) -> Any:
+        name, parts = verb.replace("-", "_"), (self, self._crashes, self._faults)
+        return next(getattr(part, name) for part in parts if hasattr(part, name))
 
     def _saw(self, words: str, counted: str = "") -> None:
         self._done["seen"].append(f"{self._world.now_ns() / SECOND_NS:.2f} s: {words}")
@@ -158,53 +148,18 @@ class _Runner:
 
     # -- faults ------------------------------------------------------------------------------------
 
-    async def kill(self, nodes: list[str]) -> None:
-        await self._faults.stop(nodes, "kill")
-
-    async def power(self, nodes: list[str]) -> None:
-        await self._faults.stop(nodes, "power")
-
-    async def stop(self, nodes: list[str]) -> None:
-        await self._faults.stop(nodes, "stop")
-
-    async def pause(self, nodes: list[str]) -> None:
-        await self._faults.pause(nodes)
-
-    async def cut(self, nodes: list[str], shape: str = "") -> None:
-        await self._faults.cut(nodes, shape)
-
-    async def slow_links(self, nodes: list[str], delay_ms: str) -> None:
-        await self._faults.slow_links(nodes, int(delay_ms) * _MS)
-
-    async def slow_motion(self, delay_ms: str) -> None:
-        await self._faults.slow_motion(int(delay_ms) * _MS)
-
-    async def slow_disk(self, nodes: list[str], extra_ms: str) -> None:
-        await self._faults.slow_disks(nodes, int(extra_ms) * _MS)
-
-    async def fail_disk(self, nodes: list[str], error: str, pattern: str) -> None:
-        world = cast("Programs", self._world)
-        self._errors_before = {node: world.disk_errors(node) for node in nodes}
-        await self._faults.fail_disks(nodes, error, pattern)
-
     async def heal_disk(self, nodes: list[str]) -> None:
         """Let the nodes go on with good disks, if they do; restoring them still restarts them."""
         for node in nodes:
             await cast("DiskFaults", self._world).disk_heal(node)
         await self._await_reaction(nodes)
 
-    async def slow_clock(self, nodes: list[str]) -> None:
-        await self._faults.slow_clocks(nodes)
-
-    async def jump_clock(self, nodes: list[str], offset_ms: str) -> None:
-        await self._faults.jump_clocks(nodes, int(offset_ms) * _MS)
-
     async def damage(self, nodes: list[str], bits: str, seed: str) -> None:
         """Kill the nodes, wait until the others have all that they had, and invert bits in their
         files: with an even seed anywhere in their data, with an odd one in small files as often as
         in large ones.
         """
-        await self._faults.stop(nodes, "kill")
+        await self._faults.kill(nodes)
         if not await self.await_writes(str(CALM_WRITES)):
             return
         damage = FileDamage(kind="flip", count=int(bits), seed=int(seed), spread=int(seed) % 2 == 1)
@@ -223,16 +178,6 @@ class _Runner:
         self._faults.note(nodes[:1], "down")
         if await world.remove_member(nodes[0], self._patience.limit_ns):
             self._saw(f"{nodes[0]} is no member", "members removed")
-
-    async def hold_message(self, nodes: list[str]) -> None:
-        self._faults.note(nodes)
-        cast("Moments", self._world).hold_message(nodes)
-
-    async def hold_writes(self) -> None:
-        cast("Programs", self._world).hold_writes(held=True)
-
-    async def release(self) -> None:
-        self._faults.release()
 
     async def resume(self, nodes: list[str]) -> None:
         for node in nodes:
@@ -282,7 +227,8 @@ class _Runner:
             if isinstance(self._world, Programs):
                 reply = await cast("Any", connection).invoke(name, (), limit_ns)
             else:
-                reply = await connection.call(Request(f"inspect.{name}", {}, self._group), limit_ns)
+                request = Request(f"inspect.{name}", {}, self._faults.group)
+                reply = await connection.call(request, limit_ns)
         self._maintaining -= 1
         if reply.status == "ok":
             counts[f"maintenance {name}"] += 1
@@ -302,7 +248,7 @@ class _Runner:
             when = "after" if point.after else "before"
             words = ["arm-disk", role, how, when, point.operation, point.pattern, str(point.number)]
         self._done["steps"].append(shlex.join(words))
-        await getattr(self, words[0].replace("-", "_"))(nodes, *words[2:])
+        await self._method(words[0])(nodes, *words[2:])
         self._crash_wait_ns = min(2 * self._work_ns, max(SECOND_NS, point.wait_ns))
 
     async def arm_error(self, nodes: list[str], error: str, phase: str, seed: str) -> None:
@@ -314,24 +260,14 @@ class _Runner:
         self._faults.note(nodes)
         if point is not None:
             self._done["steps"].append(shlex.join(["fail-disk", role, error, point.pattern]))
-            await self.fail_disk(nodes, error, point.pattern)
+            await self._faults.fail_disk(nodes, error, point.pattern)
             self._crash_wait_ns = min(self._work_ns, max(SECOND_NS, point.wait_ns))
-
-    async def arm_disk(self, nodes: list[str], how: str, when: str, *step: Any) -> None:
-        self._recovering = [node for node in nodes if not self._world.running(node)]
-        operation, pattern, number = step
-        crash = DiskCrash(operation, pattern, int(number), when == "after", how == "power")
-        await self._crashes.arm_disk(nodes, crash)
-
-    async def arm_log(self, nodes: list[str], how: str, pattern: str) -> None:
-        self._recovering = [node for node in nodes if not self._world.running(node)]
-        await self._crashes.arm_log(nodes, how, pattern)
 
     # -- waits -------------------------------------------------------------------------------------
 
     async def await_crash(self) -> None:
         limit_ns, self._crash_wait_ns = self._crash_wait_ns or self._work_ns, 0
-        recovering, self._recovering = self._recovering, []
+        recovering, self._crashes.recovering = self._crashes.recovering, []
         if recovering:
             limit_ns = min(limit_ns, self._work_ns)
             struck = await self._crashes.await_crash(limit_ns, self._recovered(recovering))
@@ -357,7 +293,7 @@ class _Runner:
     async def await_error(self) -> None:
         """Wait until a failing disk has returned an error, and then for the node's reaction."""
         limit_ns, self._crash_wait_ns = self._crash_wait_ns or self._work_ns, 0
-        before, self._errors_before = self._errors_before, {}
+        before, self._faults.errors_before = self._faults.errors_before, {}
 
         async def met() -> list[str]:
             errors = cast("Programs", self._world).disk_errors
@@ -474,10 +410,10 @@ class _Runner:
             return
         end_ns, open_ns = world.now_ns() + limit_ns, self._work_ns
         while not await wait_until(world, served, open_ns) and world.now_ns() < end_ns:
-            await self.hold_writes()
+            await self._faults.hold_writes()
             await wait_until(world, served, min(self._work_ns, end_ns - world.now_ns()))
-            await self.release()
+            await self._faults.release()
             open_ns = REACTION_NS
 
     async def sleep(self, time_ms: str) -> None:
-        await self._world.sleep(int(time_ms) * _MS)
+        await self._world.sleep(int(time_ms) * MS_NS)

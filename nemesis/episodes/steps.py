@@ -2,7 +2,7 @@
 ``await-writes 20``.
 
 Words are separated and quoted as in a shell. To add a verb, add a row to `VERBS` and a method with
-its name to `nemesis.episodes.runner`.
+its name to `nemesis.episodes.runner`, or to `nemesis.episodes.faults` if it waits for nothing.
 """
 
 import fnmatch

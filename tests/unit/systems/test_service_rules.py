@@ -94,8 +94,8 @@ def test_an_episode_undoes_slow_disks_and_clocks_at_another_service() -> None:
 
     async def episode() -> None:
         await faults.begin(NODES[:2], 0)
-        await faults.slow_disks(["etcd-1"], 1000)
-        await faults.slow_clocks(["etcd-2"])
+        await faults.slow_disk(["etcd-1"], "1")
+        await faults.slow_clock(["etcd-2"])
         await faults.undo()
 
     asyncio.run(episode())
