@@ -12,6 +12,7 @@ from nemesis.episodes.crash_points import LOAD, REJOIN, START, LearnedSteps
 from nemesis.episodes.faults import Faults
 from nemesis.episodes.waits import wait_until
 
+LOG_WAIT_NS: Final = 60 * SECOND_NS
 _POLL_NS: Final = SECOND_NS // 500
 """How often logs are read while a line is awaited."""
 
@@ -68,9 +69,7 @@ class Crashes:
         await self.disarm()
         self._armed, self._how, self._pattern = [*nodes], how, pattern
 
-    async def await_crash(
-        self, limit_ns: int, too_late: Callable[[], bool] = lambda: False
-    ) -> dict[str, str]:
+    async def await_crash(self, limit_ns: int, too_late: Callable[[], bool]) -> dict[str, str]:
         """Return the armed nodes that crashed within `limit_ns` and before it is `too_late`, each
         with its step.
 
@@ -94,19 +93,17 @@ class Crashes:
             await self._faults.stop([node for node in armed if node not in struck], self._how)
         return struck
 
-    async def await_line(self, nodes: Sequence[str], pattern: str, limit_ns: int) -> str:
-        """Return the first of `nodes` that logs a line that matches within `limit_ns`,
-        or ``""``.
-        """
+    async def await_log(self, nodes: Sequence[str], pattern: str) -> None:
+        """Wait for a line that matches; the first node that logs it is ``touched`` from then on."""
         positions = {node: self._world.log_end(node) for node in nodes}
-        found: list[str] = []
 
-        async def logged() -> list[str]:
-            found.extend(node for node in nodes if self._new_line(node, pattern, positions))
+        def logged() -> list[str]:
+            if found := [node for node in nodes if self._new_line(node, pattern, positions)]:
+                self._faults.touched = found[:1]
             return found
 
-        await wait_until(self._faults.world, logged, limit_ns, _POLL_NS)
-        return next(iter(found), "")
+        if not await wait_until(self._faults.world, logged, LOG_WAIT_NS, _POLL_NS):
+            raise LookupError(f"no line of the log of {', '.join(nodes)} matched {pattern!r}")
 
     async def disarm(self) -> None:
         """Disarm everything. A node that crashed in the last moment counts as down."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import Any, ClassVar, Final, cast
 
@@ -34,7 +34,6 @@ WORK_NS: Final = {True: 3 * SECOND_NS, False: SECOND_NS}
 """How long the first failover may take, and the time for work that a step waits for (many writes, a
 maintenance operation, a crash point), by whether the nodes are other people's programs.
 """
-LOG_WAIT_NS: Final = 60 * SECOND_NS
 CALM_WRITES: Final = 10
 REACTION_NS: Final = 300 * MS_NS
 """How long a node has to end or go on after an error of its disk, and again once that is healed;
@@ -270,9 +269,8 @@ class _Runner:
         recovering, self._crashes.recovering = self._crashes.recovering, []
         if recovering:
             limit_ns = min(limit_ns, self._work_ns)
-            struck = await self._crashes.await_crash(limit_ns, self._recovered(recovering))
-        else:
-            struck = await self._crashes.await_crash(limit_ns)
+            self._clients.count_from(self._world.now_ns())
+        struck = await self._crashes.await_crash(limit_ns, self._recovered(recovering))
         self._done["struck"] |= struck
         for node, step in struck.items():
             self._saw(f"{node} crashed at the {step}", "crash points")
@@ -280,7 +278,6 @@ class _Runner:
 
     def _recovered(self, nodes: list[str]) -> Callable[[], bool]:
         """Return a test for whether one of `nodes` has been serving clients for a moment."""
-        self._clients.count_from(self._world.now_ns())
         since_ns: list[int] = []
 
         def recovered() -> bool:
@@ -295,37 +292,28 @@ class _Runner:
         limit_ns, self._crash_wait_ns = self._crash_wait_ns or self._work_ns, 0
         before, self._faults.errors_before = self._faults.errors_before, {}
 
-        async def met() -> list[str]:
+        def met() -> list[str]:
             errors = cast("Programs", self._world).disk_errors
             return [node for node, count in before.items() if errors(node) > count]
 
         if before and await wait_until(self._world, met, limit_ns):
             await self._await_reaction([*before])
-            for node in await met():
+            for node in met():
                 what = "goes on" if self._world.running(node) else "has ended"
                 self._saw(f"{node} {what} after an error of its disk", "disk errors")
 
     async def _await_reaction(self, nodes: list[str]) -> None:
         """Wait a moment for `nodes` to end, or for further acknowledged writes."""
 
-        async def reacted() -> bool:
+        def reacted() -> bool:
             return self._clients.writes >= CALM_WRITES or not any(map(self._world.running, nodes))
 
         self._clients.count_from(self._world.now_ns())
         await wait_until(self._world, reacted, REACTION_NS)
 
-    async def await_log(self, nodes: list[str], pattern: str) -> None:
-        """The node that logs the line is ``touched`` from then on."""
-        node = await self._crashes.await_line(nodes, pattern, LOG_WAIT_NS)
-        if not node:
-            raise LookupError(f"no line of the log of {', '.join(nodes)} matched {pattern!r}")
-        self._faults.touched = [node]
-
     async def await_maintenance(self) -> None:
-        async def over() -> bool:
-            return not self._maintaining
-
-        await wait_until(self._world, over, max(self._work_ns, self._patience.limit_ns))
+        limit_ns = max(self._work_ns, self._patience.limit_ns)
+        await wait_until(self._world, lambda: not self._maintaining, limit_ns)
 
     async def await_leader(self) -> None:
         if not self._faults.has_majority():
@@ -350,12 +338,9 @@ class _Runner:
             cast("Programs", world).hold_writes(held=False)
         if not self._faults.has_majority():
             return False
-
-        async def written(least: int = 1) -> bool:
-            return clients.writes >= (1 if signals_of(world).has_failed else least)
-
         lost_ns, self._lost_ns = self._lost_ns, -1
-        if not await outage(world, wait_until(world, written, self._patience.limit_ns)):
+        first = wait_until(world, lambda: clients.writes, self._patience.limit_ns)
+        if not await outage(world, first):
             self._patience.in_vain()
             self._saw("no write was acknowledged")
             return False
@@ -363,7 +348,7 @@ class _Runner:
             self._faults.deposed = ""
         if lost_ns >= 0:
             self._patience.recovered(world.now_ns() - lost_ns)
-        await wait_until(world, lambda: written(int(count)), self._work_ns)
+        await wait_until(world, lambda: clients.writes >= int(count), self._work_ns)
         behind = f" without {','.join(self._faults.out)}" if self._faults.out else ""
         self._saw(
             f"{clients.writes} writes acknowledged{behind}", behind and "writes without a node"
@@ -371,11 +356,9 @@ class _Runner:
         return True
 
     async def await_reads(self, count: str) -> None:
-        async def read() -> bool:
-            return self._clients.reads >= int(count)
-
         self._clients.count_from(self._world.now_ns())
-        await wait_until(self._world, read, min(self._work_ns, self._patience.limit_ns))
+        limit_ns = min(self._work_ns, self._patience.limit_ns)
+        await wait_until(self._world, lambda: self._clients.reads >= int(count), limit_ns)
         self._saw(f"{self._clients.reads} reads answered")
 
     async def await_calm(self) -> None:
@@ -393,14 +376,11 @@ class _Runner:
             if self._done["not_ready"]:
                 return
         await self.await_writes(str(CALM_WRITES))
-
-        async def served() -> bool:
-            return not self._serve_everywhere or all(node in clients.served_at for node in whole)
-
-        await self._let_catch_up(served)
+        if self._serve_everywhere:
+            await self._let_catch_up(lambda: all(node in clients.served_at for node in whole))
         self._crashes.enter(faults.members)
 
-    async def _let_catch_up(self, served: Callable[[], Awaitable[bool]]) -> None:
+    async def _let_catch_up(self, served: Callable[[], bool]) -> None:
         """Wait until all nodes have `served`. If that takes long, writes are mostly held: clients
         write as fast as the other nodes apply, so a node that is behind would never gain on them.
         """

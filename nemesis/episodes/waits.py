@@ -1,6 +1,7 @@
 """Wait for the effect of a fault, for as long as the run has shown that such things take."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
+from inspect import isawaitable
 from typing import Final
 
 from cluster.worlds.world import World
@@ -12,13 +13,15 @@ POLL_NS: Final = SECOND_NS // 50
 
 
 async def wait_until(
-    world: World, holds: Callable[[], Awaitable[object]], limit_ns: int, poll_ns: int = POLL_NS
+    world: World, holds: Callable[[], object], limit_ns: int, poll_ns: int = POLL_NS
 ) -> bool:
     """Wait until `holds` returns something true, at most `limit_ns`; return whether it did."""
     end_ns = world.now_ns() + limit_ns
-    while not (held := bool(await holds())) and world.now_ns() < end_ns:
+    while True:
+        held = await answer if isawaitable(answer := holds()) else answer
+        if held or world.now_ns() >= end_ns:
+            return bool(held)
         await world.sleep(poll_ns)
-    return held
 
 
 class Patience:
