@@ -76,7 +76,7 @@ class LearnedSteps:
     def __init__(self) -> None:
         self._seen: defaultdict[str, Counter[Step]] = defaultdict(Counter)
         """Phase -> how often each step happened in it."""
-        self._most: dict[tuple[str, Step], int] = {}
+        self._most: defaultdict[str, Counter[Step]] = defaultdict(Counter)
         """How often a step happened at most in one look at one node."""
         self._time_ns: Counter[str] = Counter()
         """How long all nodes together were watched under load; for other phases the longest time of
@@ -97,8 +97,7 @@ class LearnedSteps:
         self._seen[phase].update(steps)
         before_ns = self._time_ns[phase]
         self._time_ns[phase] = before_ns + time_ns if phase == LOAD else max(before_ns, time_ns)
-        for step, count in steps.items():
-            self._most[phase, step] = max(count, self._most.get((phase, step), 0))
+        self._most[phase] |= steps
 
     def choose_files(self, phase: str, operation: str, draw: Stream) -> CrashPoint | None:
         """Draw a kind of file that `operation` will soon meet in `phase`; None if none is known.
@@ -132,7 +131,7 @@ class LearnedSteps:
         lines = [
             step
             for step in seen
-            if step[0] == LOG and (phase != LOAD or self._most[phase, step] > 1)
+            if step[0] == LOG and (phase != LOAD or self._most[phase][step] > 1)
         ]
         files = [step for step in seen if step[0] != LOG]
         steps = lines if lines and (not files or not draw.below(4)) else files
@@ -152,7 +151,7 @@ class LearnedSteps:
             steps = [steps[draw.below(len(steps))]]
         step = next((step for step in steps if draw.below(2)), steps[0])
         self._tried[step] += 1
-        most, wait_ns = min(NUMBER_MAX, self._most[phase, step]), self._time_ns[phase]
+        most, wait_ns = min(NUMBER_MAX, self._most[phase][step]), self._time_ns[phase]
         period_ns = wait_ns // seen[step]
         if phase == LOAD:
             most = min(most, max(1, SOON_NS // max(1, period_ns)))

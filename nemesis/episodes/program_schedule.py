@@ -12,7 +12,7 @@ from typing import Final
 
 from harness.generator import Context, Generatorish, RandomSource, once
 from nemesis.episodes.crash_points import LOAD, START
-from nemesis.episodes.schedule import Author, Item, Scope, Steps, draw_episode, episodes, openings
+from nemesis.episodes.schedule import Author, Item, Scope, Steps, episodes, openings
 from nemesis.episodes.steps import DISK_ERRORS, EIO_ONCE, EPISODE, FULL, VERBS
 from nemesis.package import Package
 from nemesis.targets import shuffled
@@ -367,7 +367,7 @@ def draw_program_episode(opening: str, scope: Scope, random: RandomSource) -> St
     if opening in vars(_ProgramAuthor):
         steps = [*getattr(_ProgramAuthor(scope, random), opening)(), "await-calm"]
     else:
-        steps = draw_episode(opening, scope, random)
+        steps = Author(scope, random).episode(opening)
     return [_with_writes_max(step, scope.writes_max) for step in steps]
 
 

@@ -13,7 +13,7 @@ from cluster.reference.machine.entries import OPCODE_REGISTRATION, OPCODE_ROTATI
 from harness.generator import RandomSource
 from nemesis.episodes.crash_points import LOAD, START
 from nemesis.episodes.program_schedule import program_episodes
-from nemesis.episodes.schedule import Author, Scope, Steps, draw_episode, episodes, openings
+from nemesis.episodes.schedule import Author, Scope, Steps, episodes, openings
 from nemesis.episodes.steps import CHANGES, points_matching
 from nemesis.package import Package
 
@@ -166,17 +166,16 @@ def any_episodes(options: Mapping[str, Any]) -> Package:
     kinds = _openings(scope, options.get("groups") or 1)
 
     def draw(opening: str, scope: Scope, random: RandomSource) -> Steps:
-        steps = draw_episode(opening, scope, random, _ReferenceAuthor)
+        author = _ReferenceAuthor(scope, random)
+        steps = author.episode(opening)
         if opening == "damaged_files":
             return steps
-        author = _ReferenceAuthor(scope, random)
-        if author.stop() and random.below(
-            2
-        ):  # what its recovery has left on its disk must carry it
+        if author.stop() and random.below(2):
+            # What its recovery has left on its disk must carry it.
             steps += [f"{author.stop()} touched", "restore touched"]
         if random.below(2):
             return steps
-        second = draw_episode(kinds[random.below(len(kinds))], scope, random, _ReferenceAuthor)
+        second = author.episode(author.pick(*kinds))
         verb, role, *rest = second[0].split()
         if role in ("leader", "minority") and "lead touched" not in steps:
             steps += author.made_leader("touched")[:1]

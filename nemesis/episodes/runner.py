@@ -93,8 +93,6 @@ class _Runner:
         """Whether clients succeed at every node of a healthy cluster; None: not seen yet."""
         self._lost_ns = -1
         """Since when the cluster is without its leader; -1: it is not."""
-        self._is_broken = False
-        """Whether a node did not come back; further episodes would only hide why."""
         self._crash_wait_ns = 0
         self._maintaining = 0
         self._done: dict[str, Any] = {}
@@ -103,27 +101,24 @@ class _Runner:
         """Carry out one episode and return what happened."""
         faults = self._faults
         await faults.begin(value.get("order", self._world.nodes), value.get("group", 0))
+        if self._done.get("not_ready"):  # further episodes would only hide why a node is not back
+            return {"nodes": []}
         self._done = {"steps": [], "seen": [], "counts": Counter(), "struck": {}}
         done = self._done
-        if self._is_broken:
-            return {"nodes": []}
         if self._serve_everywhere is None:
             self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
             self._crashes.enter(faults.members)
         for number, text in enumerate(value["steps"], 1):
-            if self._must_end(value.get("end_ns", 0)) and number < len(value["steps"]):
+            is_late = 0 < value.get("end_ns", 0) < self._world.now_ns()
+            if (is_late or signals_of(self._world).has_failed) and number < len(value["steps"]):
                 continue
             done["steps"].append(text)
             await self._step(*shlex.split(text))
             if done.get("not_ready"):
-                self._is_broken = True
                 break
         await self.undo()
         done["counts"]["files replaced"], self._crashes.replaced = self._crashes.replaced, 0
         return {**done, "counts": dict(+done["counts"]), "nodes": [*faults.hit]}
-
-    def _must_end(self, end_ns: int) -> bool:
-        return 0 < end_ns < self._world.now_ns() or signals_of(self._world).has_failed
 
     async def undo(self) -> None:
         """Undo all faults."""

@@ -3,8 +3,8 @@ it.
 
 An episode has an *opening*, which is a fault and its effect; sometimes a second fault inside the
 first; and an ending, in which the node that was touched may be hit again while it recovers, and is
-then made to lead: what is wrong with a node shows when it leads. `draw_episode` has the chances of
-these. A run shuffles its openings, so that a short one has few repeats.
+then made to lead: what is wrong with a node shows when it leads. `Author.episode` has the chances
+of these. A run shuffles its openings, so that a short one has few repeats.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from harness.generator import PENDING, Answer, Context, Generator, RandomSource,
 from harness.history.operation import NEMESIS, Operation
 from nemesis.episodes.crash_points import LOAD, START
 from nemesis.episodes.runner import EpisodeNemesis
-from nemesis.episodes.steps import EPISODE, VERBS
+from nemesis.episodes.steps import EPISODE, needs_of
 from nemesis.package import Package, random_faults
 from nemesis.targets import shuffled
 
@@ -68,6 +68,21 @@ class Author:
     def __init__(self, scope: Scope, random: RandomSource) -> None:
         self.scope, self._random = scope, random
         self.arms = not {"arm", "arm-point"}.isdisjoint(scope.verbs)
+
+    def episode(self, opening: str) -> Steps:
+        """Return the steps of an episode that begins with `opening`."""
+        steps: Steps = getattr(self, opening)()
+        if opening == "damaged_files":
+            return steps
+        if opening.startswith("crash"):
+            if self.scope.fails_over and self.scope.starts_in_parts and not self._random.below(3):
+                steps += ["restore majority", *self.failover(), self.writes()]
+        elif self.scope.fails_over and self._random.below(2):
+            steps += self.inside()
+        if self.stop() and not self._random.below(4):
+            steps += self.second_crash()
+        ending = self.made_leader("touched") if self._random.below(2) else []
+        return [*steps, "await-calm", *ending]
 
     def pick(self, *choices: Item) -> Item:
         return choices[self._random.below(len(choices))]
@@ -250,25 +265,6 @@ def openings(scope: Scope) -> list[str]:
     return [name for name, times in allowed.items() for _ in range(times)]
 
 
-def draw_episode(
-    opening: str, scope: Scope, random: RandomSource, kind: type[Author] = Author
-) -> Steps:
-    """Return the steps of an episode that begins with `opening`."""
-    author = kind(scope, random)
-    write: Callable[[], Steps] = getattr(author, opening)
-    steps = write()
-    if opening == "damaged_files":
-        return steps
-    if opening.startswith("crash"):
-        if scope.fails_over and scope.starts_in_parts and not random.below(3):
-            steps += ["restore majority", *author.failover(), author.writes()]
-    elif scope.fails_over and random.below(2):
-        steps += author.inside()
-    if author.stop() and not random.below(4):
-        steps += author.second_crash()
-    return [*steps, "await-calm", *(author.made_leader("touched") if random.below(2) else [])]
-
-
 Draw = Callable[[str, Scope, RandomSource], Steps]
 
 
@@ -281,11 +277,10 @@ class _Episodes(msgspec.Struct, frozen=True):
     coming: tuple[str, ...] = ()
     """The next openings."""
     begun: int = 0
-    ended: bool = False
 
     def operation(self, context: Context) -> Answer:
         """See `Generator`."""
-        if self.ended or not self.kinds:
+        if not self.kinds:
             return None
         if context.some_free_process() is None:
             return PENDING
@@ -308,21 +303,17 @@ class _Episodes(msgspec.Struct, frozen=True):
     def update(self, context: Context, event: Operation) -> Generator:
         """See `Generator`."""
         if event.f == EPISODE and (event.error or event.value.get("not_ready")):
-            return msgspec.structs.replace(self, ended=True)
+            return msgspec.structs.replace(self, kinds=())
         return self
 
 
-def episodes(
-    scope: Scope, kinds: Sequence[str] = (), draw: Draw = draw_episode, first: Sequence[str] = ()
-) -> Package:
-    """One episode after the other, by default with the openings that any program can have. The
-    openings `first` come before the random ones, in their order.
-    """
+def episodes(scope: Scope, kinds: Sequence[str], draw: Draw, first: Sequence[str] = ()) -> Package:
+    """One episode after the other: the openings `first` in their order, then random `kinds`."""
     return Package(
         name=EPISODES,
         nemesis=EpisodeNemesis(),
-        generator=nemesis(_Episodes(scope, tuple(kinds or openings(scope)), draw, tuple(first))),
-        needs=frozenset(VERBS[verb].needs for verb in scope.verbs) - {""},
+        generator=nemesis(_Episodes(scope, tuple(kinds), draw, tuple(first))),
+        needs=needs_of(scope.verbs),
         outlasts=True,
         overrun=3 if scope.random_end_ns else 1,
     )
