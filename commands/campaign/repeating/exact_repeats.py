@@ -18,7 +18,6 @@ from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.replay import replay
 from commands.campaign.run.storing import store_finished
-from commands.campaign.shrink.exact import describe_shrunk
 from commands.campaign.shrink.further_seeds import Outcomes, further_seeds, outcome_of
 from commands.campaign.shrink.result_folder import ShrunkFolder
 from commands.campaign.shrink.simulated import shrink_simulated
@@ -185,19 +184,11 @@ def _other_outcomes(outcomes: Outcomes) -> str:
 
 def shrink_exactly(job: Job, budget_s: float, jobs: int) -> Conclusion:
     """Shrink the failing run; see `commands.campaign.shrink.simulated`."""
-    from reports.loading import write_report  # noqa: PLC0415 - workers need no pages
-    from reports.shrink_page import write_shrink_page  # noqa: PLC0415 - workers need no pages
-
     failure, shrunk = recorded_failure(job.run, job.known, copy=job.copy), ShrunkFolder(job.run)
     starts = [stored_scenario(job, run) for run in (job.run, shrunk.run) if run.results.exists()]
     with job.progress("shrinking", 0) as bar:
         summary = shrink_simulated(failure, starts, budget_s=budget_s, jobs=jobs, progress=bar.at)
-
-    def write_pages() -> None:
-        write_report(shrunk.run)
-        write_shrink_page(shrunk)
-
-    return Conclusion.of_shrinking(summary, describe_shrunk(summary), write_pages)
+    return Conclusion.of_shrinking(summary, shrunk)
 
 
 def stored_scenario(job: Job, run: RunFolder) -> Scenario:

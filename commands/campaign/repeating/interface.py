@@ -10,10 +10,12 @@ import msgspec
 
 from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.project.copies import ProgramCopy
+from commands.campaign.shrink.exact import describe_shrunk
+from commands.campaign.shrink.result_folder import ShrunkFolder
 from harness.errors import UserMistake
 from harness.run_result import RunResult
 from harness.scenario import Known, Scenario
-from harness.store import RunFolder
+from harness.store import RunFolder, open_run
 
 
 class _Progress(Protocol):
@@ -77,14 +79,21 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     @classmethod
-    def of_shrinking(
-        cls, summary: dict[str, Any], text: str, write_pages: Callable[[], object]
-    ) -> Conclusion:
+    def of_shrinking(cls, summary: dict[str, Any], shrunk: ShrunkFolder) -> Conclusion:
         """Return the conclusion of shrinking in simulation."""
+        from reports.loading import write_report  # noqa: PLC0415 - workers need no pages
+        from reports.shrink_page import write_shrink_page  # noqa: PLC0415 - workers need no pages
+
+        def write_pages() -> None:
+            write_report(shrunk.run)
+            if summary["passing"]:
+                write_report(open_run(shrunk.passing))
+            write_shrink_page(shrunk)
+
         identical = summary["identical"] == summary["replays"]
         return cls(
             summary=summary,
-            text=text,
+            text=describe_shrunk(summary),
             end="interrupted"
             if summary["interrupted"]
             else ("confirmed" if identical else "not deterministic"),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any, Final
 
 from commands.campaign.repeating.event_order import scenario_by_events
@@ -10,11 +9,11 @@ from commands.campaign.repeating.interface import Conclusion, Job, Repeating
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.replay import recorded_plan, replay
 from commands.campaign.run.simulation import simulate
-from commands.campaign.shrink.exact import describe_shrunk, shrink
+from commands.campaign.shrink.exact import shrink
 from commands.campaign.shrink.result_folder import ShrunkFolder
 from harness.errors import UserMistake
 from harness.scenario import Scenario
-from harness.store import RunFolder, open_run
+from harness.store import RunFolder
 
 SHRINK_BUDGET_S: Final = 60.0
 
@@ -41,18 +40,7 @@ class ReferenceRepeating(Repeating):
         return scenario_by_events(plan, run.read_history().operations, run.read_trace(), world)
 
     def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:
-        from reports.loading import write_report  # noqa: PLC0415 - workers need no pages
-        from reports.shrink_page import write_shrink_page  # noqa: PLC0415 - workers need no pages
-
         with job.progress("shrinking", 0) as bar:
             budget_s = budget_s or SHRINK_BUDGET_S
             summary = shrink(job.run, job.known, budget_s=budget_s, jobs=jobs, progress=bar.at)
-
-        def write_pages() -> None:
-            shrunk = ShrunkFolder(job.run)
-            write_report(shrunk.run)
-            if summary["passing"]:
-                write_report(open_run(Path(summary["passing"])))
-            write_shrink_page(shrunk)
-
-        return Conclusion.of_shrinking(summary, describe_shrunk(summary), write_pages)
+        return Conclusion.of_shrinking(summary, ShrunkFolder(job.run))
