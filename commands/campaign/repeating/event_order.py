@@ -23,6 +23,7 @@ from commands.campaign.shrink.recorded_schedule import schedule_of
 from harness.generator import SECOND_NS, refused_without_leader
 from harness.history.faults import healing_position
 from harness.history.operation import NEMESIS, Operation
+from harness.history.paired import other_ends
 from harness.scenario import FaultEntry, InOrder, OnEvent, Scenario
 from nemesis.crash_replay import STRIKE_WAIT_NS
 from workloads.exact import ExactStep
@@ -164,14 +165,8 @@ def _as_recorded(history: Sequence[Operation]) -> list[_Moment]:
 
 def _completions(history: Sequence[Operation]) -> dict[int, int]:
     """Return the positions of clients' operations: invocation -> completion."""
-    invoked: dict[int, int] = {}
-    completions = {}
-    for position, event in enumerate(history):
-        if event.type == "invoke":
-            invoked[event.process] = position
-        elif event.process in invoked:
-            completions[invoked.pop(event.process)] = position
-    return completions
+    ends = enumerate(other_ends(history))
+    return {begun: end for begun, end in ends if end >= 0 and history[begun].type == "invoke"}
 
 
 def _positions(

@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import shlex
 from contextlib import suppress
 
-from cluster.command_name import REPRISE
 from cluster.systems.catalogue import registered_systems
 from cluster.systems.services import own_nodes
 from commands.campaign.project.systems import is_file, load_system, name_of
 from commands.campaign.run.cutting_off import cut_words
-from commands.campaign.run.outcome import Finished, store_run
+from commands.campaign.run.outcome import Finished
 from commands.campaign.run.shared_plan import node_names
+from commands.campaign.run.storing import store_finished
 from harness.checkers.checker import Run
 from harness.checkers.run.cut_off import Unfinished, pending_operations
 from harness.errors import HarnessError
@@ -45,11 +44,9 @@ def store_unfinished(
         fingerprint="",
         duration_ns=0,
         **({"system": system} if system else {}),
-        command=shlex.join([REPRISE, "run", "--scenario", str(folder.scenario)]),
-        started=folder.start_time,
     )
-    store_run(Finished(scenario=scenario, results=found, history=[], trace=[], draws={}), folder)
-    return Summary.of(found).replace(run=str(folder.path), report=str(folder.report))
+    finished = Finished(scenario=scenario, results=found, history=[], trace=[], draws={})
+    return store_finished(finished, folder)
 
 
 def _waiting_for(folder: RunFolder) -> str:
