@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
+from contextlib import closing
 from functools import partial
 from typing import Any
 
@@ -79,11 +80,8 @@ def shrink(
         progress=lambda tried: progress(tried, size_words(found[-1].size if found else size)),
     )
     found: list[RecordedSchedule] = []
-    try:
+    with closing(answers), closing(trials):
         ended = how_it_ends(partial(_reduce, schedule, clue, trials, found.append), found)
-    finally:
-        trials.close()
-        answers.close()
     schedule = closed([schedule, *found], cause, seeded=seeded)
     finished = simulate(scenario_of(schedule))
     interrupted = ended == "interrupted"

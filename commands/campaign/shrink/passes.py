@@ -57,12 +57,6 @@ LOWER: dict[str, tuple[Any, ...]] = {
 """Argument of a fault -> simpler values, the simplest first."""
 
 
-def _with_calm(schedule: RecordedSchedule, names: Sequence[str]) -> RecordedSchedule:
-    calm = {name: CALM[name] for name in names}
-    options = {**schedule.scenario.options, **calm}
-    return replace(schedule, scenario=replace(schedule.scenario, options=options))
-
-
 def calmer(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
     """Give options their simplest values: all at once, then those of the links, then one by one."""
     options = schedule.scenario.options
@@ -73,7 +67,8 @@ def calmer(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
     groups = [changeable, links, *[[name] for name in changeable if name != "delay_min_ms"]]
     for group in groups:
         if group:
-            yield _with_calm(schedule, group)
+            calm = options | {name: CALM[name] for name in group}
+            yield replace(schedule, scenario=replace(schedule.scenario, options=calm))
 
 
 class Sweep(msgspec.Struct, frozen=True):

@@ -12,6 +12,7 @@ import shutil
 import time
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from functools import partial
 from itertools import islice
 from typing import Any, TypeVar
@@ -130,10 +131,8 @@ def shrink_simulated(
     began_s = time.monotonic()
     trials = _Trials(failure, jobs, began_s + (1 - RATE_SHARE) * budget_s, progress)
     best, before = trials.best, trials.size
-    try:
+    with closing(trials):
         ended = how_it_ends(partial(_reduce, failure, starts, trials), best)
-    finally:
-        trials.close()
     folder = ShrunkFolder(failure.run)
     shutil.rmtree(folder.run.path / "nodes", ignore_errors=True)
     runs = [simulate_system(best[-1].scenario, folder=folder.run)]

@@ -49,11 +49,11 @@ class SystemUnderTest(Subject):
     """See `Subject`. `name` is a name of the catalogue or a file."""
 
     default_world = "local"
+    searching: SystemSearching = SystemSearching()
     repeating = SystemRepeating()
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._search = self.searching = SystemSearching(name)
 
     def default_workload(self) -> str:
         names = ", ".join([*ON_SYSTEMS, TEST_COMMANDS])
@@ -108,5 +108,5 @@ class SystemUnderTest(Subject):
 
     def execute(self, scenario: Scenario, folder: RunFolder, reach: SshAccess | None) -> Finished:
         if scenario.simulated:
-            return self._search.simulate(scenario, folder=folder, twice=True)
+            return self.searching.simulate(scenario, folder=folder, twice=True)
         return execute_system(scenario, folder, reach)

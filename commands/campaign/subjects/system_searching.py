@@ -21,10 +21,7 @@ from harness.store import RunFolder
 
 
 class SystemSearching(Searching):
-    """See `Searching`. `name` is a name of the catalogue or a file."""
-
-    def __init__(self, name: str) -> None:
-        self._name = name
+    """See `Searching`."""
 
     def workloads(self, scenario: Scenario, probe: Probe) -> list[str]:
         return supported_workloads(scenario, probe)
@@ -52,7 +49,7 @@ class SystemSearching(Searching):
         return {"happened": happened, "never": [*soon, *others], "never_yet": soon}
 
     def _system(self, scenario: Scenario) -> System:
-        kind = load_system(self._name)
+        kind = load_system(scenario.system)
         own = {name: value for name, value in scenario.options.items() if name in kind.options}
         system = with_options(kind, own)
         set_versions(system, scenario)

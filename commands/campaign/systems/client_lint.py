@@ -382,14 +382,12 @@ class _Method:
                 await probe.undo(caller, key)
 
         connection = SystemConnection(self._system, self._node, lambda _began_ns: None)
-        try:
+        with closing(connection):
             await self._connect(connection)
             self._cutter.arm(number, closes=closes, meanwhile=meanwhile)
             timeout_ns = round(self._system.timeout_s * 1e9)
             reply = await connection.invoke(self._method, arguments, timeout_ns)
             was_cut, asked_again = await self._cutter.disarm(), self._cutter.asked_again
-        finally:
-            connection.close()
         if not was_cut:
             return None
         await asyncio.sleep(_SETTLE_S)
@@ -411,11 +409,7 @@ class _Method:
 
 async def _leader(system: System, nodes: Sequence[Node]) -> int:
     """Return the position of the leader; the first node if the system names none."""
-    thread = CallThread()
     name = ""
-    try:
-        with suppress(Exception):  # as in a run, where nobody may know the leader
-            name = await call(thread, system.leader, nodes)
-    finally:
-        thread.close()
+    with closing(CallThread()) as thread, suppress(Exception):  # nobody may know the leader
+        name = await call(thread, system.leader, nodes)
     return next((place for place, node in enumerate(nodes) if node.name in names_of(name)), 0)

@@ -19,7 +19,7 @@ from harness.checkers.run.recovery import AWAIT_SERVICE
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS
 from harness.history.faults import healing_position, nemesis_invocations
-from harness.history.operation import Operation
+from harness.history.operation import NEMESIS, Operation
 from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
 from nemesis.catalogue import ARGUMENTS, OPERATIONS
 
@@ -40,7 +40,7 @@ def written_down(
     `drawn` is what the run drew (``plan`` in its results). Raises UserMistake for faults of a
     user's own nemesis, which no scenario can name.
     """
-    options = {**{name: value for name, value in drawn.items() if name != "nemesis"}}
+    options = {name: value for name, value in drawn.items() if name != "nemesis"}
     scenario = msgspec.structs.replace(scenario, options={**scenario.options, **options})
     if scenario.faults:
         return scenario
@@ -64,6 +64,7 @@ def _fault(
             "which cannot be repeated exactly; "
             f"run the scenario again: {CALLED} run --scenario"
         )
+    completed = next((one for one in history[position + 1 :] if one.process == NEMESIS), None)
     value = dict(invoked.value or {})
     targets: list[str] = []
     _, with_targets = ARGUMENTS[invoked.f]
@@ -73,36 +74,25 @@ def _fault(
         is_told = any(service_of(one.node) == service for one in leaders)
         role = target in _ROLES and len(order) > 1 and is_told
         word = target if service == OWN else f"{service}:{target}"
-        targets = [word] if role else _nodes_hit(history, position) or order[:1]
+        targets = [word] if role else _list(completed, "nodes") or order[:1]
     if "steps" in value:  # with the crash points that the episode chose
-        value["steps"] = _list(_completion(history, position), "steps") or value["steps"]
+        value["steps"] = _list(completed, "steps") or value["steps"]
         value.pop("end_ns", None)
     if "around_leader" in value:
-        value["around_leader"] |= _first_led(history, position, leaders)
+        value["around_leader"] |= _first_led(completed, leaders)
     # The load may have ended while the fault waited for its turn.
     time_s = min(invoked.time_ns / SECOND_NS, scenario.time_limit_s - 0.001)
     return FaultEntry(f=invoked.f, when=At(time_s=round(time_s, 3)), targets=targets, value=value)
 
 
-def _first_led(history: Sequence[Operation], position: int, leaders: Sequence[RoleChanged]) -> bool:
+def _first_led(completed: Operation | None, leaders: Sequence[RoleChanged]) -> bool:
     """Return whether the first node of a partition happened to be the leader."""
-    completed = _completion(history, position)
     order = _list(completed, "order")
     led = [one.node for one in leaders if completed and one.at_ns <= completed.time_ns]
     led = [node for node in led if node in order]
     return bool(led) and order[:1] == led[-1:]
 
 
-def _nodes_hit(history: Sequence[Operation], position: int) -> list[str]:
-    """Return the nodes in the completion of the fault that was invoked at `position`."""
-    return _list(_completion(history, position), "nodes")
-
-
 def _list(completed: Operation | None, name: str) -> list[str]:
     value = completed.value if completed is not None else None
     return list(value.get(name, [])) if isinstance(value, dict) else []
-
-
-def _completion(history: Sequence[Operation], position: int) -> Operation | None:
-    process = history[position].process
-    return next((one for one in history[position + 1 :] if one.process == process), None)
