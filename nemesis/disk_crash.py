@@ -45,6 +45,11 @@ class _DiskCrash(Arguments, kw_only=True):
     rejoin: bool = False
 
 
+def arguments_of(crash: DiskCrash) -> dict[str, Any]:
+    """Return the arguments of the fault that makes `crash`; only episodes can tear a write."""
+    return {name: getattr(crash, name) for name in crash.__struct_fields__ if name != "torn"}
+
+
 class DiskCrashNemesis(ListedNemesis):
     """Crash nodes at operations on their disks, and start them again."""
 

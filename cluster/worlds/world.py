@@ -142,6 +142,8 @@ class DiskCrash(msgspec.Struct, frozen=True):
     It is killed before the operation is carried out, or `after` it; with `power`, everything that
     is not synced is lost then. `path` is a shell pattern, relative to the mount point, in which
     ``*`` matches ``/`` too; of a rename either name may match.
+
+    If it is `torn`, only writes to several sectors count, and the power loss cuts them short.
     """
 
     operation: DiskOperation
@@ -149,6 +151,7 @@ class DiskCrash(msgspec.Struct, frozen=True):
     number: int = 1
     after: bool = False
     power: bool = False
+    torn: bool = False
 
 
 MomentName = Literal["send", "receive", "sync", "sync-begins"]

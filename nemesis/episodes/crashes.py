@@ -55,7 +55,8 @@ class Crashes:
         """Arm a crash on the disks of `nodes`."""
         await self._arm(nodes, how)
         operation, pattern, number = step
-        crash = DiskCrash(operation, pattern, int(number), when == "after", how == "power")
+        is_done, is_torn = when != "before", when == "during"
+        crash = DiskCrash(operation, pattern, int(number), is_done, how == "power", is_torn)
         for node in nodes:
             await cast("DiskCrashes", self._world).arm_disk(node, crash)
 

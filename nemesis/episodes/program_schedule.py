@@ -162,6 +162,18 @@ class _ProgramAuthor(Author):
             steps += [f"{self.cut_off()} others", "restore majority"]
         return [*steps, *self.failover(), "await-writes 5"]
 
+    def torn_writes(self) -> Steps:
+        """A power loss tears a write, which few do by chance if records are short. The node
+        recovers, appends, and recovers again; then those that were out depend on it.
+        """
+        in_parts = self.scope.fails_over and self.scope.starts_in_parts
+        steps = self.minority_out() if in_parts else []
+        for role in self.in_any_order("follower", "leader"):
+            steps += ["await-writes 3", f"arm-disk {role} power during write '*' {self.pick(1, 2)}"]
+            steps += ["await-crash", "restore latest", "await-writes 5", f"{self.stop()} latest"]
+            steps += self.with_those_out() if in_parts else ["await-calm"]
+        return steps
+
     def interrupted_failovers(self) -> Steps:
         """A failover is cut short before one of the syncs with which a node takes part: one that
         has missed writes, or the bare majority that has them and restarts. What is half stored
@@ -353,6 +365,7 @@ def possible_openings(scope: Scope) -> set[str]:
     """
     has_peers = len(scope.nodes) > 1 or scope.among_services
     planned = ["between_rounds"] if has_peers and "cut" in scope.verbs else []
+    planned += ["torn_writes"] if {"power", "arm"} <= {*scope.verbs} else []
     return {*program_openings(scope), *planned}
 
 

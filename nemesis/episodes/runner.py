@@ -343,7 +343,8 @@ class _Runner:
             self._faults.deposed = ""
         if lost_ns >= 0:
             self._patience.recovered(world.now_ns() - lost_ns)
-        await wait_until(world, lambda: clients.writes >= int(count), self._work_ns)
+        least, run = int(count), signals_of(world)
+        await wait_until(world, lambda: clients.writes >= least or run.has_failed, self._work_ns)
         behind = f" without {','.join(self._faults.out)}" if self._faults.out else ""
         self._saw(
             f"{clients.writes} writes acknowledged{behind}", behind and "writes without a node"

@@ -104,7 +104,7 @@ _WORDS: Final[dict[str, Sequence[str]]] = {
     "SHAPE": tuple(GRUDGES),
     "ERROR": DISK_ERRORS,
     "HOW": ("kill", "power"),
-    "WHEN": ("before", "after"),
+    "WHEN": ("before", "during", "after"),
     "OPERATION": get_args(DiskOperation),
 }
 
@@ -123,6 +123,8 @@ def check_steps(value: Mapping[str, Any], nodes: Sequence[str]) -> None:
             raise UserMistake(f"{where} write {' '.join([name, *kinds])}")
         for kind, word in zip(kinds, words, strict=False):
             _check_argument(where, kind, word, nodes)
+            if (kind, word) == ("WHEN", "during") and words[1:4] != ["power", word, "write"]:
+                raise UserMistake(f"{where} only a write can be torn; write power during write")
 
 
 def _check_argument(where: str, kind: str, word: str, nodes: Sequence[str]) -> None:

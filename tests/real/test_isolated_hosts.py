@@ -282,6 +282,22 @@ def test_a_program_is_killed_at_an_operation(
     asyncio.run(run())
 
 
+@pytest.mark.parametrize(("record", "left"), [(100, 512), (1300, 512), (4096, 3584)])
+def test_a_torn_write_keeps_only_its_first_sectors(tmp_path: Path, record: int, left: int) -> None:
+    """Writes within one sector cannot tear, so the crash waits for one that spans two."""
+    program = APPENDER.replace('b"%d" % number)', f'b"x" * {record})').replace("(5)", "(9)")
+
+    async def run() -> None:
+        async with opened(tmp_path, "n1") as hosts:
+            host = hosts.hosts["n1"]
+            host.arm(DiskCrash("write", after=True, power=True, torn=True))
+            host.start([sys.executable, "-c", program], ended=lambda *_: None)
+            assert await host.wait(60) == -9
+            assert (host.data / "log").read_text() == "x" * left
+
+    asyncio.run(run())
+
+
 CLOCKS = """
 import os, time
 if os.fork() == 0:

@@ -50,6 +50,7 @@ def test_a_planted_bug_is_found_by_its_kind_of_fault(tmp_path: Path, mistake: st
     [
         ("clean_restarts", "faults", "clean-stop"),
         ("wrong_clocks", "faults", "clock-set"),
+        ("torn_writes", "episodes", "crash points"),
         ("failing_disk", "episodes", "disk errors"),
     ],
 )

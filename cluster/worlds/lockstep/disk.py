@@ -187,13 +187,16 @@ class Disk:
                 self._ledger.paths[found.st_ino] = path
         return path
 
-    def begin(self, by: Node, operation: str, *paths: str) -> Callable[[], None]:
+    def begin(
+        self, by: Node, operation: str, *paths: str, span: Span = (0, 0)
+    ) -> Callable[[], None]:
         """Count an operation, and return what to call after it. Both raise Crashed at the armed
         one.
         """
-        crash = self.gate.meet(operation, *paths) if by is self.node else None
+        crash = self.gate.meet(operation, *paths, span=span) if by is self.node else None
         if crash is None:
             return _go_on
+        self.volume.must_tear = crash.torn
         end = partial(throw, Crashed(crash, Strike(operation, legible(paths[-1]))))
         if not crash.after:
             end()

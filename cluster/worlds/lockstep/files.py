@@ -70,7 +70,8 @@ class Files:
         if flags & os.O_DIRECT and (offset | len(data)) % _SECTOR_BYTES:
             thread.answer(-errno.EINVAL)  # as ext4 does; our files are in memory, and would take it
             return
-        end = disk.begin(thread.node, "write", disk.path_at(copy, found))
+        span = (offset, offset + len(data))
+        end = disk.begin(thread.node, "write", disk.path_at(copy, found), span=span)
         try:  # as in `carry_out`, whose function would add to every write
             count = disk.write(copy, found, flags, data=data, offset=offset)
             if moves:

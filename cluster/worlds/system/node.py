@@ -132,6 +132,7 @@ class NodeSlot:
             return ""
         met = getattr(killed_by, "strike", killed_by.crash)  # other hosts do not tell the file
         when = "just after" if killed_by.crash.after else "just before"
+        when = "in the middle of" if killed_by.crash.torn else when
         return f"{when} the {met.operation} of {legible(met.path) or 'the data folder'}"
 
     def log_end(self) -> int:

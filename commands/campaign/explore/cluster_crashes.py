@@ -34,7 +34,7 @@ from harness.generator import SECOND_NS
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
 from harness.store import RunFolder, Store
-from nemesis.disk_crash import REJOIN
+from nemesis.disk_crash import REJOIN, arguments_of
 from nemesis.episodes.crash_points import file_kind
 from nemesis.ready import until_ready
 
@@ -271,7 +271,7 @@ class _Exploration:
             FaultEntry(
                 f="disk-crash",
                 targets=[one.target],
-                value={**msgspec.to_builtins(one.crash), REJOIN: True, **options}
+                value={**arguments_of(one.crash), REJOIN: True, **options}
                 | (patient if one.crash.operation == "rename" else {}),
                 when=At(time_s=WARM_UP_S),
             )

@@ -95,6 +95,7 @@ CLUSTER_EPISODES: Final = (
     "elections",
     "all_maintenance",
     "between_rounds",
+    "torn_writes",
     "failing_disk",
     "leader_frozen",
     "interrupted_failovers",
@@ -110,6 +111,7 @@ CLUSTER_EPISODES: Final = (
 )
 SINGLE_EPISODES: Final = (
     "all_maintenance",
+    "torn_writes",
     "crash_at_step",
     "between_rounds",
     "clean_restarts",

@@ -17,7 +17,10 @@ def lines_of(path):
     if not os.path.exists(path):
         return []
     with open(path) as file:
-        return file.read().split("\n")[:-1]
+        *lines, torn = file.read().split("\n")
+    if torn.strip("\0") and mistake == "drops a torn log whole":
+        return []
+    return lines
 
 
 def apply(line):

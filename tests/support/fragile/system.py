@@ -14,6 +14,7 @@ MISTAKES = {
     "syncs again": "failing_disk",
     "ignores a full disk": "failing_disk",
     "checkpoint ignores errors": "failing_disk",
+    "drops a torn log whole": "torn_writes",
     "newest timestamp wins": "wrong_clocks",
 }
 """Planted bug -> the opening that is of its kind."""

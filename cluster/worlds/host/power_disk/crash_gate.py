@@ -12,7 +12,9 @@ from collections.abc import Callable
 from fnmatch import fnmatchcase
 
 from cluster.ledger import legible
+from cluster.power_loss import SECTOR_BYTES
 from cluster.worlds.host.power_disk.messages import Strike
+from cluster.worlds.host.power_disk.spans import Span
 from cluster.worlds.world import DiskCrash
 
 
@@ -42,10 +44,14 @@ class CrashGate:
         """Let the held operation fail."""
         self._released.set()
 
-    def meet(self, operation: str, *paths: str) -> DiskCrash | None:
-        """Count an operation on `paths`; return the armed crash if this is its operation."""
+    def meet(self, operation: str, *paths: str, span: Span = (0, 0)) -> DiskCrash | None:
+        """Count an operation on `paths`, which writes `span`; return the armed crash if this is
+        its operation.
+        """
         crash = self._crash
         if crash is None or operation != crash.operation:
+            return None
+        if crash.torn and span[0] // SECTOR_BYTES >= (span[1] - 1) // SECTOR_BYTES:
             return None
         # A pattern that was learned from the ledger has the name as the ledger shows it.
         if not any(fnmatchcase(name, crash.path) for one in paths for name in (one, legible(one))):

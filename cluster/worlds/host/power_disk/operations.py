@@ -83,13 +83,15 @@ def _operation(method: Callable[P, R]) -> Callable[P, R]:
         self = arguments[0]
         assert isinstance(self, Operations)
         paths = [str(path)[1:] for path in arguments[1 : 3 if kind == "rename" else 2]]
-        crash = self.gate.meet(kind, *paths) if _HIDDEN not in paths[-1] else None
+        span = _written(*arguments[2:4]) if kind == "write" else (0, 0)
+        crash = self.gate.meet(kind, *paths, span=span) if _HIDDEN not in paths[-1] else None
         if crash is not None and not crash.after:
             self.gate.hold(kind, paths[-1])
         try:
             return guarded(*arguments, **keywords)
         finally:
             if crash is not None and crash.after:
+                self.volume.must_tear = crash.torn
                 self.gate.hold(kind, paths[-1])
 
     @wraps(method)
@@ -413,6 +415,10 @@ def serve(operations: Operations, mount: str, label: str) -> None:
         entry_timeout=operations.cache_s,
         negative_timeout=0,
     )
+
+
+def _written(data: Any, offset: Any) -> tuple[int, int]:
+    return offset, offset + len(data)
 
 
 def _report_strike(strike: Strike) -> None:

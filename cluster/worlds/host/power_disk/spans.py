@@ -89,6 +89,13 @@ def in_order(undo: Sequence[Undo], size: int, below: Below) -> list[Undo]:
     return [(length, length, length, b""), *outside(undo, spans, length)]
 
 
+def cutting_short(outcomes: int) -> int:
+    """The draws of a power loss that tears `in_order`, keeps the first sectors and leaves no zeros:
+    "no" at each toss of a coin, and otherwise the last outcome.
+    """
+    return 0 if outcomes == 2 else outcomes - 1
+
+
 def with_zeros(undo: Sequence[Undo], size: int, below: Below) -> list[Undo]:
     """Like `in_order`, if the length of the file has reached the disk before its bytes.
 

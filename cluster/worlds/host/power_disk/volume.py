@@ -25,7 +25,7 @@ from cluster.worlds.host.power_disk.backing import Backing
 from cluster.worlds.host.power_disk.device import Device
 from cluster.worlds.host.power_disk.handle import Handle
 from cluster.worlds.host.power_disk.recorder import Recorder
-from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span
+from cluster.worlds.host.power_disk.spans import PAGE_BYTES, Span, cutting_short
 from cluster.worlds.host.power_disk.sparse_file import KEEP_SIZE, PUNCH_HOLE, punch, undo_of
 from cluster.worlds.host.power_disk.syncs import Sync, Syncs
 from cluster.worlds.host.power_disk.unsynced_bytes import APPENDS_APART, UnsyncedBytes
@@ -59,6 +59,8 @@ class Volume:
         self.recorder = recorder
         self.device = device
         self.off = False
+        self.must_tear = False
+        """Whether the next power loss cuts what was not synced short, whatever it would draw."""
         self.losses = 0
         self.lost: tuple[list[tuple[str, int, int]], list[tuple[str, str]]] = ([], [])
         """What was not synced at the last power loss, see `unsynced`."""
@@ -357,6 +359,8 @@ class Volume:
 
         Files tear `in_order` (see `spans`) if asked to, and always under the rules of ext4.
         """
+        if self.must_tear:
+            below, self.must_tear = cutting_short, False
         if not self.off:
             self.recorder.record("power_loss", "", source="" if below is None else "drawn")
             self._lose_power(below, in_order=in_order or self._any_sync_stores_names)
