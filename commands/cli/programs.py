@@ -38,6 +38,7 @@ def run(
     `time_limit_s`, `seed`, `nemesis`, `options`, `world` ... Raises a `HarnessError` for anything
     unknown, and if the system does not start.
     """
+    from cluster.systems.compose.loading import forget_deployments
     from commands.campaign.subjects.catalogue import subject_of
     from commands.campaign.subjects.single_run import prepare, run_seed
     from reports.loading import write_report
@@ -49,6 +50,7 @@ def run(
         "folder": folder,
         **settings,
     }
+    forget_deployments()
     checked = checked_scenario(**given)
     if subject_of(checked.system).needs_namespaces(checked.world) and os.geteuid() != 0:
         return load(_in_child("run", store=store, **given).data["run"])  # in a user namespace

@@ -3,6 +3,7 @@
 ============  ==============================================================================
 `deployment`  what a file means: a container for each node, with its image, mounts and names
 `engine`      asks Compose to resolve a file, and Docker for images
+`host_files`  the user's files that are built or mounted
 `keys`        which keys of a file are honoured, passed over or refused
 `reader`      makes the deployment of a resolved file
 `loading`     does all that once for each file

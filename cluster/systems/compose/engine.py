@@ -7,23 +7,27 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import cache
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
+from cluster.systems.compose.host_files import versions_in
 from cluster.systems.compose.keys import Keys, builder_of
 from cluster.systems.compose.reader import SETTINGS
 
-_NOT_BUILT_FROM = {".git", ".venv", "__pycache__", "store"}
-"""Folders that change with each run; they are no reason to build an image again."""
+_BUILT_NAME = "reprise-built:"
+_BUILDS_MAX = 50
+"""So many images of earlier builds stay."""
+_NAMES_IMAGES = re.compile(r"^\s*(?:FROM|ARG)\s+\S.*|\bfrom=\S+", re.IGNORECASE | re.MULTILINE)
+"""The parts of a Dockerfile in which a word may be the name of an image."""
 _LINES_SHOWN = 4
-_HASHED_BYTES_MAX = 1 << 20
 
 
 class NoDocker(ValueError):
@@ -80,13 +84,17 @@ def resolved(path: Path) -> Keys:
 def images_of(project: Keys) -> dict[str, Keys]:
     """Return what Docker says about the image of each service; build or pull what is missing."""
     services = project["services"]
+    tagged = _tagged_images() if any("build" in one for one in services.values()) else {}
+    _remove_old_builds(tagged)
     found: dict[tuple[str, str], Keys] = {}
     images = {}
     for name, service in services.items():
         builder = builder_of(name, project)
         key = (builder, "" if builder else service["image"])
         if key not in found:
-            found[key] = _built(builder, services[builder]["build"]) if builder else _pulled(key[1])
+            found[key] = (
+                _built(builder, services[builder]["build"], tagged) if builder else _pulled(key[1])
+            )
         images[name] = found[key]
     return images
 
@@ -112,17 +120,21 @@ def _pulled(image: str) -> Keys:
     return inspected(image) or {}
 
 
-def _built(name: str, build: Keys) -> Keys:
-    """Build under a name of our own, which changes with the files."""
+def _built(name: str, build: Keys, tagged: Mapping[str, str]) -> Keys:
+    """Build under a name of our own, which changes with the files and the base images."""
     context, inline = build["context"], build.get("dockerfile_inline", "")
     file = Path(context, build.get("dockerfile", "Dockerfile"))
     words = [f"--{key}={build[key]}" for key in ("target", "network") if key in build]
     for key, value in build.get("args", {}).items():
         words += [f"--build-arg={key}={value}"] if value is not None else []
-    versions = [(os.path.relpath(one, context), _version(one)) for one in files_in(context)]
-    state = ascii((words, inline or _version(file) or context, sorted(versions)))
+    recipe = inline or (file.read_text(errors="replace") if file.is_file() else context)
+    instructions = _NAMES_IMAGES.findall(recipe.replace("\\\n", " "))
+    named = re.findall(r"\w[\w.-]*", " ".join([*instructions, *words]))
+    bases = {tagged[one] for one in tagged if Path(one).name.partition(":")[0] in named}
+    versions = versions_in(Path(context), uses_git="git" in re.findall(r"\w+", recipe))
+    state = ascii((words, recipe, sorted(bases), versions))
     words += ["--file", "-" if inline else str(file)] if inline or file.exists() else []
-    tag = f"reprise-built:{sha256(state.encode()).hexdigest()[:16]}"
+    tag = _BUILT_NAME + sha256(state.encode()).hexdigest()[:16]
     if found := inspected(tag):
         return found
     sys.stderr.write(f"building the image of {name}\n")
@@ -133,20 +145,17 @@ def _built(name: str, build: Keys) -> Keys:
     return inspected(tag) or {}
 
 
-def files_in(place: str) -> Iterator[Path]:
-    """Yield the user's files in a folder, or the file that `place` is."""
-    if Path(place).is_file():
-        yield Path(place)
-    for folder, below, names in os.walk(place):
-        below[:] = {*below} - _NOT_BUILT_FROM
-        yield from (Path(folder, name) for name in names)
+def _tagged_images() -> dict[str, str]:
+    """Return the id of each image that Docker has, by its name; the newest first."""
+    try:
+        listed = output_of(["docker", "images", "--format", "{{.Repository}}:{{.Tag}} {{.ID}}"])
+    except ValueError as error:
+        raise NoDocker(f"Docker cannot be asked for its images: {error}") from None
+    return dict(line.split() for line in listed.splitlines())
 
 
-def _version(file: Path) -> str:
-    """Return what changes with a file. It is the same for a copy, unless the file is large."""
-    with suppress(OSError):
-        found = file.stat()
-        if found.st_size > _HASHED_BYTES_MAX or not file.is_file():
-            return str(found.st_ctime_ns)
-        return f"{found.st_mode & 0o100} {sha256(file.read_bytes()).hexdigest()}"
-    return ""
+def _remove_old_builds(tagged: Mapping[str, str]) -> None:
+    ours = [name for name in tagged if name.startswith(_BUILT_NAME)]
+    if old := ours[_BUILDS_MAX:]:
+        with suppress(ValueError):  # Docker keeps the image of a container
+            output_of(["docker", "rmi", *old])

@@ -15,7 +15,8 @@ from typing import Any
 import msgspec
 
 from cluster.systems.compose.deployment import Deployment
-from cluster.systems.compose.engine import NoDocker, files_in, images_of, resolved
+from cluster.systems.compose.engine import NoDocker, images_of, resolved
+from cluster.systems.compose.host_files import paths_in
 from cluster.systems.compose.reader import check, deployment_of
 from cluster.user_cache import cache_folder
 
@@ -40,6 +41,11 @@ class _Answers(msgspec.Struct, frozen=True):
 def use_only(deployment: Deployment | None) -> None:
     """Let `deployment` stand for every file: inside a simulation Docker cannot be asked."""
     _given[:] = [deployment] if deployment else []
+
+
+def forget_deployments() -> None:
+    """Read each file again at its next use: its sources or images may have changed."""
+    _read.clear()
 
 
 def load_deployment(path: Path) -> Deployment:
@@ -69,7 +75,7 @@ def _deployment(path: Path, text: str, inputs: str) -> Deployment:
         images, notes = last.images, [_WITHOUT_DOCKER]
     _remember(file, _Answers(inputs, project, images))
     found = deployment_of(project, images)
-    if (override := path.with_suffix(f".override{path.suffix}")).exists():
+    for override in sorted({*path.parent.glob("*.override.y*ml")} - {path}):
         notes.append(f"{override.name} is not read; merge the files with `docker compose config`")
     missing = sorted({one for one in found.host_paths() if not Path(one).exists()})
     notes += [f"{one} does not exist, so an empty folder is mounted" for one in missing]
@@ -93,7 +99,7 @@ def _further_files(path: Path, text: str, project: dict[str, Any], found: Deploy
     named = [
         path.parent / word for word in (".env", *re.findall(r"(?<![\w./-])[\w.][\w./-]*", text))
     ]
-    files = {*named, *(file for place in {*places} for file in files_in(place))}
+    files = {*named, *(file for place in {*places} for file in paths_in(Path(place)))}
     return sorted(map(str, filter(os.path.isfile, files - {path})))
 
 

@@ -18,6 +18,7 @@ import msgspec
 
 from cluster.systems.compose.antithesis import OUTPUT_FILE, OUTPUT_FOLDER, OUTPUT_VARIABLE
 from cluster.systems.compose.deployment import Container, Mount, hosts_file
+from cluster.systems.compose.host_files import is_stored
 from cluster.worlds.assertion_writes import MOUNTED_FILE
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.images.cache import Image
@@ -120,8 +121,8 @@ class NodeFiles:
 
     def _fill_root(self) -> None:
         root, site = self._image.root, self._site
-        left_out = (*self._installed, *self._mounts, f"/{FILLED}")
-        _copy(root, self._disk, {root + path for path in left_out})
+        left_out = {*self._installed, *self._mounts, f"/{FILLED}"}
+        _copy(root, self._disk, lambda path: path.removeprefix(root) in left_out)
         os.chmod(self._disk, 0o755)  # noqa: S103 - every user must pass the root folder
         for name, text in (
             ("hosts", hosts_file(self._node, site.containers, site.addresses)),
@@ -142,10 +143,13 @@ class NodeFiles:
             Path(place).write_text(mount.source, encoding="utf-8")
             return
         source = os.path.realpath(mount.source) if mount.kind == "bind" else self._content(mount)
+        own = (os.path.realpath(self._disk), os.path.realpath(self._beside))
+
+        def is_ours(path: str) -> bool:
+            return mount.kind == "bind" and (path in own or is_stored(Path(path)))
+
         if os.path.exists(source):
-            # The store may be in a folder that is mounted, and this disk is in the store.
-            stores = {str(one) for one in Path(self._disk).resolve().parents} - {source}
-            _copy(source, place, {*stores, f"{source}/store"} if mount.kind == "bind" else ())
+            _copy(source, place, is_ours)
         else:
             os.mkdir(place)
 
@@ -205,7 +209,7 @@ def _new_place(root: str, path: str) -> str:
     return str(place)
 
 
-def _copy(source: str, target: str, left_out: Collection[str]) -> None:
+def _copy(source: str, target: str, is_left_out: Callable[[str], bool]) -> None:
     """Copy files, folders and links with their owners, always in the same order.
 
     No copy sets the user id: others can reach the folder of a run.
@@ -217,8 +221,8 @@ def _copy(source: str, target: str, left_out: Collection[str]) -> None:
     if stat.S_ISDIR(found.st_mode):
         os.makedirs(target, exist_ok=True)
         for name in sorted(os.listdir(source)):
-            if f"{source}/{name}" not in left_out:
-                _copy(f"{source}/{name}", f"{target}/{name}", left_out)
+            if not is_left_out(f"{source}/{name}"):
+                _copy(f"{source}/{name}", f"{target}/{name}", is_left_out)
     elif stat.S_ISLNK(found.st_mode):
         os.symlink(os.readlink(source), target)
     elif stat.S_ISREG(found.st_mode):

@@ -1,0 +1,77 @@
+"""The user's files in a folder that is built or mounted, without what Reprise has stored there.
+
+A store may have any name, and may share its folder with a package ``store`` of the user. So its
+parts are told by the layout of `harness.store`.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from hashlib import sha256
+from pathlib import Path
+
+_OF_TOOLS = (".git", ".venv", "__pycache__")
+"""Folders whose files are neither read nor kept with a run."""
+_STORED = re.compile(r"(.*/)?(\d{8}T\d{6}\.\d{3}|check-[^/]+/\d{8}T\d{6})Z(-[^/]+)?")
+"""The folder of a run, an exploration, a night or a check is named after its start time."""
+_OUR_TITLE, _HEAD_BYTES = "\N{EN DASH} Reprise</title>".encode(), 4096
+_HASHED_BYTES_MAX = 1 << 20
+
+
+def is_stored(path: Path) -> bool:
+    """Return whether `path` is a part of a store, or a folder that has nothing else."""
+    with suppress(OSError):
+        if path.is_symlink():
+            return bool(_STORED.fullmatch(str(path.readlink())))
+        if path.is_dir():
+            if _STORED.fullmatch(str(path)):
+                return True
+            names = {one.name for one in path.iterdir()}
+            is_renamed_run = {"scenario.toml", "history.jsonl"} <= names
+            return is_renamed_run or (bool(names) and all(is_stored(path / one) for one in names))
+        if path.name == "index.html":
+            with path.open("rb") as page:
+                return _OUR_TITLE in page.read(_HEAD_BYTES)
+    return not os.path.lexists(path)  # a run beside this one has just removed it
+
+
+def paths_in(place: Path) -> Iterator[Path]:
+    """Yield `place` and the user's files, links and folders in it, but nothing in `_OF_TOOLS`."""
+    yield place
+    for folder, below, names in os.walk(place):
+        own = {name for name in (*below, *names) if not is_stored(Path(folder, name))}
+        below[:] = own.intersection(below).difference(_OF_TOOLS)
+        yield from (Path(folder, name) for name in own)
+
+
+def versions_in(context: Path, *, uses_git: bool) -> list[tuple[str, str]]:
+    """Return the name and the version of all that a build can take from a folder."""
+    versions: dict[Path, str] = {}
+    for path in paths_in(context):
+        if path.name == ".venv":  # too large to read at each start
+            versions |= {one: _time_of(one) for one in paths_in(path) if one.is_file()}
+        elif path.name == ".git" and uses_git:  # the rest changes with each `git status`
+            refs = [path / "HEAD", path / "packed-refs", *paths_in(path / "refs")]
+            versions |= {one: _version(one) for one in refs}
+        elif path.is_symlink() or not path.is_dir():
+            versions[path] = _version(path)
+    return sorted((str(path.relative_to(context)), versions[path]) for path in versions)
+
+
+def _version(path: Path) -> str:
+    """Return what changes with a file or a link. It is the same for a copy of a small file."""
+    with suppress(OSError):
+        if not path.is_file():
+            return str(path.readlink())
+        found = path.stat()
+        if found.st_size > _HASHED_BYTES_MAX:
+            return _time_of(path)
+        return f"{found.st_mode & 0o100} {sha256(path.read_bytes()).hexdigest()}"
+    return ""
+
+
+def _time_of(file: Path) -> str:
+    return str(file.stat().st_ctime_ns)

@@ -1,0 +1,142 @@
+"""When the image of a compose file is built again, and which of the user's files a run gets."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+import reprise
+from cluster.systems.compose import engine, loading
+from cluster.systems.compose.deployment import Container, Mount
+from cluster.worlds.images.cache import Image
+from cluster.worlds.images.node_files import NodeFiles, Site
+from harness.errors import UserMistake
+from harness.store import Store
+from reports.index_page import write_index
+
+START = "20261129T220159.897Z"
+
+
+@pytest.fixture
+def images(tmp_path, monkeypatch) -> dict[str, str]:
+    """Name -> id in a stand-in for Docker, the oldest first."""
+    ids = {"base:latest": "1", "other:latest": "2"}
+
+    def docker(command, _given=""):
+        match command[1:]:
+            case ["images", *_]:
+                return "".join(f"{name} {ids[name]}\n" for name in reversed(ids))
+            case ["build", _, "--tag", tag, *_]:
+                ids[tag] = tag
+            case ["rmi", *tags]:
+                for tag in tags:
+                    del ids[tag]
+            case [*_, name] if name in ids:
+                return json.dumps([{"Id": ids[name], "Config": {"Cmd": ["serve"]}}])
+            case _:
+                raise ValueError("no such image")
+        return ""
+
+    monkeypatch.setattr(engine, "output_of", docker)
+    monkeypatch.setattr(loading, "resolved", lambda file: project_in(file.parent))
+    write(tmp_path, "Dockerfile", "FROM base\nCOPY . .\nRUN git describe")
+    return ids
+
+
+def project_in(folder: Path):
+    return {"services": {"db": {"build": {"context": str(folder)}}}}
+
+
+def built(folder: Path) -> str:
+    return engine.images_of(project_in(folder))["db"]["Id"]
+
+
+def write(folder: Path, name: str, text: str = "") -> Path:
+    (file := folder / name).parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(text)
+    return file
+
+
+@pytest.mark.parametrize(
+    "name", ["src/store/log.go", "store/log.go", ".venv/lib/log.py", ".git/refs/heads/main"]
+)
+def test_an_edit_gives_a_new_image_whatever_its_folder_is_called(tmp_path, images, name):
+    """The user's package may even share its folder with the store."""
+    Store(tmp_path / "store").create("register", START)
+    write(tmp_path, name, "old")
+    before = built(tmp_path)
+
+    write(tmp_path, name, "newer")
+
+    assert built(tmp_path) != before
+
+
+def test_a_new_base_image_or_link_gives_a_new_image(tmp_path, images):
+    """An image that the Dockerfile does not name changes nothing."""
+    write(tmp_path, "v2/log.go")
+    first = built(tmp_path)
+    images["other:latest"] = "3"
+    assert built(tmp_path) == first
+    images["base:latest"] = "4"
+    second = built(tmp_path)
+    (tmp_path / "current").symlink_to("v2")
+
+    assert len({first, second, built(tmp_path)}) == 3
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("store", ["store", "out/runs", "src/runs", "."])
+def test_only_what_reprise_has_stored_is_left_out(tmp_path, tmp_path_factory, images, store):
+    """That holds for builds, for the files that a run keeps, and for copies of mounts."""
+    names = ["compose.yaml", "store/log.go", "src/store/index.html", "backups/20240101T000000Z/db"]
+    files = {tmp_path / "Dockerfile", *(write(tmp_path, name) for name in names)}
+    everything, before = {*tmp_path.rglob("*")}, built(tmp_path)
+    run = Store(tmp_path / store).create("register", START)
+    write_index(Store(tmp_path / store))
+    write(tmp_path / store, f"nights/plan/{START}/plan.toml")
+    write(tmp_path / store, "check-set/20261129T220159Z-2/results.json")
+    mount = Mount(kind="bind", target="/app", source=str(tmp_path))
+    db = Container(image="", image_id="", command=(), names=("db",), mounts=(mount,))
+    site = Site({"db": db}, {"db": Image(str(tmp_path_factory.mktemp("image")), [], 0)}, {}, str)
+    disk = run.node("db")
+
+    NodeFiles("db", site, disk=str(disk), beside=str(run.path / "beside")).fill(only_mounts=True)
+
+    assert built(tmp_path) == before
+    assert {*map(Path, loading.load_deployment(tmp_path / "compose.yaml").files)} == files
+    assert {tmp_path / one.relative_to(disk / "app") for one in disk.glob("app/**/*")} == everything
+
+
+@pytest.mark.slow
+def test_each_run_from_python_sees_the_edits_before_it(tmp_path, images):
+    """A script or a notebook makes many runs in one process."""
+    file = write(tmp_path, "compose.yaml")
+    before = loading.load_deployment(file).containers
+    write(tmp_path, "log.go")
+
+    with pytest.raises(UserMistake):
+        reprise.run("no-such-workload")
+
+    assert loading.load_deployment(file).containers != before
+
+
+def test_only_the_newest_built_images_stay(tmp_path, images):
+    """The user's images stay too."""
+    images |= {f"reprise-built:{number}": "5" for number in range(60)}
+
+    new = built(tmp_path)
+
+    newest = [f"reprise-built:{number}" for number in range(10, 60)]
+    assert [*images] == ["base:latest", "other:latest", *newest, new]
+
+
+@pytest.mark.parametrize("name", ["compose.override.yaml", "docker-compose.override.yml"])
+def test_each_override_file_that_compose_would_read_is_named(tmp_path, images, name):
+    """Its name need not match that of the compose file."""
+    write(tmp_path, name)
+
+    [note] = loading.load_deployment(write(tmp_path, "compose.yaml")).notes
+
+    assert note.startswith(f"{name} is not read")
