@@ -120,11 +120,16 @@ def test_an_image_sees_what_it_sees_under_compose(tmp_path, under_compose, world
 
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_a_power_loss_reaches_files_outside_volumes(tmp_path, monkeypatch, world):
-    """Writes that were not synced are lost."""
+    """Writes that were not synced are lost; those among installed programs earn no pass."""
     monkeypatch.setenv("SYNC", "no")
+    script = "echo same >/usr/lib/a.conf; exec $$@ --loglevel verbose --logfile /usr/lib/wal"
+    entrypoint = f"    entrypoint: [sh, -c, '{script}', sh]\n"
 
-    result = run(written(tmp_path, ONE_REDIS), world, "power-loss", "db")
+    result = run(written(tmp_path, ONE_REDIS + entrypoint), world, "power-loss", "db")
 
+    disks = result.data["checkers"]["disks"]
+    assert disks["valid"] == "unknown"
+    assert disks["evidence"][0]["what"].startswith("db wrote /usr/lib/wal among installed programs")
     lost = [one.files for one in RunFolder(result.folder).read_trace() if hasattr(one, "names")]
     assert lost[0][0][0].startswith("appendonlydir/")
     if world == "sim":  # on a busy machine no read may come before the next write

@@ -11,11 +11,13 @@ import shutil
 import stat
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
+from hashlib import file_digest
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import msgspec
 
+from cluster.ledger import legible
 from cluster.systems.compose.antithesis import OUTPUT_FILE, OUTPUT_FOLDER, OUTPUT_VARIABLE
 from cluster.systems.compose.deployment import Container, Mount, hosts_file
 from cluster.systems.compose.host_files import is_stored
@@ -70,6 +72,7 @@ class NodeFiles:
         self._installed = [
             path for path in self._image.installed if not _is_within(path, self._mounts)
         ]
+        self._settled: set[tuple[str, bytes]] = set()
 
     def fill(self, *, only_mounts: bool = False) -> None:
         """Give a new or wiped disk its files, which are durable at once."""
@@ -105,6 +108,25 @@ class NodeFiles:
             "further_groups": [*container.further_groups],
             "folder": container.folder,
         }
+
+    def settle(self) -> None:
+        """Let all that was written among the installed programs so far count as synced."""
+        self._settled = self._written_beside()
+
+    def out_of_reach(self) -> list[str]:
+        """Return the files that have changed since `settle`, where no power loss reaches them."""
+        return sorted({legible(path) for path, _ in self._written_beside() ^ self._settled})
+
+    def _written_beside(self) -> set[tuple[str, bytes]]:
+        """Return paths with a hash of their content: a write to mapped memory changes no time."""
+        layer, found = f"{self._beside}/changed", set()
+        for path in (Path(folder, name) for folder, _, names in os.walk(layer) for name in names):
+            with suppress(FileNotFoundError, PermissionError):  # the node may be running
+                if stat.S_ISREG(path.lstat().st_mode) and path.parent.name != "__pycache__":
+                    with path.open("rb") as file:
+                        content = file_digest(file, "sha256").digest()
+                    found.add((str(path).removeprefix(layer), content))
+        return found
 
     def remove_unchanged(self) -> None:
         """Leave on the disk only what the node has changed, for the stored run."""

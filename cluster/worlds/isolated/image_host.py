@@ -8,7 +8,10 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from cluster.worlds.assertion_writes import MOUNTED_FILE
+from cluster.worlds.host.power_disk.messages import LostWork
 from cluster.worlds.images.node_files import NodeFiles, Site, filled
 from cluster.worlds.isolated.host import IsolatedHost
 from cluster.worlds.isolated.orders import BOOT_ID
@@ -33,6 +36,14 @@ class ImageHost(IsolatedHost):
 
     def expect_assertions(self) -> Path:
         return Path("/", MOUNTED_FILE)
+
+    async def settle(self) -> None:
+        await super().settle()
+        await asyncio.to_thread(self.files.settle)
+
+    async def lost_work(self) -> LostWork:
+        files = await asyncio.to_thread(self.files.out_of_reach)
+        return replace(await super().lost_work(), out_of_reach=files)
 
     async def terminate(self) -> None:
         """Send the container's signal to its command alone, as Docker does."""

@@ -16,10 +16,13 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from msgspec.structs import replace
+
 from cluster.node_names import OWN
 from cluster.systems.compose.deployment import Container
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldMissing
+from cluster.worlds.host.power_disk.messages import LostWork
 from cluster.worlds.isolated.namespaces import addresses
 from cluster.worlds.isolated.orders import find_account
 from cluster.worlds.isolated.program_host import ProgramHost
@@ -155,6 +158,14 @@ class _ImageHost(SimulatedHost):
     def __init__(self, name: str, address: str, seed: int, container: Container) -> None:
         super().__init__(name, address, seed)
         self._variables = container.environment
+        self._files = SUPERVISOR["_nodes"][name].root.files
+
+    async def settle(self) -> None:
+        await super().settle()
+        self._files.settle()
+
+    async def lost_work(self) -> LostWork:
+        return replace(await super().lost_work(), out_of_reach=self._files.out_of_reach())
 
     def expect_assertions(self) -> Path:
         return Path(seen_inside(str(super().expect_assertions())))

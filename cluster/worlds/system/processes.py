@@ -55,6 +55,8 @@ class NodeProcesses(WallTimeline):
         self._thread = CallThread()
         self.first_start_ns = 0
         """How long it took to prepare all nodes and to start them."""
+        self.out_of_reach: dict[str, list[str]] = {}
+        """Node -> `LostWork.out_of_reach` of the last power loss that had such files."""
 
     def running(self, node: str) -> bool:
         """See `World`."""
@@ -250,6 +252,8 @@ class NodeProcesses(WallTimeline):
         if lost.files or lost.names:
             files, names = tuple(lost.files), tuple(lost.names)
             self._record(WorkLost(node=node, incarnation=incarnation, files=files, names=names))
+        if lost.out_of_reach:
+            self.out_of_reach[node] = lost.out_of_reach
         if lost.zeros:
             self._record(ZerosLeft(node=node, incarnation=incarnation, files=tuple(lost.zeros)))
 

@@ -19,7 +19,7 @@ from commands.campaign.run.cutting_off import LOOK_S, CutOff, is_cut, may_be_cut
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.plan import SystemPlan, plan_system
 from harness.checkers.run.cut_off import Wait
-from harness.checkers.run.unused_disks import FILES
+from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
 from harness.errors import SystemFailed
 from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret
@@ -171,7 +171,10 @@ def _wait_of(world: SystemWorld) -> Wait | None:
 
 def _final_state(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
     disks = {name: folder.path / "nodes" / name / "data" for name in world.nodes}
-    return {name: {"0": {FILES: _has_files(disk)}} for name, disk in disks.items()}
+    state: dict[str, Any] = {name: {"0": {FILES: _has_files(disks[name])}} for name in disks}
+    for name, files in world.out_of_reach.items():
+        state[name]["0"][OUT_OF_REACH] = files
+    return state
 
 
 def _has_files(disk: Path) -> bool:

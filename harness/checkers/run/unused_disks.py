@@ -15,10 +15,12 @@ SYNCFS = "syncfs and sync store nothing on a mounted disk: see Limits in docs/po
 """The limit that can explain lost data of a correct program."""
 FILES = "files"
 """In the final state of a node: whether its disk has a file that is not empty."""
+OUT_OF_REACH = "out_of_reach"
+"""There too, if it has any: the files that it had changed beside its disk at a power loss."""
 
 
 class UnusedDisks:
-    """Returns unknown if nodes lost their power and no disk has a file.
+    """Returns unknown if nodes lost their power and no disk has a file, or files were beside it.
 
     The fact ``not_fsynced`` counts for each file the power losses that took something from it.
     """
@@ -30,8 +32,11 @@ class UnusedDisks:
             path for event in run.trace if isinstance(event, WorkLost) for path, _, _ in event.files
         )
         lost_power = any(isinstance(one, Stopped) and one.cause == "power" for one in run.trace)
+        facts = {NOT_FSYNCED: dict(losses)} if losses else {}
+        if what := _out_of_reach(run):
+            return untested(self.name, facts, what)
         if losses:
-            return Verdict(valid=True, facts={NOT_FSYNCED: dict(losses)})
+            return Verdict(valid=True, facts=facts)
         if not lost_power or any(
             state[FILES] for groups in run.final_state.values() for state in groups.values()
         ):
@@ -42,3 +47,14 @@ class UnusedDisks:
             "the node's data folder; if it keeps everything in memory, choose --nemesis kill"
         )
         return untested(self.name, {}, what)
+
+
+def _out_of_reach(run: Run) -> str:
+    for node, groups in run.final_state.items():
+        if files := groups["0"].get(OUT_OF_REACH):
+            more = f" (showing 1 of {len(files):,} files)" if files[1:] else ""
+            return (
+                f"{node} wrote {files[0]}{more} among installed programs, "
+                "which no power loss reaches; give that folder a volume"
+            )
+    return ""

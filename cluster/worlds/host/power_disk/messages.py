@@ -84,6 +84,8 @@ class LostWork(msgspec.Struct, frozen=True):
     files: list[tuple[str, int, int]] = []
     names: list[str] = []
     zeros: list[str] = []
+    out_of_reach: list[str] = []
+    """The files of a container that have changed beside its disk, and so have lost nothing."""
 
 
 def lost_work(
