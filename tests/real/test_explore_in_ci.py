@@ -76,6 +76,28 @@ def test_data_outside_the_folder_makes_the_verdict_unknown(explore, writes, read
     assert not named or f"{named}, which no crash damages" in found["unknown"][0]
 
 
+@pytest.mark.parametrize(("exempt", "valid"), [("other", "unknown"), ("backup", True)])
+def test_a_check_that_cannot_be_traced_may_read_any_file_outside(explore, exempt, valid):
+    """A sanitizer lets a program fail when it is traced."""
+    check = f"grep -q 'TracerPid:.0' /proc/self/status && {CHECK}"
+
+    found = explore(f"echo >backup; {RIGHT}", check, exempt=exempt)
+
+    assert found["valid"] == valid
+    assert valid is True or "/backup" in found["unknown"][0]
+
+
+@pytest.mark.parametrize(
+    "run", [f"mkdir once || exit 0; {RIGHT}", "echo begun; mv {data}/db {data}/new"]
+)
+def test_errors_that_were_not_injected_earn_no_pass(explore, run):
+    """One program writes only in its first run, and the other never."""
+    found = explore(run, "test -d {data}", errors=True)
+
+    assert found["valid"] == "unknown"
+    assert found["unknown"][0].startswith("--errors")
+
+
 def test_syncfs_on_the_parent_stores_the_folder(explore):
     """Both are on one file system."""
     assert explore(RIGHT.replace("sync {data}/db", "sync -f {data}/.."))["valid"] is True

@@ -35,7 +35,7 @@ from commands.campaign.explore.crash_states import (
     torn_writes,
 )
 from commands.campaign.explore.program.accepted import Accepted, tell_apart
-from commands.campaign.explore.program.first_run import FirstRun
+from commands.campaign.explore.program.first_run import TRACED, FirstRun
 from commands.campaign.explore.program.steps import Steps, words_for
 from commands.campaign.explore.program.trials import Trial, Trials
 from commands.campaign.explore.program.workers import Workers
@@ -54,6 +54,8 @@ _FOR_FURTHER_LOSSES = 0.25
 """Their share of the time that is left, if second runs want it too."""
 _BEFORE_SECOND_RUNS, _EARLY_SECOND_RUNS = 0.4, 6
 """The share of the budget after which second runs no longer wait, and how many come then."""
+_MISSED_SHARE_MAX = 0.25
+"""The share of errors whose calls need not come again: threads batch their writes differently."""
 _HANGS = "--run hung after an error at"
 _LONGER = "give a longer --budget or a shorter load"
 _NOT_ALONE = "a failure did not come again alone"
@@ -223,6 +225,13 @@ class Explorer:
         if left := len(usual) - self._run(Trials.error_run, usual, go_on):
             self._result.unknown.append(
                 f"the budget ended before {left:,} of {len(usual):,} errors were tried; {_LONGER}"
+            )
+        elif not usual:
+            self._result.unknown.append("--errors found no write or sync to fail; leave it out")
+        elif self._missed > _MISSED_SHARE_MAX * self._result.error_runs:
+            self._result.unknown.append(
+                f"--errors could not inject {self._missed:,} of {self._result.error_runs:,} "
+                "errors, because their calls did not come again; let --run do the same each time"
             )
         return other
 
@@ -405,12 +414,20 @@ class Explorer:
     def _note_outside(self, first: FirstRun) -> None:
         files = sorted({*first.outside_read}.union(*self.workers.ask_all(Trials.outside_read)))
         if files:
-            more = f" and {len(files[3:]):,} more" if files[3:] else ""
             self._result.unknown.insert(
                 0,
-                f"--run writes and --check reads {', '.join(map(self._shown, files[:3]))}{more}, "
+                f"--run writes and --check reads {self._some_of(files)}, "
                 "which no crash damages; keep data below {data}, and give other files to --exempt",
             )
+        elif first.unwatched:
+            self._result.unknown.append(
+                f"--run writes {self._some_of(first.unwatched)}, which no crash damages, and "
+                f"--check fails when its reads are watched. {TRACED}; or --exempt what is no data"
+            )
+
+    def _some_of(self, files: list[str]) -> str:
+        more = f" and {len(files[3:]):,} more" if files[3:] else ""
+        return ", ".join(map(self._shown, files[:3])) + more
 
     def _store_causes(self, first: FirstRun) -> None:
         request, result = self._request, self._result

@@ -26,7 +26,7 @@ PREPARED, LOADED = "prepared", "loaded"
 _CACHES = ("*/__pycache__", "*/go-build", "*/node-compile-cache", "*/hsperfdata_*", "*/.cache/uv")
 _OF_TOOLS = ("*/go/telemetry", "*/.cargo", "*/.rustc_info.json", "*.gcda", "*.profraw")
 """Both: what compilers and runtimes keep for themselves."""
-_TRACED = (
+TRACED = (
     "Reprise traces it with ptrace and gives it a terminal: run it without strace, a debugger or "
     "sudo, and with ASAN_OPTIONS=detect_leaks=0 if it has a sanitizer"
 )
@@ -51,6 +51,8 @@ class FirstRun(msgspec.Struct, kw_only=True):
     """The files and ports at which two checks would get in each other's way."""
     watches: bool = False
     """Whether each check must be watched: after a crash it may read more."""
+    unwatched: list[str] = []
+    """The files `outside` that the check may read unnoticed, because it fails when it is traced."""
 
 
 def first_run(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float) -> FirstRun:
@@ -100,10 +102,11 @@ def first_run(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float
     first.outside_read, first.read = [*filter(seen.depends_on, outside)], sorted(seen.read)
     if not first.outside_read:
         _require_substance(recording)
-    # A check that fails because it is traced is not watched.
-    first.watches = not ending.symptom and (
-        recording.needs_disk or any(map(os.path.exists, outside))
-    )
+    lasting = [*filter(os.path.exists, outside)]
+    if ending.symptom:
+        first.unwatched = lasting
+    else:
+        first.watches = recording.needs_disk or bool(lasting)
     if claimed := {one for one in seen.claimed if not _is_exempt(one, steps, workplace.place)}:
         first.claimed = sorted(claimed & watched()[1].claimed)  # random names do not collide
     return first
@@ -131,7 +134,7 @@ def _recorded(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float
         # The folder is a file system of its own, also without the recorder.
         cures = _cures([one for one in recording.refused if one in (MOVE_ACROSS, COPY_ACROSS)])
         raise UserMistake("; ".join([f"--run fails without any crash: {ending.symptom}", *cures]))
-    cure = "; ".join(_cures(recording.refused)) or _TRACED
+    cure = "; ".join(_cures(recording.refused)) or TRACED
     raise UserMistake(f"--run fails only while it is recorded ({ending.symptom}); {cure}")
 
 
