@@ -93,6 +93,18 @@ def test_a_command_sees_its_container_as_the_file_describes_it(file: Path, world
     assert ("reaches only volumes" in str(result.data["not_honoured"])) == (world == "docker")
 
 
+def test_a_command_that_is_killed_without_a_fault_is_a_finding(file: Path) -> None:
+    """A watchdog ends a command in this way, and so does a lack of memory."""
+    (file.parent / "main/first_note").write_text("#!/bin/sh\nkill -9 $$")
+
+    result = reprise.run(
+        "test-commands", system=str(file), world="sim", store=file.parent / "store"
+    )
+
+    assert result.valid is False
+    assert result.data["evidence"][0]["what"] == "first_note on box ended with exit code -9"
+
+
 def test_no_command_runs_without_setup_complete(file: Path) -> None:
     """The message says how to send it."""
     (file.parent / "given/start").write_text("exec sleep 1000")

@@ -196,6 +196,23 @@ def test_a_job_may_wait_by_restarts_and_need_not_be_declared(tmp_path):
     assert (result.folder / "nodes/job/node.log").read_text().count("second") == 1
 
 
+def test_a_container_that_ends_under_load_is_not_taken_for_a_job(tmp_path):
+    """It may be a server that has given up. The file can say what it is."""
+    settings = {"silent": "", "job": "job: true", "free": "may_exit: true"}
+    seconds = {"silent": 2, "job": 1.2, "free": 2}
+    others = "".join(
+        f"  {name}: {{image: reprise-example-redis, command: sleep {seconds[name]}, "
+        f"x-reprise: {{{settings[name]}}}}}\n"
+        for name in settings
+    )
+
+    result = run(written(tmp_path, ONE_REDIS + others), "sim", "kill", "db")
+
+    assert result.valid is False
+    assert {one["node"] for one in result.data["evidence"]} == {"silent"}
+    assert "job: true" in result.data["evidence"][0]["what"]
+
+
 def test_the_compose_file_of_this_project_is_read():
     """It has five nodes, and keys without effect."""
     project = engine.resolved(ROOT / "docker-compose.yml")

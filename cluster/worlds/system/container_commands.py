@@ -23,6 +23,8 @@ LOG = "commands.log"
 LOG_BYTES_MAX = 10_000_000
 """Above this size the output of commands that succeed is left out."""
 _LOOK_S = 0.1
+_ENDING_S = 1.0
+"""How much later than the end of its commands the end of a container may be noticed."""
 
 
 class CommandEnd(NamedTuple):
@@ -88,8 +90,11 @@ async def _execute(slot: NodeSlot, path: str, output: Path) -> CommandEnd:
     incarnation = slot.incarnations[-1]
     environment = {VARIABLE: slot.assertion_file} if slot.assertion_file else {}
     code = await slot.host.execute([path], output=output, environment=environment)
+    is_killed = code == -signal.SIGKILL
+    if is_killed and not slot.intent and incarnation.ended_ns < 0:
+        await slot.host.wait(_ENDING_S)
     is_cut_short = slot.intent or slot.host.killed_by or incarnation.ended_ns >= 0
-    if code == -signal.SIGKILL or (code != 0 and is_cut_short):
+    if (is_killed and slot.had_memory_limit) or (code != 0 and is_cut_short):
         return CommandEnd(None, "it was killed, or its container has ended")
     return CommandEnd(code, log_tail(output).rpartition("\n")[2])
 

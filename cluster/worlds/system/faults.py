@@ -115,6 +115,7 @@ class HostFaults(NodeProcesses):
     async def limit(self, node: str, limits: Limits) -> None:
         """See `ResourceFaults`."""
         self._limits[node] = limits
+        self._slots[node].had_memory_limit |= bool(limits.memory_bytes)
         await self._slots[node].host.limit(limits)
         self._fault("limit", node)
 

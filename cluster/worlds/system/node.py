@@ -77,6 +77,7 @@ class NodeSlot:
         """CLOCK_MONOTONIC at which the newest request began that succeeded here."""
         self.failed_starts = 0
         """How many processes in a row ended by themselves before a request to them succeeded."""
+        self.had_memory_limit = False
         self.damaged = self.came_late = False
         self.began_ns = 0
         """CLOCK_MONOTONIC at which the newest process began."""
@@ -96,7 +97,7 @@ class NodeSlot:
         self._asserted: set[tuple[str, str, str]] = set()
 
     def may_be_job(self, *, is_first_start: bool) -> bool:
-        """Return whether an end with exit code 0 means that its work is done.
+        """Return whether an end with exit code 0 can mean that its work is done.
 
         A job that uses the image of a server has its health check too.
         """

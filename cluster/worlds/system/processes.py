@@ -34,6 +34,9 @@ STOP_S = 3.0
 """How long a clean stop may take; then the node is killed, as an init system would do."""
 IN_ORDER_WAIT_S = 3.0
 """The least time for which the restart of a system with `in_order` waits for a node."""
+_AFTER_SETUP_NS = 1_000_000_000
+"""How long a job may take to end after its ``setup_complete`` has let the load begin."""
+_IF_A_JOB = "if it is a job, give it `x-reprise: {job: true}`"
 
 
 class NodeProcesses(WallTimeline):
@@ -48,6 +51,7 @@ class NodeProcesses(WallTimeline):
         self._trace: list[Event] = []
         self._is_up = False
         """Whether the first start is over; until then, a node that ends fails the run."""
+        self._has_load = False
         self._closing = False
         self._is_cut = False
         self._starting = asyncio.Lock()
@@ -171,7 +175,8 @@ class NodeProcesses(WallTimeline):
 
     def _ended(self, slot: NodeSlot, exit_code: int, at_ns: int) -> None:
         slot.running, slot.exit_code = False, exit_code
-        if exit_code == 0 and not slot.intent and slot.may_be_job(is_first_start=not self._is_up):
+        may_be_job = exit_code == 0 and slot.may_be_job(is_first_start=not self._is_up)
+        if may_be_job and not slot.intent and self._is_in_setup(slot, at_ns):
             slot.is_done = slot.served = True
             slot.incarnations[-1].ended_ns = at_ns - self.start_ns if self._is_up else 0
             self._trace += slot.new_assertions(self.start_ns)
@@ -192,6 +197,9 @@ class NodeProcesses(WallTimeline):
         if incarnation.number == 1 and (not slot.intent or self._closing):
             slot.went_to_background = LEFT_RUNNING in tail
         self._trace += slot.new_assertions(self.start_ns)
+        last_line = tail.rpartition("\n")[2]
+        if may_be_job:
+            last_line = f"{last_line} ({_IF_A_JOB})" if last_line else _IF_A_JOB
         self._trace.append(
             Stopped(
                 at_ns=incarnation.ended_ns,
@@ -199,11 +207,17 @@ class NodeProcesses(WallTimeline):
                 incarnation=incarnation.number,
                 cause=cause,
                 exit_code=exit_code,
-                message=slot.crash_point() if slot.intent else tail.rpartition("\n")[2],
+                message=slot.crash_point() if slot.intent else last_line,
             )
         )
         if not slot.intent and not slot.stays_down and self._is_up and not self._closing:
             self.spawn(self._restart(slot, incarnation.number))
+
+    def _is_in_setup(self, slot: NodeSlot, at_ns: int) -> bool:
+        """Return whether a job may end at this time. What ends later may be a server."""
+        if not self._has_load or at_ns < self.start_ns:
+            return True
+        return at_ns < self.start_ns + _AFTER_SETUP_NS and slot.has_completed_setup()
 
     async def _restart(self, slot: NodeSlot, incarnation: int) -> None:
         """Start a node that ended by itself, unless a fault has started or stopped it since."""

@@ -148,6 +148,7 @@ class SystemWorld(Members):
     def begin(self) -> None:
         """Let the run begin now: preparing a system takes seconds, and faults have times."""
         self.start_ns = time.monotonic_ns()
+        self._has_load = True
         for event in self._trace:
             msgspec.structs.force_setattr(event, "at_ns", 0)
         for leadership in self._leaderships.values():

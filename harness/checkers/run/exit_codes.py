@@ -1,8 +1,8 @@
 """Checks that test commands end with exit code 0.
 
 An operation has the name of its command, and its completion the exit code, unless the command did
-not begin or was killed. A pass needs a command that ended between the first fault and the healing,
-and the last command of the run if there is one.
+not begin or the run killed it. A pass needs a command that ended between the first fault and the
+healing, and the last command of the run if there is one.
 """
 
 from collections import Counter
