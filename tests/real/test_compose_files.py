@@ -208,8 +208,8 @@ def test_a_container_that_ends_under_load_is_not_taken_for_a_job(tmp_path):
 
     result = run(written(tmp_path, ONE_REDIS + others), "sim", "kill", "db")
 
-    assert result.valid is False
-    assert {one["node"] for one in result.data["evidence"]} == {"silent"}
+    assert result.valid == "unknown"
+    assert result.data["evidence"][0]["what"].startswith("silent ended with exit code 0")
     assert "job: true" in result.data["evidence"][0]["what"]
 
 

@@ -36,7 +36,6 @@ IN_ORDER_WAIT_S = 3.0
 """The least time for which the restart of a system with `in_order` waits for a node."""
 _AFTER_SETUP_NS = 1_000_000_000
 """How long a job may take to end after its ``setup_complete`` has let the load begin."""
-_IF_A_JOB = "if it is a job, give it `x-reprise: {job: true}`"
 
 
 class NodeProcesses(WallTimeline):
@@ -61,6 +60,8 @@ class NodeProcesses(WallTimeline):
         """How long it took to prepare all nodes and to start them."""
         self.out_of_reach: dict[str, list[str]] = {}
         """Node -> `LostWork.out_of_reach` of the last power loss that had such files."""
+        self.late_jobs: list[str] = []
+        """The nodes that have ended like a job, but under load."""
 
     def running(self, node: str) -> bool:
         """See `World`."""
@@ -175,8 +176,9 @@ class NodeProcesses(WallTimeline):
 
     def _ended(self, slot: NodeSlot, exit_code: int, at_ns: int) -> None:
         slot.running, slot.exit_code = False, exit_code
-        may_be_job = exit_code == 0 and slot.may_be_job(is_first_start=not self._is_up)
-        if may_be_job and not slot.intent and self._is_in_setup(slot, at_ns):
+        if exit_code == 0 and not slot.intent and slot.may_be_job(is_first_start=not self._is_up):
+            if not (slot.service.may_exit or self._is_in_setup(slot, at_ns)):
+                self.late_jobs.append(slot.node.name)
             slot.is_done = slot.served = True
             slot.incarnations[-1].ended_ns = at_ns - self.start_ns if self._is_up else 0
             self._trace += slot.new_assertions(self.start_ns)
@@ -197,9 +199,6 @@ class NodeProcesses(WallTimeline):
         if incarnation.number == 1 and (not slot.intent or self._closing):
             slot.went_to_background = LEFT_RUNNING in tail
         self._trace += slot.new_assertions(self.start_ns)
-        last_line = tail.rpartition("\n")[2]
-        if may_be_job:
-            last_line = f"{last_line} ({_IF_A_JOB})" if last_line else _IF_A_JOB
         self._trace.append(
             Stopped(
                 at_ns=incarnation.ended_ns,
@@ -207,7 +206,7 @@ class NodeProcesses(WallTimeline):
                 incarnation=incarnation.number,
                 cause=cause,
                 exit_code=exit_code,
-                message=slot.crash_point() if slot.intent else last_line,
+                message=slot.crash_point() if slot.intent else tail.rpartition("\n")[2],
             )
         )
         if not slot.intent and not slot.stays_down and self._is_up and not self._closing:

@@ -19,6 +19,7 @@ from commands.campaign.run.cutting_off import LOOK_S, CutOff, is_cut, may_be_cut
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.plan import SystemPlan, plan_system
 from harness.checkers.run.cut_off import Wait
+from harness.checkers.run.late_jobs import ENDED_LATE
 from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
 from harness.errors import SystemFailed
 from harness.history.journal import Journal
@@ -174,6 +175,8 @@ def _final_state(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
     state: dict[str, Any] = {name: {"0": {FILES: _has_files(disks[name])}} for name in disks}
     for name, files in world.out_of_reach.items():
         state[name]["0"][OUT_OF_REACH] = files
+    for name in world.late_jobs:
+        state[name]["0"][ENDED_LATE] = True
     return state
 
 

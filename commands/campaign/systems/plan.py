@@ -27,6 +27,7 @@ from commands.campaign.systems.joint_scenarios import PROMISE, option_types, wit
 from commands.campaign.systems.services import all_may_exit, excusing_exits
 from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS, set_versions
 from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.run.late_jobs import LateJobs
 from harness.checkers.run.recovery import AWAIT_SERVICE
 from harness.checkers.run.unused_disks import UnusedDisks
 from harness.checkers.run.wall_clocks import WallClocks
@@ -207,9 +208,10 @@ def plan_system(
     if (listed := _listed_load(scenario, system, load)) is not None:
         workload = msgspec.structs.replace(workload, generator=NOTHING, readers=NOTHING)
     checkers = excusing_exits(workload.checkers, system, scenario.nodes)
+    jobs = [LateJobs()] if containers_of(system) else []
     test = make_test(
         scenario,
-        msgspec.structs.replace(workload, checkers=(*checkers, UnusedDisks())),
+        msgspec.structs.replace(workload, checkers=(*checkers, UnusedDisks(), *jobs)),
         package,
         nodes=all_nodes(system, scenario.nodes),
         strikes=faults.strikes,

@@ -77,6 +77,7 @@ def seen(done: dict[str, Any]) -> list[str]:
         ("cut leader circle", "the word 'circle' is unknown"),
         ("await-writes -1", "'-1' is no whole number"),
         ("await-log all '('", "is no regular expression"),
+        ("arm-disk all kill during write '*' 1", "write power during write"),
         ("await-log all 'open", "a quotation is not closed"),
     ],
 )
