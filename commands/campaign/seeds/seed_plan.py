@@ -49,7 +49,8 @@ on, so that searches with time for few seeds do not all leave out the same.
 SECOND_RUN_MIN_S: Final = 8.0
 SIMULATED_SECOND_RUN: Final = 5
 """A simulation would only repeat itself, so its second run is so many times as long."""
-PLANNED_EPISODES: Final = 3
+PLANNED_QUARTERS: Final = (0, 2, 1, 3)
+"""How far ahead in the order of episodes those of one seed are. Most seeds have time for two."""
 
 WAITING_HZ: Final = 50.0
 SIMULATED_WAITING_HZ: Final = 20.0
@@ -231,8 +232,8 @@ def _first_episodes(order: Sequence[str], turn: int) -> tuple[str, ...]:
     """
     if not order or turn // len(order) % 2:
         return ()
-    step = ceil(len(order) / PLANNED_EPISODES)
-    return tuple(order[(turn + ahead) % len(order)] for ahead in range(0, len(order), step))
+    steps = [quarters * ceil(len(order) / 4) for quarters in PLANNED_QUARTERS]
+    return tuple(order[(turn + ahead) % len(order)] for ahead in steps if ahead < len(order))
 
 
 def _with_deadline(plan: Scenario, system: System, place: Place, *, is_chosen: bool) -> Scenario:

@@ -132,7 +132,7 @@ def test_a_single_node_has_every_kind_in_two_runs_and_maintenance_first() -> Non
     first, second = planned(3, nodes=1)
 
     assert first[0] == "all_maintenance"
-    assert {*first, *second} >= KINDS
+    assert {*first, *second} >= {*KINDS, "torn_writes"}
 
 
 def test_no_sync_fails_where_a_power_loss_is_not_survived() -> None:
