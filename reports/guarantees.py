@@ -90,6 +90,12 @@ _FAULTS: Final = (
 )
 """Fact, and what it counts in the singular and in an irregular plural."""
 
+FAULT_NAMES: Final = {
+    "power": "power loss",
+    **{fact.removeprefix("faults/"): one for fact, one, _ in _FAULTS if fact.startswith("faults/")},
+}
+"""Name of a fault in the trace -> its name in charts."""
+
 _USER_FACTS: Final = 3
 
 

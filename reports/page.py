@@ -32,7 +32,7 @@ from reports.expected_halts import PlannedHalt, planned_halts
 from reports.facts import single_facts, tables
 from reports.fault_spans import KINDS, collect_fault_spans
 from reports.findings import Card, Context, cards
-from reports.guarantees import faults_phrase, guarantees, of_all_seeds
+from reports.guarantees import FAULT_NAMES, faults_phrase, guarantees, of_all_seeds
 from reports.merged_logs import logged_lines, merged_logs, with_time_of_line
 from reports.node_log import NodeLog
 from reports.rates import rate_series
@@ -194,6 +194,7 @@ def _charts(
         "rates": rate_series(all_rows, end_ns // 1000),
         "bands": collect_fault_spans(data.trace, data.history, end_ns),
         "band_kinds": KINDS,
+        "fault_names": FAULT_NAMES,
         "lanes": lanes(
             data.trace, nodes, end_ns, lambda event: any(halt.caused(event) for halt in planned)
         ),

@@ -380,6 +380,8 @@ def fault_phrase(fault: Fault) -> str:
 
 
 def _fault(event: Fault) -> str:
+    if event.action in _FAULTS and event.target:
+        return f"fault: {fault_phrase(event)}"
     amount = [str(event.amount)] if event.amount else []
     return " ".join(["fault:", event.action, *amount, links_phrase(event.target)]).rstrip()
 

@@ -76,8 +76,11 @@ async function main() {
   ruler.setAttribute("aria-hidden", "true");
   document.getElementById("ruler").append(ruler);
   const panels = [new Panel(view, { canvas: ruler, height: 26, draw: drawRuler })];
-  const faults = PROCESS_FAULTS.filter((name) => raw.bands.some((band) => band.label === name)).map((name) => [name, name]);
-  if (raw.bands.length) panels.push(addPanel(stage, view, "Faults", faults, faultsPanel(raw.bands, raw.band_kinds)));
+  const faultNames = new Map(Object.entries(raw.fault_names));
+  const nameOf = (label) => faultNames.get(label) ?? label;
+  const bands = raw.bands.map((band) => ({ ...band, name: nameOf(band.label) }));
+  const faults = PROCESS_FAULTS.filter((label) => bands.some((band) => band.label === label)).map((label) => [label, nameOf(label)]);
+  if (bands.length) panels.push(addPanel(stage, view, "Faults", faults, faultsPanel(bands, raw.band_kinds)));
   if (raw.lanes.length) {
     const ends = [["hit", "crash point", "▼"], ["soft", "process exited", "▮"], ["valid", "start", "▲"], ["hit", "false durability claim", "●"]];
     const isLed = raw.lanes.some((lane) => lane.spans.some((span) => span.includes("leader")));

@@ -35,7 +35,7 @@ function faultsPanel(bands, kinds) {
       });
       if (!hit) return null;
       const until = hit.end_us > hit.start_us ? ` to ${seconds(hit.end_us)} (${duration(hit.end_us - hit.start_us)})` : "";
-      return [hit.label, hit.target, seconds(hit.start_us) + until];
+      return [hit.name, hit.target, seconds(hit.start_us) + until];
     },
   };
 }
@@ -69,7 +69,7 @@ function drawBand(pen, { x, width, y }, band, kind) {
   context.globalAlpha = 1;
   if (struck) return;
   const from = Math.max(x, GUTTER) + 6;
-  [`${band.label} ${band.target}`, band.label].some((text) => drawText(pen, text, from, y + 8.5, x + width - from - 4, colour.ink));
+  [`${band.name} ${band.target}`, band.name].some((text) => drawText(pen, text, from, y + 8.5, x + width - from - 4, colour.ink));
 }
 
 // ---- replicas: role and term, applied index, marks ---------------------------------------------------------------

@@ -19,6 +19,7 @@ import numpy.typing as npt
 from harness.run_result import RunResult
 from harness.store import replacing
 from reports.findings import Context, cards
+from reports.guarantees import FAULT_NAMES
 from reports.results.run_data import Result, needs_analysis
 from reports.totals import shown_kinds
 
@@ -121,12 +122,12 @@ def _draw_faults(axes: Axes, faults: pd.DataFrame) -> None:
     columns = [longest[name] for name in ("fault", "kind", "started", "ended")]
     for fault, family, start, end in zip(*columns, strict=True):
         kind = fault if fault in FAULT_COLOURS else family
-        colour = FAULT_COLOURS[kind]
+        colour, name = FAULT_COLOURS[kind], FAULT_NAMES.get(kind, kind)
         if start == end:
-            axes.axvline(start.total_seconds(), color=colour, linewidth=0.8, alpha=0.5, label=kind)
+            axes.axvline(start.total_seconds(), color=colour, linewidth=0.8, alpha=0.5, label=name)
         else:
             begin_s, end_s = start.total_seconds(), end.total_seconds()
-            axes.axvspan(begin_s, end_s, color=colour, alpha=0.18, linewidth=0, label=kind)
+            axes.axvspan(begin_s, end_s, color=colour, alpha=0.18, linewidth=0, label=name)
 
 
 def _legend(figure: Any, rows: Any) -> None:

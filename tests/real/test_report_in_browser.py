@@ -14,7 +14,7 @@ import pytest
 from browser import CUT_OFF, Browser, Page
 from synthetic_runs import synthetic_run
 
-from cluster.trace import Started, Stopped
+from cluster.trace import Fault, Started, Stopped
 from harness.history.operation import Operation
 from reports.columns import rows
 from reports.index_page import IndexRow, render_index
@@ -134,6 +134,25 @@ def test_nodes_of_another_system_are_running(opened: Callable[..., Page]) -> Non
     assert legend.startswith("Nodes")
     assert "running" in legend
     assert "follower" not in legend
+
+
+@pytest.mark.parametrize(
+    ("action", "name"),
+    [("hold", "held message"), ("disk-flip", "disk with inverted bits"), ("of-mine", "of-mine")],
+)
+def test_the_chart_names_faults_in_plain_words(
+    opened: Callable[..., Page], action: str, name: str
+) -> None:
+    """A fault of the user keeps its own name."""
+    data = msgspec.structs.replace(synthetic_run(True), history=[])
+    fault = Fault(at_ns=0, node="n1", incarnation=0, action=action, target="n1")
+    page = opened(render(msgspec.structs.replace(data, trace=[fault])))
+    _, y = middle(page, "Faults")
+    chart = "document.querySelector('canvas[aria-label=Faults]').getBoundingClientRect()"
+
+    page.mouse("mouseMoved", page.evaluate(f"{chart}.x + GUTTER + 2"), y)
+
+    assert page.evaluate("document.getElementById('tip').innerText").startswith(name)
 
 
 def test_no_chart_is_blank(opened: Callable[..., Page]) -> None:
