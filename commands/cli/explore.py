@@ -237,7 +237,8 @@ def images(*, bound: int, passes: int, **values: Any) -> int:
             bound=bound,
             passes=passes,
             progress=lambda done, of, wrong: bar.at(
-                done, f"of {of} crash point passes" + (f", {wrong} findings" if wrong else "")
+                done,
+                f"of {of} crash point passes" + (f", {counted(wrong, 'finding')}" if wrong else ""),
             ),
         )
     about = {"workload": scenario.workload, "seed": scenario.seed, "bug": scenario.bug}

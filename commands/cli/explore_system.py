@@ -224,7 +224,7 @@ def _crash(at: str, *, power: bool) -> DiskCrash:
 def _counting(bar: Progress) -> Callable[[int, int, int], None]:
     """Return the function that shows the crashes done, all crashes and the findings."""
     return lambda done, of, wrong: bar.at(
-        done, f"of {of} crashes" + (f", {wrong} findings" if wrong else "")
+        done, f"of {of} crashes" + (f", {counted(wrong, 'finding')}" if wrong else "")
     )
 
 
