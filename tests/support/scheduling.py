@@ -1,6 +1,7 @@
 """Which tests run in the same pytest-xdist worker, one after the other."""
 
 import re
+from collections.abc import Collection
 
 from xdist.scheduler import LoadFileScheduling
 
@@ -18,11 +19,29 @@ FIRST = (
     "containers",
     "hosts",
     "tests/real/test_every_shipped_system.py",
+    "tests/real/test_many_machines.py",
+    "tests/real/test_night_is_killed.py",
+    "tests/real/test_two_users.py",
+    "tests/real/test_tutorial.py",
     "tests/power/test_planted_catalogue.py",
     "tests/test_quality.py",
     "tests/power/test_disk_images.py",
 )
 """The groups and files that take longest: the suite would wait for one that starts late."""
+REAL = (*GROUPS, "tests/real/")
+"""How the names of the groups and files begin that mostly wait for processes. Others compute."""
+
+
+def next_scope(waiting: Collection[str], running: Collection[str]) -> str:
+    """Choose among the groups and files that are `waiting`, beside those that other workers run.
+
+    One worker computes, and the others run real processes. If all did the same, they would at times
+    leave the cores idle, and at other times take them from nodes that have timeouts.
+    """
+    another_computes = any(not scope.startswith(REAL) for scope in running)
+    in_order = [scope for scope in (*FIRST, *waiting) if scope in waiting]
+    fitting = (scope for scope in in_order if scope.startswith(REAL) == another_computes)
+    return next(fitting, in_order[0])
 
 
 class FileScheduling(LoadFileScheduling):
@@ -33,7 +52,10 @@ class FileScheduling(LoadFileScheduling):
         return next(groups, None) or super()._split_scope(nodeid)
 
     def _assign_work_unit(self, node) -> None:
-        for scope in reversed(FIRST):
-            if scope in self.workqueue:
-                self.workqueue.move_to_end(scope, last=False)
+        running = [
+            next(reversed(scopes))
+            for worker, scopes in self.assigned_work.items()
+            if scopes and worker is not node
+        ]
+        self.workqueue.move_to_end(next_scope(self.workqueue, running), last=False)
         super()._assign_work_unit(node)

@@ -1,0 +1,22 @@
+"""The order in which the workers of this suite get their files."""
+
+from scheduling import next_scope
+
+UNIT, REAL = "tests/unit/test_one.py", "tests/real/test_one.py"
+
+
+def test_one_worker_computes_and_the_others_run_processes() -> None:
+    """The order in which the files wait does not change that."""
+    assert next_scope([REAL, UNIT], running=["containers", "hosts"]) == UNIT
+    assert next_scope([UNIT, REAL], running=["containers", "tests/test_tidy.py"]) == REAL
+
+
+def test_the_longest_of_a_kind_comes_first() -> None:
+    """The suite would wait for it otherwise."""
+    assert next_scope([REAL, "containers"], running=[UNIT]) == "containers"
+
+
+def test_a_worker_takes_the_other_kind_when_its_own_is_done() -> None:
+    """No worker is idle while a file waits."""
+    assert next_scope([REAL], running=[]) == REAL
+    assert next_scope([UNIT], running=["tests/test_tidy.py"]) == UNIT
