@@ -8,6 +8,7 @@ skip is a failure.
 
 from __future__ import annotations
 
+import gc
 import os
 import shutil
 import signal
@@ -43,6 +44,11 @@ os.environ.pop("REPRISE_CALLED_AS", None)
 # again.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
+
+# After each import of numpy the threads of OpenBLAS would spin before they go to sleep.
+os.environ.setdefault("OPENBLAS_THREAD_TIMEOUT", "4")
+
+gc.set_threshold(20_000)  # as the command line does
 
 REQUIRE_ALL = os.environ.get("REPRISE_REQUIRE") == "all"
 
@@ -136,6 +142,12 @@ def _no_files_in_the_catalogues() -> Iterator[None]:
             for name in filter(extensions.is_file, list(table)):
                 del table[name]
         extensions._FILES.clear()
+
+
+def pytest_collection_finish() -> None:
+    """Keep the garbage collector from looking through modules and tests, which stay to the end."""
+    gc.collect()
+    gc.freeze()
 
 
 @pytest.hookimpl(optionalhook=True)

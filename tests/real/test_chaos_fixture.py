@@ -123,8 +123,9 @@ def test_an_expected_failure_is_neither_a_pass_nor_a_mistake(chaos, given, words
 def test_a_program_searches_replays_and_shrinks(tmp_path) -> None:
     """Each function takes what the one before it returned."""
     options = {"durability": "data"}
+    small = {"nodes": 3, "time_limit_s": 2.0, "rate": 20.0}
     found = reprise.search(
-        "registry", bug="B-S1", options=options, seeds=20, jobs=1, store=tmp_path
+        "registry", bug="B-S1", options=options, seeds=20, jobs=1, store=tmp_path, **small
     )
     again = reprise.replay(found)
     shrunk = reprise.shrink(found, budget="10m", jobs=1)

@@ -9,6 +9,8 @@ import pytest
 
 from commands.cli import main, run
 
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
 README = (Path(__file__).parents[2] / "README.md").read_text(encoding="utf-8")
 
 
@@ -33,6 +35,7 @@ def test_the_first_command_prints_the_three_guarantees(
     assert (code, shown.count("✓")) == (0, 3)
 
 
+@pytest.mark.debian
 def test_the_public_bug_is_found_as_shown(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

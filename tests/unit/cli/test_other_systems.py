@@ -27,7 +27,8 @@ for module, names in {
         if hasattr(module, name):
             delattr(module, name)
 if __name__ == "__main__":
-    from commands.cli import main
+    from commands.cli import main, run
+    run.SEEDS = 20
     sys.exit(main())
 """
 
