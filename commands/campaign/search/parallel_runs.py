@@ -316,7 +316,7 @@ def _result(attempt: Attempt, future: Future[AttemptResult]) -> AttemptResult:
 
 def _left_over(started: Sequence[_Started], jobs: int) -> list[AttemptResult]:
     """Return the results of the attempts that had begun when their workers were stopped. Of those
-    without an answer, the workers had taken the first `jobs`.
+    without an answer, the workers had taken the first `jobs`. The first of a search always counts.
     """
     results, silent = [], []
     for attempt, future in started:
@@ -324,7 +324,7 @@ def _left_over(started: Sequence[_Started], jobs: int) -> list[AttemptResult]:
             continue
         if future.done() and not future.exception():
             results.append(future.result())
-        elif not (future.done() and isinstance(future.exception(), OutOfTime)):
+        elif attempt.is_first or not (future.done() and isinstance(future.exception(), OutOfTime)):
             silent.append(
                 unchecked(attempt, f"a step that cannot be interrupted, such as {CHECKERS}")
             )
