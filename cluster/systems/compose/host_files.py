@@ -31,11 +31,19 @@ def is_stored(path: Path) -> bool:
                 return True
             names = {one.name for one in path.iterdir()}
             is_renamed_run = {"scenario.toml", "history.jsonl"} <= names
-            return is_renamed_run or (bool(names) and all(is_stored(path / one) for one in names))
+            # A store keeps the folder of a test whose runs were all removed.
+            parts = [path / one for one in names if not _is_empty_folder(path / one)]
+            return is_renamed_run or (bool(parts) and all(map(is_stored, parts)))
         if path.name == "index.html":
             with path.open("rb") as page:
                 return _OUR_TITLE in page.read(_HEAD_BYTES)
     return not os.path.lexists(path)  # a run beside this one has just removed it
+
+
+def _is_empty_folder(path: Path) -> bool:
+    with suppress(OSError):
+        return not any(path.iterdir())
+    return False
 
 
 def paths_in(place: Path) -> Iterator[Path]:

@@ -87,14 +87,14 @@ class ContainerCommands:
 
 
 async def _execute(slot: NodeSlot, path: str, output: Path) -> CommandEnd:
-    incarnation = slot.incarnations[-1]
+    incarnation, began_ns = slot.incarnations[-1], time.monotonic_ns()
     environment = {VARIABLE: slot.assertion_file} if slot.assertion_file else {}
     code = await slot.host.execute([path], output=output, environment=environment)
     is_killed = code == -signal.SIGKILL
     if is_killed and not slot.intent and incarnation.ended_ns < 0:
         await slot.host.wait(_ENDING_S)
     is_cut_short = slot.intent or slot.host.killed_by or incarnation.ended_ns >= 0
-    if (is_killed and slot.had_memory_limit) or (code != 0 and is_cut_short):
+    if (is_killed and began_ns < slot.memory_limit_end_ns) or (code != 0 and is_cut_short):
         return CommandEnd(None, "it was killed, or its container has ended")
     return CommandEnd(code, log_tail(output).rpartition("\n")[2])
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Sequence
+from math import inf
 from pathlib import Path
 from typing import Any
 
@@ -115,8 +117,12 @@ class HostFaults(NodeProcesses):
     async def limit(self, node: str, limits: Limits) -> None:
         """See `ResourceFaults`."""
         self._limits[node] = limits
-        self._slots[node].had_memory_limit |= bool(limits.memory_bytes)
-        await self._slots[node].host.limit(limits)
+        slot = self._slots[node]
+        if limits.memory_bytes:
+            slot.memory_limit_end_ns = inf
+        await slot.host.limit(limits)
+        if not limits.memory_bytes:
+            slot.memory_limit_end_ns = min(slot.memory_limit_end_ns, time.monotonic_ns())
         self._fault("limit", node)
 
     async def limit_files(self, node: str, open_files: int) -> None:

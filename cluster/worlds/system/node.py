@@ -77,7 +77,8 @@ class NodeSlot:
         """CLOCK_MONOTONIC at which the newest request began that succeeded here."""
         self.failed_starts = 0
         """How many processes in a row ended by themselves before a request to them succeeded."""
-        self.had_memory_limit = False
+        self.memory_limit_end_ns = 0.0
+        """CLOCK_MONOTONIC until which its memory was limited; infinite while it is."""
         self.damaged = self.came_late = False
         self.began_ns = 0
         """CLOCK_MONOTONIC at which the newest process began."""

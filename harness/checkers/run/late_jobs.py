@@ -22,6 +22,6 @@ class LateJobs:
             return Verdict(valid=True)
         what = (
             f"{', '.join(late)} ended with exit code 0 under load; that is a bug of a server, "
-            "and a job needs `x-reprise: {job: true}`"
+            "and a job needs `x-reprise: {job: true}`, or may_exit if it must run under load"
         )
         return untested(self.name, {}, what)

@@ -10,6 +10,7 @@ import pytest
 import reprise
 from cluster.systems.compose import engine, loading
 from cluster.systems.compose.deployment import Container, Mount
+from cluster.systems.compose.host_files import is_stored
 from cluster.worlds.images.cache import Image
 from cluster.worlds.images.node_files import NodeFiles, Site
 from harness.errors import UserMistake
@@ -71,6 +72,15 @@ def test_an_edit_gives_a_new_image_whatever_its_folder_is_called(tmp_path, image
     write(tmp_path, name, "newer")
 
     assert built(tmp_path) != before
+
+
+def test_a_store_with_an_emptied_folder_is_still_left_out(tmp_path):
+    """A replay would see a folder that its run did not."""
+    Store(tmp_path / "store").create("register", START)
+    (tmp_path / "store/set").mkdir()
+    (tmp_path / "data/empty").mkdir(parents=True)
+
+    assert [is_stored(tmp_path / name) for name in ("store", "data")] == [True, False]
 
 
 def test_a_new_base_image_or_link_gives_a_new_image(tmp_path, images):
