@@ -90,8 +90,8 @@ class Crashes:
         await wait_until(self._faults.world, all_struck, limit_ns, _POLL_NS)
         armed = self._armed
         await self.disarm()
-        if struck:
-            await self._faults.stop([node for node in armed if node not in struck], self._how)
+        if struck and (others := [node for node in armed if node not in struck]):
+            await self._faults.stop(others, self._how)
         return struck
 
     async def await_log(self, nodes: Sequence[str], pattern: str) -> None:

@@ -107,6 +107,19 @@ def test_an_episode_follows_one_of_several_leaders(tmp_path: Path) -> None:
     assert [note.partition(": ")[2] for note in seen[:3]] == ["resume n3", "kill n2", "n3 leads"]
 
 
+def test_the_node_of_an_armed_crash_is_the_latest(tmp_path: Path) -> None:
+    """The steps after it would otherwise hit a healthy node."""
+    steps = ["arm-disk n2 kill before write '*' 1", "await-crash", "restore latest", "await-calm"]
+    fault = {"f": "episode", "when": {"kind": "at", "time_s": 0.5}, "value": {"steps": steps}}
+
+    run_quorum(tmp_path, faults=[fault])
+
+    history = next(iter(Store(tmp_path).runs())).read_history().operations
+    seen = [one for one in history if one.f == "episode"][-1].value["seen"]
+    assert "n2 crashed" in seen[1]
+    assert seen[2].endswith("restore n2")
+
+
 def test_several_leaders_are_no_change_of_the_leader(tmp_path: Path) -> None:
     """A pass would seem to rest on failovers."""
     assert run_quorum(tmp_path, nemesis=["none"]).data["facts"]["leader_changes"] == 0
