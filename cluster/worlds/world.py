@@ -154,6 +154,9 @@ class DiskCrash(msgspec.Struct, frozen=True):
     torn: bool = False
 
 
+STRIKE_TIMEOUT_S = 10.0
+"""How long a `DiskCrash` that has met its operation may take to end the program."""
+
 MomentName = Literal["send", "receive", "sync", "sync-begins"]
 MomentStrike = Literal["kill", "power", "hold", "cut", "stall"]
 

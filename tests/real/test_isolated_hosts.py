@@ -10,6 +10,7 @@ import shutil
 import socket
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
@@ -294,6 +295,38 @@ def test_a_torn_write_keeps_only_its_first_sectors(tmp_path: Path, record: int, 
             host.start([sys.executable, "-c", program], ended=lambda *_: None)
             assert await host.wait(60) == -9
             assert (host.data / "log").read_text() == "x" * left
+
+    asyncio.run(run())
+
+
+def test_a_crash_that_is_disarmed_while_it_strikes_is_carried_out(tmp_path: Path) -> None:
+    """The program would otherwise get an error of its disk that no fault explains."""
+    is_held, is_disarmed = threading.Event(), threading.Event()
+
+    async def run() -> None:
+        async with opened(tmp_path, "n1") as hosts:
+            host = hosts.hosts["n1"]
+            next_strike, arm = host.disk.next_strike, host.disk.arm
+
+            def late_strike():
+                strike = next_strike()
+                is_held.set()
+                is_disarmed.wait(60)
+                return strike
+
+            def disarm(crash):
+                strikes = arm(crash)
+                is_disarmed.set()
+                return strikes
+
+            host.disk.next_strike = late_strike
+            host.arm(DiskCrash("fsync"))
+            host.start([sys.executable, "-c", APPENDER], ended=lambda *_: None)
+            assert is_held.wait(60)
+            host.disk.arm = disarm
+            host.arm(None)
+            assert host.killed_by is not None
+            assert await host.wait(60) == -9
 
     asyncio.run(run())
 

@@ -37,7 +37,7 @@ from cluster.worlds.isolated.program_clock import ProgramClock
 from cluster.worlds.isolated.unprivileged import exists_here
 from cluster.worlds.log_excerpt import log_excerpt
 from cluster.worlds.process.event_loop import is_set_within
-from cluster.worlds.world import DiskCrash, DiskFault, Limits
+from cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
 
 __all__ = ["DiskCrash", "Ended", "ProgramHost", "Struck"]
 
@@ -107,6 +107,8 @@ class ProgramHost(ABC):
         self._exit_code: int | None = None
         self._descriptor = -1
         self._armed: DiskCrash | None = None
+        self._strikes = 0
+        self._strike_done = threading.Condition()
         self._watcher: threading.Thread | None = None
 
     # -- what a subclass adds ----------------------------------------------------------------------
@@ -324,8 +326,14 @@ class ProgramHost(ABC):
         """Kill the program at an operation on its disk, once; None: disarm.
 
         The operation is held until all processes are dead, and `struck` then has an entry. The
-        crash stays armed over ends and starts of the program.
+        crash stays armed over ends and starts of the program. One that has just met its operation
+        is carried out first, or the program would live to see that operation fail.
         """
+        strikes = self.disk.arm(None)
+        with self._strike_done:
+            self._strike_done.wait_for(lambda: self._strikes >= strikes, STRIKE_TIMEOUT_S)
+        if crash is None:
+            return
         self._armed = crash
         self.disk.arm(crash)
         if self._watcher is None:
@@ -428,8 +436,10 @@ class ProgramHost(ABC):
                 program.signal_all(signal.SIGKILL)
                 self.killed_by = Struck(time.monotonic_ns(), crash, strike)
                 self.struck.append(self.killed_by)
-            self._armed = None
             self.disk.release()
+            with self._strike_done:
+                self._strikes += 1
+                self._strike_done.notify_all()
 
     def _replace_disk(self, fill: Callable[[str], None]) -> None:
         """Work behind the mount, which is much faster; the kernel caches nothing of it."""

@@ -25,7 +25,7 @@ from cluster.worlds.ssh.agent_messages import ProgramEnd, SystemOrder
 from cluster.worlds.ssh.file_follower import FileFollower
 from cluster.worlds.ssh.node_commands import HOME, NodeCommands, Send, opened, repair_host
 from cluster.worlds.system.programs import missing_program, search_path, version_of, which
-from cluster.worlds.world import DiskCrash, DiskFault, Limits
+from cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
 
 _INSTALL_TIMEOUT_S = 600.0
 _APT_OPTIONS = """
@@ -154,7 +154,10 @@ class SystemCommands(NodeCommands):
 
     async def arm(self, crash: dict[str, Any] | None) -> None:
         wanted = None if crash is None else msgspec.convert(crash, DiskCrash)
-        await asyncio.to_thread(opened(self._host).arm, wanted)
+        host = opened(self._host)
+        await asyncio.to_thread(host.arm, wanted)
+        if wanted is None and host.killed_by:  # the harness learns of a strike with the end
+            await host.wait(STRIKE_TIMEOUT_S)
 
     async def disk_fault(self, **fault: Any) -> None:
         await opened(self._host).disk_fault(msgspec.convert(fault, DiskFault))

@@ -254,7 +254,7 @@ class RemoteHost:
 
     def arm(self, crash: DiskCrash | None) -> None:
         """See `SystemHost`. Blocks."""
-        self._armed = crash
+        self._armed = crash or self._armed  # it may strike while it is disarmed
         self.agent.call("system_arm", crash=msgspec.to_builtins(crash))
 
     async def set_realtime(self, offset_ns: int, drift_ppm: int) -> None:

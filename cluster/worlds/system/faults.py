@@ -17,7 +17,14 @@ from cluster.worlds.process.data_directories import DataDirectories
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.leadership import Leadership
 from cluster.worlds.system.processes import NodeProcesses
-from cluster.worlds.world import DiskCrash, DiskFault, FileDamage, Limits, LinkFault
+from cluster.worlds.world import (
+    STRIKE_TIMEOUT_S,
+    DiskCrash,
+    DiskFault,
+    FileDamage,
+    Limits,
+    LinkFault,
+)
 
 
 class HostFaults(NodeProcesses):
@@ -72,7 +79,10 @@ class HostFaults(NodeProcesses):
 
     async def arm_disk(self, node: str, crash: DiskCrash | None) -> None:
         """See `DiskCrashes`."""
-        await asyncio.to_thread(self._slots[node].host.arm, crash)
+        slot = self._slots[node]
+        await asyncio.to_thread(slot.host.arm, crash)
+        if crash is None and slot.running and slot.host.killed_by:  # it struck in the last moment
+            await slot.host.wait(STRIKE_TIMEOUT_S)
 
     def crashed_at(self, node: str) -> str:
         """See `DiskCrashes`."""

@@ -101,7 +101,7 @@ class Control:
                     below = random.Random(seed).randrange  # noqa: S311 - no secret
                     volume.power_loss(below, in_order=in_order)
                 case Arm(crash):
-                    operations.gate.arm(crash)
+                    return operations.gate.arm(crash)
                 case Settle():
                     volume.settle()
                 case PowerOn():

@@ -26,13 +26,20 @@ class CrashGate:
         self._report = report
         self._crash: DiskCrash | None = None
         self._count = 0
+        self._strikes = 0
+        self._changing = threading.Lock()
         self._released = threading.Event()
 
-    def arm(self, crash: DiskCrash | None) -> None:
-        """Replace the armed crash; None: disarm. Operations are counted from now on."""
-        self._released.clear()
-        self._count = 0
-        self._crash = crash
+    def arm(self, crash: DiskCrash | None) -> int:
+        """Replace the armed crash; None: disarm. Operations are counted from now on. Return how
+        many earlier crashes have met their operations.
+        """
+        with self._changing:
+            if crash is not None:
+                self._released.clear()
+            self._count = 0
+            self._crash = crash
+            return self._strikes
 
     @property
     def awaits_end_of_sync(self) -> bool:
@@ -56,10 +63,12 @@ class CrashGate:
         # A pattern that was learned from the ledger has the name as the ledger shows it.
         if not any(fnmatchcase(name, crash.path) for one in paths for name in (one, legible(one))):
             return None
-        self._count += 1
-        if self._count < crash.number:
-            return None
-        self._crash = None
+        with self._changing:
+            self._count += crash is self._crash
+            if crash is not self._crash or self._count < crash.number:
+                return None
+            self._crash = None
+            self._strikes += 1
         return crash
 
     def hold(self, operation: str, path: str) -> None:

@@ -235,9 +235,11 @@ class PowerDisk:
         """Make everything durable that is on the disk now, as if all of it were fsynced."""
         self._request(Settle())
 
-    def arm(self, crash: DiskCrash | None) -> None:
-        """Hold the program at an operation, see `next_strike`; None: disarm."""
-        self._request(Arm(crash))
+    def arm(self, crash: DiskCrash | None) -> int:
+        """Hold the program at an operation, see `next_strike`; None: disarm. Return the number of
+        strikes so far, with one that is not reported yet.
+        """
+        return int(self._request(Arm(crash)))
 
     def next_strike(self) -> Strike | None:
         """Wait until an armed crash holds the program; return None when the disk is closed.
