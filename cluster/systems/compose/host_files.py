@@ -32,7 +32,7 @@ def is_stored(path: Path) -> bool:
             names = {one.name for one in path.iterdir()}
             is_renamed_run = {"scenario.toml", "history.jsonl"} <= names
             # A store keeps the folder of a test whose runs were all removed.
-            parts = [path / one for one in names if not _is_empty_folder(path / one)]
+            parts = [path / one for one in names if not _tells_nothing(path / one)]
             return is_renamed_run or (bool(parts) and all(map(is_stored, parts)))
         if path.name == "index.html":
             with path.open("rb") as page:
@@ -40,9 +40,10 @@ def is_stored(path: Path) -> bool:
     return not os.path.lexists(path)  # a run beside this one has just removed it
 
 
-def _is_empty_folder(path: Path) -> bool:
+def _tells_nothing(path: Path) -> bool:
+    """Return whether `path` is an empty folder, other than that of a run which has just begun."""
     with suppress(OSError):
-        return not any(path.iterdir())
+        return not any(path.iterdir()) and not _STORED.fullmatch(str(path))
     return False
 
 
