@@ -64,8 +64,10 @@ class CrashGate:
         if not any(fnmatchcase(name, crash.path) for one in paths for name in (one, legible(one))):
             return None
         with self._changing:
-            self._count += crash is self._crash
-            if crash is not self._crash or self._count < crash.number:
+            if crash is not self._crash:  # another thread has just disarmed it
+                return None
+            self._count += 1
+            if self._count < crash.number:
                 return None
             self._crash = None
             self._strikes += 1
