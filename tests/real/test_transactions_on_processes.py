@@ -4,6 +4,7 @@ in simulation.
 
 import pytest
 
+from cluster.trace import RoleChanged
 from commands.campaign.run.real_nodes import execute
 from harness.scenario import Scenario
 from harness.store import Store
@@ -29,3 +30,22 @@ def test_transactions_and_sessions_survive_kills_of_processes(tmp_path, workload
     results = execute(scenario, folder).results
     assert results["valid"] is True, results["evidence"]
     assert results["facts"][fact] > 0
+
+
+def test_random_faults_begin_only_after_the_first_election(tmp_path):
+    """The election takes longer than the load and the start of the nodes together."""
+    scenario = Scenario(
+        workload="register",
+        world="local",
+        nodes=3,
+        time_limit_s=1.0,
+        nemesis=["pause"],
+        options={"election_timeout_ms": 2000},
+    )
+    folder = Store(tmp_path).create("register", "20260101T000000.000Z")
+
+    run = execute(scenario, folder)
+
+    roles = [one for one in run.trace if isinstance(one, RoleChanged)]
+    elected_ns = min(one.at_ns for one in roles if one.role == "leader")
+    assert elected_ns < min(one.time_ns for one in run.history if one.f == "pause")

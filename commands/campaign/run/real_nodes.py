@@ -5,6 +5,7 @@ the tape.
 from __future__ import annotations
 
 import time
+from functools import partial
 from typing import Any
 
 from cluster.worlds.errors import WorldFailed
@@ -16,10 +17,16 @@ from commands.campaign.run.places import make_world
 from commands.campaign.run.plan import make_plan
 from harness.checkers.raft.invariants import RaftChecker
 from harness.errors import RunFailed
+from harness.generator import SECOND_NS
 from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret
-from harness.scenario import Scenario, dump_scenario
+from harness.scenario import NO_NEMESIS, Scenario, dump_scenario
 from harness.store import RunFolder
+from nemesis.episodes.waits import wait_until
+from nemesis.targets import leader_of
+
+_FIRST_LEADER_NS = 10 * SECOND_NS
+"""A cluster that has elected nobody by then gets its load and its faults all the same."""
 
 
 def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = None) -> Finished:
@@ -37,6 +44,10 @@ def execute(scenario: Scenario, folder: RunFolder, reach: SshAccess | None = Non
         try:
             await world.up()
             folder.begin()
+            if not scenario.faults and scenario.nemesis != [NO_NEMESIS]:
+                # An election outlasts the warm-up, and on a busy machine a restart may outlast the
+                # load. A crash before the first leader would then leave a run without any write.
+                await wait_until(world, partial(leader_of, world), _FIRST_LEADER_NS)
             await interpret(plan.test, world, journal, tape.stream("generator"))
             state.update(await final_state(world, plan.node.groups))
         finally:
