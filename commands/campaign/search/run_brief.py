@@ -31,7 +31,7 @@ UNCHECKED: Final = "unchecked"
 """The search ended first, and had no time to check its history."""
 
 _CUT_CAUSE: Final = f"{BUDGET}: unknown"
-_NO_MATTER_OF_TIME: Final = (HARNESS, "assertions", "simulation", "jobs")
+_NO_MATTER_OF_TIME: Final = (HARNESS, "assertions", "simulation", "jobs", "disks")
 """If these checkers return unknown, something has gone wrong that a second run would only hide."""
 _OF_THE_PROGRAM: Final = ("errors", "log", "assertions")
 """The checkers whose findings do not depend on what clients take keys for."""

@@ -194,9 +194,10 @@ def test_a_search_that_lacks_a_kind_of_fault_is_thin(found: Any, capsys) -> None
     assert found(True)[0].thin == {}
 
 
-def test_a_second_try_does_not_hide_an_error_of_the_client(found: Any) -> None:
+@pytest.mark.parametrize("checker", ["harness", "disks"])
+def test_a_second_try_hides_no_error_of_the_client_or_the_setup(found: Any, checker: str) -> None:
     """A busy machine does not explain it."""
-    error = {"valid": "unknown", "checkers": {"harness": {"valid": "unknown"}}}
+    error = {"valid": "unknown", "checkers": {checker: {"valid": "unknown"}}}
 
     summary, _ = found(error, True, seeds=1)
 
