@@ -13,7 +13,7 @@ from typing import Final
 from harness.generator import Context, Generatorish, RandomSource, once
 from nemesis.episodes.crash_points import LOAD, START
 from nemesis.episodes.schedule import Author, Item, Scope, Steps, episodes, openings
-from nemesis.episodes.steps import DISK_ERRORS, EIO_ONCE, EPISODE, FULL, VERBS
+from nemesis.episodes.steps import DISK_ERRORS, EIO, EIO_ONCE, EPISODE, FULL, VERBS
 from nemesis.package import Package
 from nemesis.targets import shuffled
 
@@ -128,6 +128,16 @@ class _ProgramAuthor(Author):
             steps += [f"{self.verb('kill', 'power', 'cut')} {node}"]
             steps += [f"sleep {self.pick(*ROUND_OUTAGES_MS)}", f"restore {node}"]
             steps += [two_rounds, f"cut {node}", two_rounds]
+        return steps
+
+    def lagging_followers(self) -> Steps:
+        """Messages are slow, so a follower of a bare majority has writes that it does not know to
+        be committed. It stops, mostly cleanly, and then those that were out depend on it.
+        """
+        steps = [f"slow-motion {LINK_DELAY_MS}", *self.minority_out(), "await-writes 5"]
+        clean = self.verb("stop") or self.stop()
+        for how in (clean, self.stop(), clean):
+            steps += [f"{how} follower", *self.with_those_out()]
         return steps
 
     def late_messages(self) -> Steps:
@@ -273,10 +283,20 @@ class _ProgramAuthor(Author):
         A failed sync ends with a reboot, so only systems that survive a power loss get one.
         """
         errors = DISK_ERRORS if "power" in self.scope.verbs else (FULL,)
-        in_parts = self.scope.fails_over and self.scope.starts_in_parts and self.stop()
         turns = [(error, LOAD) for error in errors]
         for name in self.in_any_order(*self.scope.maintenance)[:MAINTENANCE_MAX]:
             turns += [(self.pick(*errors[:1], FULL), name)]
+        return self.disk_errors(turns)
+
+    def failing_maintenance(self) -> Steps:
+        """The same in maintenance alone, which writes several files, with each kind of error."""
+        errors = (EIO, FULL) if "power" in self.scope.verbs else (FULL,)
+        names = (self.in_any_order(*self.scope.maintenance) * MAINTENANCE_MAX)[:MAINTENANCE_MAX]
+        return self.disk_errors([(error, name) for name in names for error in errors])
+
+    def disk_errors(self, turns: list[tuple[str, str]]) -> Steps:
+        """Each of `turns` has an error, and the phase in which a disk returns it."""
+        in_parts = self.scope.fails_over and self.scope.starts_in_parts and self.stop()
         steps = [*(self.minority_out() if in_parts else []), "await-writes 20"]
         for error, phase in self.in_any_order(*turns[: TURNS + 1 if in_parts else None]):
             role = self.pick("leader", "follower")
@@ -366,7 +386,10 @@ def possible_openings(scope: Scope) -> set[str]:
     has_peers = len(scope.nodes) > 1 or scope.among_services
     planned = ["between_rounds"] if has_peers and "cut" in scope.verbs else []
     planned += ["torn_writes"] if {"power", "arm"} <= {*scope.verbs} else []
-    return {*program_openings(scope), *planned}
+    drawn = {*program_openings(scope)}
+    planned += ["lagging_followers"] if "bare_majorities" in drawn and "cut" in scope.verbs else []
+    planned += ["failing_maintenance"] if "failing_disk" in drawn and scope.maintenance else []
+    return {*drawn, *planned}
 
 
 OPENINGS: Final = possible_openings(

@@ -41,8 +41,9 @@ ROLES: Final = (
 CHANGES: Final = ("add", "promote", "remove", "leave", "replace")
 """Changes of the reference cluster's members."""
 
+EIO: Final = "eio"
 FULL, EIO_ONCE = "full", "eio-once"
-DISK_ERRORS: Final = ("eio", EIO_ONCE, FULL)
+DISK_ERRORS: Final = (EIO, EIO_ONCE, FULL)
 """Every sync fails; the next sync does, and then every write; every write finds no space."""
 
 NUMBER_MAX: Final = 1_000_000_000

@@ -97,6 +97,7 @@ CLUSTER_EPISODES: Final = (
     "between_rounds",
     "torn_writes",
     "failing_disk",
+    "lagging_followers",
     "leader_frozen",
     "interrupted_failovers",
     "crash_at_step",
@@ -104,6 +105,7 @@ CLUSTER_EPISODES: Final = (
     "state_transfer",
     "crashes_in_recovery",
     "partial_partition",
+    "failing_maintenance",
     "idle_clients",
     "member_replaced",
     "elections",
@@ -118,6 +120,7 @@ SINGLE_EPISODES: Final = (
     "failing_disk",
     "crashes_in_recovery",
     "wrong_clocks",
+    "failing_maintenance",
 )
 """The kinds of episode with which seeds begin, in turns; for nodes that fail over, and for others.
 A minute has time for few episodes, so random ones would leave out whole kinds of fault. Cheap kinds
