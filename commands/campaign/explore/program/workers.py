@@ -8,7 +8,7 @@ import os
 import signal
 import traceback
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from multiprocessing import Pipe
 from multiprocessing.connection import Connection, wait
 from typing import Any, NoReturn, Self, TypeVar
@@ -19,6 +19,7 @@ from harness.errors import HarnessError, RunFailed
 
 Task = TypeVar("Task")
 _AT_PARENTS_DEATH, _DETACH = 1, 2
+_ENDING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class Workers:
@@ -33,6 +34,15 @@ class Workers:
         self._busy: dict[Connection, Any] = {}
 
     def __enter__(self) -> Self:
+        try:
+            with _signals_held():
+                self._fork_all()
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def _fork_all(self) -> None:
         parent = os.getpid()
         for _ in range(self.jobs):
             ours, theirs = Pipe()
@@ -42,14 +52,13 @@ class Workers:
                 _serve(self._trials, theirs, parent, private=self.private)
             theirs.close()
             self._workers[ours] = pid
-        return self
 
     def __exit__(self, *_: object) -> None:
         for connection, pid in self._workers.items():
             os.kill(pid, signal.SIGTERM)
+            connection.close()  # a signal that comes just before a read does not interrupt it
             with suppress(ChildProcessError):  # the caller may ignore SIGCHLD
                 os.waitpid(pid, 0)
-            connection.close()
         self._trials.remove_files()
 
     def ask(self, method: Callable[..., Any], *arguments: Any) -> Any:
@@ -99,15 +108,28 @@ def _receive(connection: Connection) -> Any:
     return result
 
 
+@contextmanager
+def _signals_held() -> Iterator[None]:
+    """Hold back the signals that end a process. Python drops one that falls into a fork, and the
+    parent's handler would send a child into the parent's code.
+    """
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, _ENDING)
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
 def _can_be_private(place: str) -> bool:
     """Try it in a child: a process cannot leave a namespace in which it may do nothing."""
     answer, tell = os.pipe()
-    if not (pid := os.fork()):
-        try:
-            make_private(place)
-            os.write(tell, b".")
-        finally:
-            os._exit(0)
+    with _signals_held():
+        if not (pid := os.fork()):
+            try:
+                make_private(place)
+                os.write(tell, b".")
+            finally:
+                os._exit(0)
     os.close(tell)
     with os.fdopen(answer, "rb") as reply, suppress(ChildProcessError):
         worked = bool(reply.read())
@@ -131,6 +153,7 @@ def _serve(trials: Trials, connection: Connection, parent: int, *, private: bool
         os.setsid()  # Ctrl-C is for the parent
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         signal.signal(signal.SIGTERM, end)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, _ENDING)
         if private:
             make_private(trials.workplace.place)
         trials.workplace.own_all_children()
