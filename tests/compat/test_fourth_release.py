@@ -16,6 +16,7 @@ from test_third_release import SHORT, missing_fields, only
 
 import reprise
 from cluster.worlds.host.archives import unpack
+from commands.campaign.systems import simulation
 from commands.cli.error_handling import run_command
 from harness.records.night_folder import nights_of
 from harness.store import Store
@@ -40,9 +41,11 @@ def test_all_that_it_offered_is_there():
 
 
 @pytest.mark.real
-def test_the_json_of_commands_keeps_its_fields(store, capsys, require):
+def test_the_json_of_commands_keeps_its_fields(store, capsys, require, monkeypatch):
     """Where a command takes something stored, it gets the old one."""
     require("redis", "is the system")
+    # Only some processors give the field `may_not_repeat`, and the fields were recorded on one.
+    monkeypatch.setattr(simulation, "why_runs_may_differ", lambda: "it cannot trap cpuid")
     joint = only(store / "register+set-redis")
     commands = {
         "replay of a cause": ["replay", only(store / "explore-db") / "cause-1"],
