@@ -181,7 +181,7 @@ class RunHistory:
         """Search for a linearization of one key, whose calls come from `rows`."""
         budget = Budget(steps_max=min(steps_max, _PLAIN_STEPS_MAX))
         found = search(calls, MODELS[model], budget)
-        of = int((calls.returned < INFINITY).sum())
+        of = len(calls)
         if found.valid is True:
             return _KeyResult(True, "search", found.steps)
         if found.valid is False:

@@ -210,6 +210,23 @@ def test_the_evidence_shows_where_the_search_ended():
     assert len(verdict.evidence[0]["operations"]) == 3
 
 
+def test_the_longest_order_is_shorter_than_the_history_that_it_fails_to_explain():
+    """Both counts include operations of unknown outcome."""
+    verdict = judged(
+        "0 invoke write [1,5]",
+        "0 ok write [1,5]",
+        "0 invoke write [1,5]",
+        "0 ok write [1,5]",
+        "0 invoke write [1,6]",
+        "0 info write [1,6]",
+        "1 invoke read [1,null]",
+        "1 ok read [1,6]",
+        "1 invoke read [1,null]",
+        "1 ok read [1,5]",
+    )
+    assert "all 5 operations; the longest one found has 4 " in verdict.evidence[0]["what"]
+
+
 def test_the_evidence_shows_the_operations_around():
     """Each shown operation says who did what, when, and how it ended."""
     verdict = judged(*INVALID["a stale read"], "3 invoke write [1,9]")
