@@ -1,0 +1,213 @@
+"""The line in which a program tells why it has failed, and that line as part of a signature. Pure.
+
+The last line seldom tells it: a backtrace, a help text or a farewell follows the error. And one
+error seldom reads the same twice, because it has times, offsets and ids in it.
+
+Both functions know the forms of languages and log libraries, and guess from English words. Where
+they must guess, they keep too much: one bug with two causes costs a look, but two bugs with one
+cause hide each other.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Sequence
+from enum import IntEnum
+from typing import NamedTuple
+
+from cluster.log_record import LogRecord, plain_text, read_record
+
+MESSAGE_MAX = 240
+"""Characters of a line without its particulars."""
+_LINE_MAX, _LINES_MAX = 4000, 5000
+"""How much of a line is read, and how many of the last lines."""
+_NEAR_LINES = 12
+"""A program that has said so much after an error, not counting backtraces, has survived it."""
+_ROUNDS_MAX = 8
+
+
+class _Weight(IntEnum):
+    """How likely a line is to tell the error."""
+
+    FAREWELL = 0
+    ROUTINE = 1
+    WARNING = 2
+    PLAIN = 3
+    ERROR = 4
+    FATAL = 5
+    CRASH = 6
+
+
+class _Line(NamedTuple):
+    text: str
+    weight: _Weight
+
+
+def _any_of(*patterns: str, flags: int = 0) -> re.Pattern[str]:
+    return re.compile("|".join(patterns), flags)
+
+
+_CRASH = _any_of(
+    r"^panic: |^fatal error: |\bpanicked at |has overflowed its stack",
+    r"\b[Aa]ssert(?:ion)?\b.{0,500}\bfailed\b|\b(?i:failed \w*assert)|^Check failed: ",
+    r"^==> .* is not true|^Guru Meditation|crashed by signal",
+    r"^terminate called |^terminating (?:with|due to) |\w+Sanitizer: |^Fatal Python error: ",
+)
+_GOES_ON = re.compile(r"panicked at .*:\d+:$|^terminate called after throwing")
+"""Rust and C++ put the message into the next line."""
+_TRACEBACK = "Traceback (most recent call last):"
+_EXCEPTION = re.compile(
+    r"(?:Caused by: |Exception in thread \".*?\" )?[\w.$]*(?:Error|Exception)(?: \[\w+\])?(?::|$)"
+)
+_FAILED_TEST = re.compile(r"E {3,}\S|\s+\w+_test\.go:\d+: ")
+"""How pytest and Go's tests give the reason."""
+_FRAME = _any_of(
+    r"\s|#\d+\s|\S+\(\S*\)\s?\[0x|stack backtrace:",
+    r"goroutine \d+ |created by |\[signal |[\w./-]+\.[\w.()*\[\]]+\(.*\)$|panic\(",
+)
+_BANNER = re.compile(r"[\W_]*$|(?:===|---|___|!!!)")
+_ADVICE = re.compile(r"(?i)(?:note|hint|help|usage|detail|context|statement):|try |see |please ")
+_FAREWELL = _any_of(
+    r"(?:\w+ ){0,3}(?:exit(?:ing|ed)?|abort(?:ing|ed)|shut(?:ting)? ?down|terminat(?:ing|ed))\W*",
+    r"(?:good)?bye\W*|done\W*|(?:\w+ )?fail(?:ed)?\W*|Aborted \(core dumped\)|Node\.js v\S+",
+    r".{0,80}\bexit(?:ed|ing)?(?: \w+){0,3} (?:code|status)\W+(?:code=)?\d+\W*",
+    r"[\w ]{0,40}, (?:exiting|aborting) abnormally\W*|aborting \w+ due to [\w ]+",
+    r"make(?:\[\d+\])?: \*\*\*.*|FAILED \(\w+=.*|FAIL\s+\S+\s+[\d.]+s|\d+ failed\b.* in [\d.]+s",
+    flags=re.IGNORECASE,
+)
+_TROUBLE = _any_of(
+    r"(?<!\bno )(?<!\b0 )(?<!without )(?:error|exception|fail)(?!\w*[=:] ?(?:0|none|null)\b)",
+    r"\b(?:fatal|panic|corrupt|invalid|unexpected|unable|refus|mismatch|inconsisten|malformed)",
+    r"\b(?:bad|wrong|lost|missing|torn|damaged|broken|denied|unknown|unrecognized|no such)\b",
+    r"\b(?:can)?not\b|n't\b|\bexpected\b|segmentation fault",
+    flags=re.IGNORECASE,
+)
+
+
+def telling_line(output: str) -> str:
+    """Return the line that tells the error, from the last `output` of a program that has failed.
+
+    The line is verbatim, but for colours. A message that stands in two lines is joined. Pass the
+    output of one start only; for none, the result is ``""``.
+    """
+    rows = [plain_text(row[:_LINE_MAX]).rstrip() for row in output.splitlines()[-_LINES_MAX:]]
+    rows = [row for row in rows if row]
+    lines = [*_weighed(rows)] or [_line(row.strip()) for row in rows]
+    if crash := _first_of_last_crashes(lines):
+        return crash
+    near = [line for line in lines if line.weight > _Weight.FAREWELL][-_NEAR_LINES:] or lines
+    return max(reversed(near), key=lambda line: line.weight).text if near else ""
+
+
+def _first_of_last_crashes(lines: Sequence[_Line]) -> str:
+    """One panic sets off others, for example at the lock that it has poisoned."""
+    places = [at for at, line in enumerate(lines) if line.weight == _Weight.CRASH]
+    while len(places) > 1 and places[-1] - places[-2] <= _NEAR_LINES:
+        places.pop()
+    return lines[places[-1]].text if places else ""
+
+
+def _weighed(rows: Sequence[str]) -> Iterator[_Line]:
+    """Yield the lines that are no frames of a backtrace."""
+    in_traceback, statement = False, ""
+    for row, following in zip(rows, [*rows[1:], ""], strict=False):
+        text = row.strip()
+        if text.endswith(_TRACEBACK):
+            in_traceback, statement = True, ""
+        elif in_traceback and row[0].isspace():
+            statement = text if text.strip("^~") else statement
+        elif in_traceback:
+            in_traceback = False
+            # Only their statements tell apart two asserts that have no message.
+            is_bare = text == "AssertionError" and statement
+            yield _Line(f"{text}: {statement}" if is_bare else text, _Weight.ERROR)
+        elif _GOES_ON.search(text):
+            yield _Line(f"{text} {following.strip()}".strip(), _Weight.CRASH)
+        elif _FAILED_TEST.match(row):
+            yield _Line(text, _Weight.CRASH)
+        elif not _FRAME.match(row):
+            yield _line(text)
+
+
+def _line(text: str) -> _Line:
+    return _Line(text, _weight(read_record(text)))
+
+
+def _weight(record: LogRecord) -> _Weight:
+    level, message = record
+    if _BANNER.match(message) or _ADVICE.match(message) or _FAREWELL.fullmatch(message):
+        return _Weight.FAREWELL
+    if level == "panic" or (level != "info" and _CRASH.search(message)):
+        return _Weight.CRASH
+    if level == "fatal":
+        return _Weight.FATAL
+    if level == "error" or _EXCEPTION.match(message):
+        return _Weight.ERROR
+    if _TROUBLE.search(message):
+        return _Weight.WARNING if level else _Weight.ERROR
+    return _Weight.ROUTINE if level else _Weight.PLAIN
+
+
+_PARTICULARS = [
+    (re.compile(pattern), replacement)
+    for pattern, replacement in (
+        # Which thread meets a bug is chance, and lines of source move.
+        (r"^thread '.*?' (?:\(\d+\) )?|^Exception in thread \".*?\" |^Caused by: |^E {3,}", ""),
+        (r"(\.(?:rs|go|c|cc|cpp|h|py|java|js|zig))(?::\d+)+", r"\1"),
+        (r" \[recovered.*?\]", ""),
+        (r"\bb'(?:[^'\\]|\\.)*'|\bb\"(?:[^\"\\]|\\.)*\"", "BYTES"),
+        (r"(?:\\x[0-9a-f]{2}|\\u[0-9a-f]{4}|\\0|\ufffd)+", ""),
+        # Folders differ between machines, worlds and runs; the name of the file tells enough.
+        (r"(?<![\w/.}])/(?:var/)?tmp/[\w.-]++(?!/)|\btmp(?=[a-z0-9_]{8}\b)\w+|\.tmp\w{6}\b", "TMP"),
+        (r"(?<![\w/.}])/(?:[\w.@+=~-]+/+)+(?=[\w.])", ""),
+        (r"\b(?:Mon|Tue|Wed|Thu|Fri|Sat|Sun),? (?=\w{3} +\d|\d)", ""),
+        (r"\b(?:Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec) +(?=\d)", ""),
+        (r"\d{4}-\d\d-\d\d[T ]\d\d:[\d:.,]*\d(?:Z| ?[+-]\d\d:?\d\d)?(?: UTC)?", "N"),
+        (r"(?i)\b[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b|\b[a-f]{8,}\b", "N"),
+        (r"\[[0-9a-f]*:[0-9a-f:]+\](?=:\d)|\blocalhost(?=:\d)", "N"),
+        (r"(?<=\d) ?(?:[nuµm]?s|[kKMGT]i?B)\b", ""),
+    )
+]
+_WORD_WITH_DIGIT = re.compile(r"(?i:utf-\d+)|(?<![^\W_])[^\W\d_]*+\d[^\W_]*")
+_TERM = re.compile(r"(?i)sqlite3|utf-?\d+|crc32c?|sha256|md5|base64|lz4|u?int(?:8|16|32|64)")
+_NUMBERED_WORD = re.compile(r"(?![a-fA-F]+\d)([A-Za-z][a-z]{2,})\d+")
+_NUMBERS = re.compile(r"(?<![^\W_])(?:[-+](?=N))?N(?:[-.,:/_ ]N(?![^\W_]))*(?![^\W_])")
+_REPEATED = re.compile(r"(?<![^\s\[({=])([^\s,][^,]{0,60}?|\([^()]{1,60}\))(?:,? \1|,\1)+(?!\w)")
+
+
+def without_particulars(line: str, nodes: Collection[str] = ()) -> str:
+    """Return what stays the same in `line` when its error occurs again.
+
+    The prefix of the log and the folders of paths are left out. Numbers, times, addresses, ids and
+    the names of `nodes` all become ``N``: an id may by chance have only digits.
+    """
+    names = "|".join(map(re.escape, sorted(filter(None, nodes), key=len, reverse=True)))
+    line = plain_text(line[:_LINE_MAX]).strip()
+    # One prefix may hide another, as when a wrapper logs the line of its child.
+    for _ in range(_ROUNDS_MAX):
+        before, line = line, _generalised(read_record(line).message or line, names)
+        if line == before:
+            break
+    return line
+
+
+def _generalised(message: str, names: str) -> str:
+    for pattern, replacement in _PARTICULARS:
+        message = pattern.sub(replacement, message)
+    if names:
+        message = re.sub(rf"(?<![^\W_])(?:{names})(?![^\W_])", "N", message)
+    message = _WORD_WITH_DIGIT.sub(_without_digits, " ".join(message.split()))
+    # How many elements a list has is a number too.
+    message = _REPEATED.sub(r"\1", _NUMBERS.sub("N", message))
+    if len(message) <= MESSAGE_MAX:
+        return message
+    # A chain of errors ends with its root.
+    half = (MESSAGE_MAX - len(" ... ")) // 2
+    return f"{message[:half]} ... {message[-half:]}"
+
+
+def _without_digits(word: re.Match[str]) -> str:
+    if _TERM.fullmatch(word[0]):
+        return word[0]
+    numbered = _NUMBERED_WORD.fullmatch(word[0])
+    return f"{numbered[1]}N" if numbered else "N"
