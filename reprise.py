@@ -7,8 +7,8 @@
 * Crash states of any program: `explore`.
 * Workloads: `Workload`, and the generators of operations `any_of`, `cycle`, `delay`, `each_thread`,
   `limit`, `mix`, `phases`, `repeat`, `stagger`, `time_limit`, `until_ok`.
-* Checkers: `Checker`, `Run`, `Verdict`, `finding`, and those that ship: `Bank`, `CounterSums`,
-  `DurableRegisters`, `FencedLock`, `Linearizability`, `SetFull`, `Watch`.
+* Checkers: `Checker`, `Run`, `Verdict`, `finding`, `Traits`, and those that ship: `Bank`,
+  `CounterSums`, `DurableRegisters`, `FencedLock`, `Linearizability`, `SetFull`, `Watch`.
 * Faults: `Nemesis`, `Package`, `World`.
 
 docs/python.md has examples.
@@ -31,6 +31,7 @@ from harness.checkers.objects.counter_sums import CounterSums
 from harness.checkers.objects.fenced_lock import FencedLock
 from harness.checkers.objects.set_full import SetFull
 from harness.checkers.objects.watch import Watch
+from harness.checkers.traits import Traits
 from harness.errors import HarnessError
 from harness.generator import (
     any_of,
@@ -79,6 +80,7 @@ __all__ = [
     "Service",
     "SetFull",
     "System",
+    "Traits",
     "Verdict",
     "Watch",
     "Workload",

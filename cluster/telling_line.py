@@ -99,6 +99,21 @@ def telling_line(output: str) -> str:
     return max(reversed(near), key=lambda line: line.weight).text if near else ""
 
 
+def is_error(line: str) -> bool:
+    """Return whether a telling line is more than the last thing that a program has said."""
+    return _line(line).weight >= _Weight.ERROR
+
+
+def announced_error(lines: Sequence[str]) -> str:
+    """Return the error that the first of these lines of a log only announces, as a banner does;
+    ``""`` if that line tells it.
+    """
+    if _GOES_ON.search(lines[0]):
+        return telling_line("\n".join(lines[:2]))
+    is_banner = _line(lines[0]).weight == _Weight.FAREWELL
+    return telling_line("\n".join(lines[:_NEAR_LINES])) if is_banner else ""
+
+
 def _first_of_last_crashes(lines: Sequence[_Line]) -> str:
     """One panic sets off others, for example at the lock that it has poisoned."""
     places = [at for at, line in enumerate(lines) if line.weight == _Weight.CRASH]

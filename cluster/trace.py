@@ -315,9 +315,13 @@ class ZerosLeft(_Fact, frozen=True, tag="zeros_left"):
 
 
 class Logged(_Fact, frozen=True, tag="logged"):
-    """The program of a system wrote a line that reports an error into its log."""
+    """The program of a system wrote a line that reports an error into its log.
+
+    `error` is the telling line, if `line` only announces that, or had to be shortened.
+    """
 
     line: str
+    error: str = ""
 
 
 class Asserted(_Fact, frozen=True, tag="asserted"):

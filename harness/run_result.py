@@ -7,43 +7,14 @@ Each is a `Record`: its fields are attributes, and it is also the dict that ``re
 # ruff: noqa: RUF012 - `Record` copies a default whenever it returns it
 from __future__ import annotations
 
-import inspect
 from collections.abc import Mapping
-from copy import copy
-from typing import Any, NamedTuple, Self, dataclass_transform
+from typing import Any, NamedTuple, Self
 
 from harness.checkers.checker import Valid
+from harness.checkers.finding import STIMULUS, Finding
 from harness.checkers.run.cut_off import BUDGET
-
-
-@dataclass_transform(kw_only_default=True, frozen_default=True)
-class Record(dict[str, Any]):
-    """A dict whose keys a subclass declares as typed, read-only attributes.
-
-    It holds the keys that it was given, in their order, so the file of any release is written back
-    as it was read. An attribute whose key is missing or null has its default.
-    """
-
-    def __init_subclass__(cls) -> None:
-        for name in inspect.get_annotations(cls):
-            setattr(cls, name, _attribute(name, vars(cls).get(name, ...)))
-
-    @classmethod
-    def of(cls, fields: Mapping[str, Any]) -> Self:
-        return fields if isinstance(fields, cls) else cls(fields)
-
-    def replace(self, **changes: Any) -> Self:
-        """Return a copy with `changes`; new keys come last."""
-        return self.of({**self, **changes})
-
-
-def _attribute(name: str, default: Any) -> property:
-    def read(record: Record) -> Any:
-        if default is ...:
-            return record[name]
-        return copy(default) if record.get(name) is None else record[name]
-
-    return property(read)
+from harness.checkers.stored_traits import stored_traits
+from harness.typed_record import Record
 
 
 class _Judged(Record):
@@ -58,6 +29,8 @@ class CheckerResult(_Judged):
     """The verdict of one checker of a run."""
 
     user_defined: bool = False
+    traits: dict[str, Any] = {}
+    """Read them with `harness.checkers.stored_traits.stored_traits`."""
     same_as: str = ""
     """The checker whose verdict this repeats, under a name that results have always had."""
 
@@ -130,6 +103,38 @@ class RunResult(_Judged):
     def is_cut_off(self) -> bool:
         """Whether a search ended the run before its end."""
         return BUDGET in self.checkers and not self.checkers[BUDGET].user_defined
+
+    @property
+    def blocks_pass(self) -> bool:
+        """Whether it is unknown for a reason that the program, its client or a defect gave. Its
+        search does not pass, however many other seeds do.
+        """
+        return any(
+            not stored_traits(name, checker).time_may_settle
+            or any(Finding.of(found).blocks_pass for found in checker.evidence)
+            for name, checker in self._undecided().items()
+        )
+
+    @property
+    def needs_more_time(self) -> bool:
+        """Whether it is unknown only because too little happened, so a second try may replace it.
+
+        That is not so if a checker has a doubt about a rule, for example because its search gave
+        up: the violation may be in this very history.
+        """
+        has_doubt = any(
+            Finding.of(found).invariant not in ("", STIMULUS)
+            for checker in self._undecided().values()
+            if not checker.user_defined
+            for found in checker.evidence
+        )
+        return self.valid == "unknown" and not self.blocks_pass and not has_doubt
+
+    def _undecided(self) -> dict[str, CheckerResult]:
+        """Return the checkers that make this run unknown."""
+        if self.valid != "unknown":
+            return {}
+        return {name: one for name, one in self.checkers.items() if one.valid == "unknown"}
 
     @classmethod
     def of(cls, fields: Mapping[str, Any]) -> Self:

@@ -4,8 +4,8 @@
 takes the worst verdict. A pass must be earned: where a required *stimulus* did not happen, or the
 harness itself failed, a valid run becomes ``unknown``. An invalid run stays invalid.
 
-Each fact belongs to one checker. Two checkers that report the same fact are a defect, because no
-rule (sum, maximum, last value) would merge every fact correctly. A stimulus names a fact and its
+Each fact belongs to one checker, because no rule (sum, maximum, last value) would merge every fact
+correctly. A user's fact whose name is taken gets a number. A stimulus names a fact and its
 smallest value; a fact that is a table (``crash_points_hit``) counts as its sum, and
 ``crash_points_hit/reg.after_set`` selects one entry.
 """
@@ -16,17 +16,27 @@ from typing import Any
 import msgspec
 
 from harness.checkers.checker import Checker, Run, Valid, Verdict, check_safely, merge_valid
+from harness.checkers.composition import HARNESS, OWN, STIMULI, Added, free_name, is_user_defined
+from harness.checkers.consequences import mark_consequences
+from harness.checkers.finding import Finding
 from harness.checkers.finding_order import finding_kinds
-from harness.checkers.run.cut_off import SAFETY
+from harness.checkers.signature import cause_in
+from harness.checkers.stored_traits import as_stored
+from harness.checkers.traits import DEFAULT_TRAITS, PROMISES, Promise, Traits, traits_of
 from harness.errors import HarnessError
 from harness.run_result import RunResult
 
-HARNESS = "harness"
-STIMULI = "stimuli"
-OWN = (HARNESS, STIMULI)
-"""Names of the harness's own verdicts among those of the checkers; they cannot earn a pass."""
-_PACKAGES = ("commands", "harness", "nemesis", "workloads")
-"""Where the checkers of Reprise are; all others are of users."""
+__all__ = [
+    "HARNESS",
+    "OWN",
+    "STIMULI",
+    "FactCollision",
+    "Judgement",
+    "Stimulus",
+    "judge",
+    "results",
+    "safety_checkers",
+]
 
 
 class FactCollision(HarnessError):
@@ -56,6 +66,7 @@ class Judgement(msgspec.Struct, frozen=True, kw_only=True):
     facts: dict[str, Any]
     stimuli: tuple[Stimulus, ...]
     user_defined: frozenset[str] = frozenset()
+    traits: dict[str, Traits] = {}
 
 
 def judge(
@@ -66,7 +77,8 @@ def judge(
     harness_facts: Mapping[str, Any],
     harness_error: str = "",
 ) -> Judgement:
-    """Check `run` and return its judgement. Raises FactCollision.
+    """Check `run` and return its judgement. Raises FactCollision, unless the `checkers` come from
+    `harness.checkers.composition.compose_checkers`.
 
     `harness_facts` and `harness_error` (the first error) come from the journal.
     """
@@ -77,6 +89,9 @@ def judge(
         verdicts[checker.name] = check_safely(checker, run)
     if run.options.get("groups", 1) > 1:
         _name_groups(verdicts.values())
+    traits = {checker.name: traits_of(checker) for checker in checkers}
+    _mark_consequences(verdicts, traits, run)
+    _keep_facts_apart(verdicts, [one.name for one in checkers if isinstance(one, Added)])
     facts = _merged_facts(verdicts)
     seen = tuple(
         [
@@ -88,18 +103,42 @@ def judge(
     valid = merge_valid([_merged_checkers(verdicts), *[verdicts[name].valid for name in OWN]])
     user_defined = frozenset(checker.name for checker in checkers if is_user_defined(checker))
     return Judgement(
-        valid=valid, verdicts=verdicts, facts=facts, stimuli=seen, user_defined=user_defined
+        valid=valid,
+        verdicts=verdicts,
+        facts=facts,
+        stimuli=seen,
+        user_defined=user_defined,
+        traits=traits,
     )
 
 
-def is_user_defined(checker: Checker) -> bool:
-    """Return whether `checker` comes from a file or a package of the user."""
-    return type(checker).__module__.partition(".")[0] not in _PACKAGES
-
-
 def safety_checkers(checkers: Iterable[Checker]) -> list[Checker]:
-    """Return the checkers that need no end of the run. Nothing says that of a user's checker."""
-    return [one for one in checkers if one.name in SAFETY and not is_user_defined(one)]
+    """Return the checkers that need no end of the run."""
+    return [one for one in checkers if traits_of(one).judges_part]
+
+
+def _keep_facts_apart(verdicts: dict[str, Verdict], added: Sequence[str]) -> None:
+    """Number each fact of the `added` checkers whose name another checker has used."""
+    taken = {fact for name, one in verdicts.items() if name not in added for fact in one.facts}
+    for name in added:
+        facts = {}
+        for fact, value in verdicts[name].facts.items():
+            free = free_name(fact, taken)
+            taken.add(free)
+            facts[free] = value
+        verdicts[name] = msgspec.structs.replace(verdicts[name], facts=facts)
+
+
+def _mark_consequences(
+    verdicts: dict[str, Verdict], traits: Mapping[str, Traits], run: Run
+) -> None:
+    by_promise: dict[Promise, list[Finding]] = {promise: [] for promise in PROMISES}
+    for name, verdict in verdicts.items():
+        if verdict.valid is False:
+            findings = [Finding.of(found) for found in verdict.evidence]
+            verdicts[name] = msgspec.structs.replace(verdict, evidence=findings)
+            by_promise[traits[name].promise] += findings
+    mark_consequences(by_promise, run.trace)
 
 
 def _name_groups(verdicts: Iterable[Verdict]) -> None:
@@ -127,6 +166,9 @@ def results(judgement: Judgement, **about_the_run: Any) -> RunResult:
         }
         for name, verdict in verdicts.items()
     }
+    for name, traits in judgement.traits.items():
+        if traits is not DEFAULT_TRAITS:
+            checkers[name]["traits"] = as_stored(traits)
     fields = {
         "valid": judgement.valid,
         **about_the_run,
@@ -151,17 +193,13 @@ def _in_order(checkers: Mapping[str, Any]) -> list[dict[str, Any]]:
 
 
 def _merged_findings(evidence: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Merge findings that agree in checker, invariant, node, group and index; ``times`` counts
-    them.
-    """
+    """Merge findings that have one signature and are about one entry; ``times`` counts them."""
     found: dict[tuple[Any, ...], dict[str, Any]] = {}
     for finding in evidence:
         if "index" not in finding:
             found[len(found), "alone"] = finding
             continue
-        same = tuple(
-            finding.get(name) for name in ("checker", "invariant", "node", "group", "index")
-        )
+        same = (cause_in(finding).signature, *map(finding.get, ("node", "group", "index")))
         first = found.setdefault(same, {**finding, "times": 0})
         first["times"] += 1
     return list(found.values())

@@ -1,62 +1,19 @@
 """What valid runs proved: one line for each guarantee with its evidence, and the faults it held
 through.
 
-The console, the page of a run and the page of a night show these lines. To word the guarantee of a
-new checker, add a row to `_ROWS`.
+The console, the page of a run and the page of a night show these lines. Each checker words its own,
+as the ticks of its `harness.checkers.traits.Traits`.
 """
 
-from collections import Counter, defaultdict
+import re
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
+from harness.checkers.stored_traits import stored_traits
 from harness.run_result import Guarantee, RunResult
 from reports.fault_spans import is_fault
 from reports.wording import counted, fact_amount, fact_name
-
-_ROWS: Final = (
-    ("data keys", "no epoch of a data key was used twice", "{epochs_begun:epoch}"),
-    (
-        "registry",
-        "replays of an equal epoch changed nothing",
-        "{replayed_noops} of {replayed_noops}, older epochs included",
-    ),
-    ("registry", "rollbacks halted the replica", "{rollbacks_halted} of {rollbacks_halted}"),
-    ("linearizable", "the history was linearizable", "{operations_judged:operation}"),
-    ("isolation", "transactions were {models}", "{isolation_transactions_judged:transaction}"),
-    ("set", "acknowledged elements survived", "{elements_acknowledged:element}, none lost"),
-    ("total-queue", "acknowledged messages arrived", "{queue_acknowledged:message}, none lost"),
-    ("counter", "reads of the counter matched its additions", "{counter_reads:read}"),
-    ("bank", "the total of all accounts stayed the same", "{bank_reads:read}"),
-    ("bank", "the last balances followed from the transfers", "{bank_transfers_kept:transfer}"),
-    ("fenced-lock", "fencing tokens only grew", "{lock_grants:grant}"),
-    ("fenced-lock", "writes with old tokens were refused", "{lock_writes_refused:write}"),
-    ("watch", "watchers got every change once and in order", "{watch_events:event}"),
-    ("registers", "no write was lost; reads may be stale", "{registers_read_in_the_end:key}"),
-    ("long-fork", "readers agreed on the order of writes", "{fork_reads:read}"),
-    ("timestamp reads", "reads saw the version of their timestamp", "{reads_at_timestamps:read}"),
-    ("session", "sessions kept their guarantees", "{session_accesses:operation}"),
-    ("causal", "the history was causally consistent", "{causal_accesses:operation}"),
-    ("unique-ids", "no identifier was returned twice", "{ids_acknowledged:identifier}"),
-    ("monotonic", "values never went back", "{monotonic_operations:operation}"),
-    ("revisions", "revisions were unique and rose", "{revisions_seen:revision}"),
-    ("nodes", "all nodes held the same in the end", "{keys_compared:key}"),
-    (
-        "commands",
-        "test commands succeeded",
-        "{commands_ended:command}, {commands_under_faults} under faults",
-    ),
-    ("assertions", "the program's assertions held", "{assertions_checked:assertion}"),
-    ("durability", "synced writes survived", "{acked_sync_writes} of {acked_sync_writes}"),
-)
-"""Checker, its guarantee, and the evidence: ``{fact}`` is a number, ``{fact:noun}`` one with its
-noun. If the first fact is zero, the guarantee was not exercised.
-"""
-
-_OF_SOME_RUNS: Final = ("bank_transfers_kept", "lock_writes_refused")
-"""Facts of guarantees that not every run with their checker promises."""
-
-_ABOUT_CRASHES: Final = ("durability", "set", "total-queue")
-"""The first of these that a run has names the crashes."""
 
 _CRASHES: Final = (("kills", "kill", ""), ("power_losses", "power loss", "power losses"))
 _FAULTS: Final = (
@@ -97,13 +54,7 @@ FAULT_NAMES: Final = {
 """Name of a fault in the trace -> its name in charts."""
 
 _USER_FACTS: Final = 3
-
-
-class _Amount(int):
-    """A number whose format is the noun that it counts."""
-
-    def __format__(self, noun: str) -> str:
-        return counted(int(self), noun) if noun else f"{int(self):,}"
+_FACT: Final = re.compile(r"\{(\w+)(?::([^{}]*))?\}")
 
 
 def guarantees(results: Iterable[Mapping[str, Any]]) -> list[Guarantee]:
@@ -116,23 +67,23 @@ def guarantees(results: Iterable[Mapping[str, Any]]) -> list[Guarantee]:
     runs = [run for run in runs if run.valid is True]
     checkers = {name: one for run in runs for name, one in run.checkers.items() if not one.same_as}
     totals = _totals(runs)
-    amounts = defaultdict(_Amount, {fact: _Amount(total) for fact, total in totals.items()})
     crashes = " and ".join(_counted(totals, _CRASHES))
-    of_crashes = next((name for name in _ABOUT_CRASHES if name in checkers), "")
-    if "assertions_checked" not in totals:  # the program has none
-        checkers.pop("assertions", None)
+    traits = {name: stored_traits(name, checker) for name, checker in checkers.items()}
+    # The crashes are named once, in the last line that is about them.
+    of_crashes = [name for name in checkers if traits[name].is_about_crashes][-1:]
     found = []
-    for name, words, evidence in _ROWS:
-        if any(fact in evidence and fact not in totals for fact in _OF_SOME_RUNS):
-            continue
-        if name in checkers and not checkers[name].user_defined:
-            models = " and ".join(checkers[name].facts.get("isolation_models", ["isolated"]))
-            shown = evidence.format_map(amounts)
-            shown += f", through {crashes}" if crashes and name == of_crashes else ""
-            exercised = not shown.startswith("0 ")
-            found.append(Guarantee(words.format(models=models), shown if exercised else ""))
     for name, checker in checkers.items():
-        if checker.user_defined:
+        for tick in traits[name].ticks:
+            facts = [fact for fact, _ in _FACT.findall(tick.evidence)]
+            if tick.is_optional and not all(fact in totals for fact in facts):
+                continue
+            words = _filled(tick.words, totals, checker.facts)
+            shown = _filled(tick.evidence, totals, checker.facts)
+            shown += f", through {crashes}" if crashes and name in of_crashes else ""
+            is_exercised = not facts or totals[facts[0]] > 0
+            found.append(Guarantee(words, shown if is_exercised else ""))
+    for name, checker in checkers.items():
+        if checker.user_defined and not traits[name].ticks:
             numbers = [fact for fact, value in checker.facts.items() if type(value) is int]
             shown = ", ".join(
                 f"{fact_amount(fact, totals[fact])} {fact_name(fact)}"
@@ -140,6 +91,18 @@ def guarantees(results: Iterable[Mapping[str, Any]]) -> list[Guarantee]:
             )
             found.append(Guarantee(f"{name} found no violation", shown or "no numbers reported"))
     return found
+
+
+def _filled(text: str, totals: Counter[str], facts: Mapping[str, Any]) -> str:
+    """Return the text of a tick with its numbers, and with the names in a fact that is a list."""
+
+    def value(place: re.Match[str]) -> str:
+        fact, noun = place.groups()
+        if isinstance(facts.get(fact), list | tuple):
+            return " and ".join(map(str, facts[fact]))
+        return counted(totals[fact], noun) if noun else f"{totals[fact]:,}"
+
+    return _FACT.sub(value, text)
 
 
 def of_all_seeds(results: RunResult) -> RunResult:

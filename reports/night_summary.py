@@ -106,7 +106,12 @@ def past_of(results: Mapping[str, Any]) -> Past:
         index=results["index"],
         code=results.get("code", ""),
         causes={
-            one["name"]: {run.get("cause", "") for run in one["runs"]} for one in results["entries"]
+            one["name"]: {
+                cause
+                for run in one["runs"]
+                for cause in (run.get("cause", ""), *run.get("causes", ()))
+            }
+            for one in results["entries"]
         },
     )
 
@@ -120,9 +125,13 @@ def _row(number: int, step: Step, outcome: Outcome | None, past: Sequence[Past])
     now = "unfinished" if outcome is None else grade(step, outcome)
     before = past[0].grades.get(step.name) if past else now
     grades = [night.grades[step.name] for night in past if step.name in night.grades]
-    causes = {run.cause for run in outcome.runs} - {""} if outcome else set()
+    runs = outcome.runs if outcome else ()
+    causes = {cause for run in runs for cause in (run.cause, *run.causes)} - {""}
     known = past[0].causes.get(step.name, set()) - {""} if past else set()
-    other_cause = now == before == "failed" and bool(known and causes - known)
+    # The night of an earlier release has signatures without their messages.
+    with_any_message = tuple(f"{cause} (" for cause in known)
+    new_causes = {cause for cause in causes - known if not cause.startswith(with_any_message)}
+    other_cause = now == before == "failed" and bool(known and new_causes)
     since = f"The night before: {before or 'not in the plan'}" if past else "No earlier night"
     if causes and known:
         since += (
@@ -143,7 +152,7 @@ def _row(number: int, step: Step, outcome: Outcome | None, past: Sequence[Past])
         words=_words(step, outcome),
         wall_s=0.0 if outcome is None else outcome.wall_s,
         budget_s=step.budget_s,
-        runs=() if outcome is None else outcome.runs,
+        runs=runs,
         past=tuple(
             night.grades[step.name] for night in reversed(past) if step.name in night.grades
         ),

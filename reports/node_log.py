@@ -84,7 +84,7 @@ class NodeLog:
         return (pieces[1:] if start + skipped and len(pieces) > 1 else pieces)[-room.lines :]
 
     def find(self, lines: Sequence[str]) -> Mapping[str, int]:
-        """Return the offsets of `lines`, which `matching_lines` has found in this order."""
+        """Return the offsets of `lines`, which `find_matches` has found in this order."""
         offsets: dict[str, int] = {}
         with self._path.open("rb") as log:
             for line in dict.fromkeys(lines):

@@ -23,8 +23,8 @@ from cluster.trace import (
     Stopped,
 )
 from harness.history.operation import NEMESIS, Operation
+from harness.records.failure_cause import findings_of
 from harness.records.shrunk import Shrunk, ShrunkFiles
-from harness.run_result import CheckerResult
 from reports.fault_spans import is_fault
 from reports.key_steps import KeySteps, key_steps
 from reports.loading import read_run
@@ -104,12 +104,8 @@ def run_events(history: Sequence[Operation], trace: Sequence[Event]) -> list[Run
 
 def _key_steps(data: ReportData, shrunk: Shrunk) -> KeySteps | None:
     """Return the timeline of the first finding with the cause that the run was shrunk for."""
-    cause = shrunk.cause
-    for piece in data.results.checkers.get(cause.checker, CheckerResult()).evidence:
-        point = str(piece.get("crash_point") or "")
-        if (piece.get("invariant"), point) == (cause.anomaly, cause.code_point):
-            return key_steps({"checker": cause.checker, **piece}, data)
-    return None
+    findings = findings_of(shrunk.cause, data.results)
+    return key_steps(findings[0], data) if findings else None
 
 
 def _operation(operation: Operation) -> RunEvent:

@@ -41,8 +41,6 @@ EVENTS_MAX: Final = 24
 """Maximum events of one story; those nearest to the finding are kept."""
 
 _ELECTED: Final = frozenset({"candidate", "leader"})
-_OF_THE_DISK: Final = frozenset({"durability", "errors", "images", "raft"})
-"""Checkers whose findings can come from a snapshot, which replaces a part of the log."""
 _OF_ELECTIONS: Final = (RoleChanged, VoteDecided)
 _NEARBY: Final = 3
 _SOON_NS: Final = 1_000_000_000
@@ -64,8 +62,7 @@ def story(found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]) -> list[
     if node:
         own = [event for event in before if event.node == node]
         snapshots = [event for event in own if isinstance(event, SnapshotTaken)]
-        if found.get("checker") in _OF_THE_DISK:
-            chosen += snapshots[-2:]
+        chosen += snapshots[-2:]  # they replace a part of the log, and a restart begins there
         chosen += _last_start(own)
         chosen += _role(own, before, node)
         chosen += [event for event in own if isinstance(event, _NOTABLE)][-_NEARBY:]

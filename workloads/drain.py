@@ -7,7 +7,7 @@ lost.
 import msgspec
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
+from harness.checkers.evidence import obstructed, untested
 from harness.checkers.objects.total_queue import TotalQueue
 from harness.checkers.run.availability import RECOVERY_LIMIT_NS, healed_at_ns
 from harness.generator import PENDING, Answer, Context, Generator, each_thread, time_limit
@@ -62,5 +62,8 @@ class DrainedQueue(TotalQueue):
         what = (
             "the queue was not empty when the run ended; a slow one needs a longer final_timeout_s"
         )
-        evidence = [finding(self.name, "stimulus", what)]
-        return Verdict(valid="unknown", facts={**verdict.facts, "queue_lost": 0}, evidence=evidence)
+        facts = {**verdict.facts, "queue_lost": 0}
+        ended = [one for one in run.history if one.f == "dequeue" and one.type != "invoke"]
+        if ended and ended[-1].error and ended[-1].time_ns >= healed_ns:
+            return obstructed(self.name, facts, f"{what}; the last error: {ended[-1].error}")
+        return untested(self.name, facts, what)

@@ -17,6 +17,7 @@ from cluster.worlds.world import World
 from harness.checkers.checker import Checker
 from harness.checkers.run.joint import ForEachWorkload, OfWorkloads
 from harness.checkers.run.stats import Stats
+from harness.checkers.traits import traits_of
 from harness.generator import (
     NOTHING,
     PENDING,
@@ -38,18 +39,6 @@ FIRST_LIST, FIRST_ELEMENT = 100_000, 1_000_000
 """Keys of lists and elements of the set begin here. Some clients use an element as a key, or the
 number in the name of a register.
 """
-_OF_THE_RUN: Final = (
-    "answers",
-    "crashes",
-    "errors",
-    "log",
-    "assertions",
-    "rejoin",
-    "nodes",
-    "revisions",
-    "keys",
-)
-"""Checkers that every workload has, and that judge the whole run once."""
 _OF_LINEARIZABILITY: Final = ("keys_judged", "operations_judged", "judged_by", "search_steps")
 """Facts that registers, the queue and the counter share. The first of these keeps their names."""
 
@@ -105,14 +94,15 @@ def _checkers(parts: Sequence[Part]) -> tuple[tuple[Checker, ...], dict[str, int
     alike: list[str] = [name for name in ("register", "queue", "counter") if name in names]
     renamed = {name: {fact: f"{name}_{fact}" for fact in _OF_LINEARIZABILITY} for name in alike[1:]}
     checkers: list[Checker] = []
-    for name, own in by_name.items():
+    for own in by_name.values():
         first = next(iter(own.values()))
-        if name == Stats.name:
-            checkers.append(Stats((*may_fail, *BESIDE_THE_LOAD)))
-        elif name == "availability":
+        scope = traits_of(first).scope
+        if isinstance(first, Stats):
+            checkers.append(Stats((*may_fail, *BESIDE_THE_LOAD), first.limit_ns))
+        elif scope == "each workload":
             checkers.append(ForEachWorkload(first, names))
         else:
-            checkers.append(first if name in _OF_THE_RUN else OfWorkloads(own, renamed))
+            checkers.append(first if scope == "the run" else OfWorkloads(own, renamed))
     stimuli = {
         renamed.get(part.workload.name, {}).get(fact, fact): least
         for part in parts

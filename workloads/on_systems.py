@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 
 from cluster.systems.system import System
+from harness.check.run_checker import LinearizableObject
 from harness.checkers.checker import Checker
 from harness.checkers.objects.bank import balances_of
 from harness.checkers.objects.fenced_lock import FencedLock
@@ -22,6 +23,7 @@ from harness.checkers.objects.seen_appends import SeenAppends
 from harness.checkers.objects.watch import Watch
 from harness.checkers.raft.unexpected_exits import UnexpectedExits
 from harness.checkers.run.assertions import Assertions
+from harness.checkers.run.availability import Availability
 from harness.checkers.run.circumstances import WithCircumstances
 from harness.checkers.run.crash_facts import CrashFacts
 from harness.checkers.run.logged_errors import LoggedErrors
@@ -85,6 +87,9 @@ RETRY_NS = SECOND_NS // 5
 """Time between two attempts of a final read."""
 LAST_READS_NS = 2 * SECOND_NS
 """How much longer final reads are tried than a system may take to recover."""
+
+_REPLACED = (Availability, CrashFacts, Stats, UnexpectedExits, WrongAnswers)
+"""Every run of a system has its own form of these, also if a user's workload lists them."""
 
 
 async def _register(caller: NodeCaller, operation: Operation) -> Any:
@@ -220,8 +225,9 @@ class OnSystem(msgspec.Struct, frozen=True, kw_only=True):
 
     `promise` is what it checks if the system does not say what it promises. `checker` returns the
     checker of a promise, and raises UserMistake for an unknown one; it takes the place of the
-    workload's checkers with the same name and of those in `without` (None: the workload has its
-    own). `fixed` are options that take the place of drawn ones, `least` the smallest values to
+    workload's checkers (None: the workload keeps its own).
+
+    `fixed` are options that take the place of drawn ones, `least` the smallest values to
     draw. `final` returns final operations that end within a time, in place of the workload's;
     otherwise those only read. `load` takes the place of the workload's load. With
     `writes_keys` the run ends with `workloads.stuck_keys`. One thread runs the `epilogue` after
@@ -233,7 +239,6 @@ class OnSystem(msgspec.Struct, frozen=True, kw_only=True):
     carry: Carry
     promise: str = ""
     checker: Callable[[str], Checker] | None = None
-    without: tuple[str, ...] = ()
     stimuli: Mapping[str, int] = {}
     fixed: Mapping[str, Any] = {}
     least: Mapping[str, int] = {}
@@ -272,7 +277,6 @@ _LOCK = OnSystem(
     methods=("acquire", "release", "fenced_write"),
     carry=_lock,
     **one_of(PROMISES["lock"]),
-    without=("linearizable",),
     stimuli={"lock_grants": 2},
     fixed={"break_percent": 0},
     may_fail=("write", "release"),
@@ -310,7 +314,6 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
             methods=("increment", "count"),
             carry=_counter,
             **one_of(PROMISES["counter"]),
-            without=("linearizable",),
             stimuli={"counter_reads": 1},
             load=counter_load,
         ),
@@ -320,7 +323,6 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
             methods=("enqueue", "dequeue"),
             carry=_queue,
             **one_of(PROMISES["queue"]),
-            without=("linearizable", "total-queue"),
             stimuli={"queue_delivered": 1},
             final=drain,
         ),
@@ -381,7 +383,6 @@ def _with_stale_reads(variant: OnSystem, options: Mapping[str, Any]) -> OnSystem
     load = RetiringRegisters(options, NumbersUsed())
     return msgspec.structs.replace(
         variant,
-        without=("linearizable",),
         load=lambda _: load,
         final=lambda _: load.final_reads(),
     )
@@ -441,30 +442,30 @@ def on_system(
     limits = limits or recovery_limits(System, first_start_ns)
     timeouts = ClientTimeouts(timeout_ns) if isinstance(timeout_ns, int) else timeout_ns
     final = workload.final_generator if variant.final is None else variant.final(timeouts.final_ns)
-    own = {checker.name: checker for checker in workload.checkers}
-    aside = tuple(name for name, checker in own.items() if getattr(checker, "needs_trace", False))
-    kept = {
-        name: checker for name, checker in own.items() if name not in {*aside, *variant.without}
-    }
+    aside = tuple(one.name for one in workload.checkers if _needs_trace(one))
     stimuli = variant.stimuli or workload.stimuli
-    if variant.checker is not None:
-        judge = variant.checker(promise)
-        kept[judge.name] = WithCircumstances(judge)
-        if judge.name == "linearizable":  # whatever the object is
+    if variant.checker is None:
+        own = [
+            one for one in workload.checkers if not _needs_trace(one) and type(one) not in _REPLACED
+        ]
+    else:
+        of_promise = variant.checker(promise)
+        own = [WithCircumstances(of_promise)]
+        if isinstance(of_promise, LinearizableObject):  # whatever the object is
             stimuli = {"operations_judged": 1}
-    kept |= node_checkers(limits, may_exit=may_exit)
-    kept["stats"] = Stats((*variant.may_fail, *BESIDE_THE_LOAD))
-    kept.setdefault("answers", WrongAnswers())
-    kept["availability"] = Recovery(limits.serve_ns)
-    kept["rejoin"] = kept.pop("rejoin")  # of findings at one time, the earlier checker is the cause
-    if may_exit:
-        kept.pop("errors", None)
+    checkers = (
+        *own,
+        Recovery(limits.serve_ns),
+        Stats((*variant.may_fail, *BESIDE_THE_LOAD), limits.serve_ns),
+        WrongAnswers(),
+        *node_checkers(limits, may_exit=may_exit),
+    )
     first = clients.first if clients else 0
     last_readers = range(first, first + nodes)
     adapted = msgspec.structs.replace(
         workload,
         client=SystemClient(variant.carry, timeouts),
-        checkers=tuple(kept.values()),
+        checkers=checkers,
         final_generator=generator(_last_reads(final, last_readers, limits.serve_ns, timeouts)),
         stimuli=stimuli,
     )
@@ -480,15 +481,19 @@ def on_system(
     return _with_hooks(adapted, variant, clients, timeouts, reads=reads, nodes=nodes), aside
 
 
-def node_checkers(limits: RecoveryLimits, *, may_exit: bool) -> dict[str, Checker]:
-    """Return the checkers of what the nodes of any system do, by name."""
-    return {
-        "crashes": CrashFacts(),
-        **({} if may_exit else {"errors": WithCircumstances(UnexpectedExits())}),
-        "log": WithCircumstances(LoggedErrors()),
-        "assertions": Assertions(),
-        "rejoin": WithCircumstances(Rejoin(limits.rejoin_ns)),
-    }
+def _needs_trace(checker: Checker) -> bool:
+    return getattr(checker, "needs_trace", False)
+
+
+def node_checkers(limits: RecoveryLimits, *, may_exit: bool) -> list[Checker]:
+    """Return the checkers of what the nodes of any system do."""
+    return [
+        CrashFacts(),
+        *([] if may_exit else [WithCircumstances(UnexpectedExits())]),
+        WithCircumstances(LoggedErrors()),
+        Assertions(),
+        WithCircumstances(Rejoin(limits.rejoin_ns)),
+    ]
 
 
 def _with_hooks(

@@ -69,6 +69,7 @@ _ATTRIBUTES: Mapping[str, Rule] = {
         "a table of options, each with a list of values",
     ),
     "maintenance": (_list_of(lambda one: isinstance(one, str)), "a list of methods of the client"),
+    "shares_data": (_list_of(lambda one: isinstance(one, str)), "a list of workloads"),
     "promises": _TEXTS,
     "version": _COMMAND,
     "versions": (_table_of(lambda one: _is_text(one) or is_command(one)), "a table of programs"),

@@ -99,6 +99,7 @@ class Description(ServiceDescription, frozen=True, kw_only=True):
     options: dict[str, _Value | Annotated[list[_Value], msgspec.Meta(min_length=1)]] = {}
     draws: dict[str, list[_Value]] = {}
     maintenance: list[str] = []
+    shares_data: list[str] = []
     promises: dict[str, str] = {}
     source: str = ""
     settle_s: float | None = None
@@ -215,7 +216,7 @@ def described(text: str, path: Path) -> type[System]:
         raise ValueError("[system] needs a protocol or a client, and not both")
     services = {name: _service(name, keys, found, here) for name, keys in file.services.items()}
     fields = fields_of(found, here) | {"name": found.name or path.stem, "options": found.options}
-    same = ("promises", "source", "sizes", "draws", "maintenance")
+    same = ("promises", "source", "sizes", "draws", "maintenance", "shares_data")
     times = ("timeout_s", "ready_timeout_s", "failover_timeout_s")
     fields |= {field: getattr(found, field) for field in (*same, *times)}
     fields["versions"] = {

@@ -221,6 +221,8 @@ class System(Service):
     """Methods of the client without arguments that act at its node, such as ``snapshot`` or
     ``compact``.
     """
+    shares_data: Sequence[str] = ()
+    """Workloads whose methods use the keys or the table of another; a search runs them alone."""
     promises: Mapping[str, str] = {}
     """What the program promises, by workload: ``{"append": "snapshot-isolation"}``.
 

@@ -18,10 +18,12 @@ import msgspec
 from cluster.command_name import CALLED, as_called
 from cluster.worlds.lockstep.departures import blame, listed
 from harness.checkers.checker import UNKNOWN, verdict_word
-from harness.checkers.finding_order import alike
+from harness.checkers.finding import Finding
+from harness.checkers.finding_order import alike, is_cause
 from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.invariant_names import named_cause
 from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, ZEROS
+from harness.checkers.run.shared_data import DISTURBED
 from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
 from harness.records.failure_cause import Cause
 from harness.run_result import RunResult, Summary
@@ -94,6 +96,7 @@ def print_summary(
         )
     if not summary.losses_that_matter and (files := _unsynced_files(summary, ZEROS)):
         lines += _wrapped("  zeros:     ", zeros_phrase([*dict.fromkeys(files)]))
+    lines += _sharing_hint(summary)
     if len(summary.causes) > (summary.valid is False):
         lines += cause_lines(summary.causes, summary.run if summary.valid == UNKNOWN else "")
     if summary.valid is not True:
@@ -114,6 +117,19 @@ def print_summary(
         parts = [f"{name} {seconds:.1f} s" for name, seconds in summary.cpu_parts.items()]
         lines += _wrapped("  CPU time:  ", ", ".join(parts))
     click.echo("\n".join([*lines, f"  report:    {summary.report}"]))
+
+
+def _sharing_hint(summary: Summary) -> list[str]:
+    """Return how to declare shared data, if a trial of joint workloads has failed in its data."""
+    is_trial = any(DISTURBED in one.facts for one in summary.checkers.values())
+    workload = Finding.of(summary.evidence[0]).workload if summary.evidence else ""
+    if not (is_trial and workload):
+        return []
+    return _wrapped(
+        "  together:  ",
+        f"nothing shows that {workload} shares data with the other workloads. If your client "
+        f'gives them one table, add shares_data = ["{workload}"] to your system',
+    )
 
 
 def _went_through(summary: Summary) -> list[str]:
@@ -182,7 +198,9 @@ def finding_lines(results: Mapping[str, Any]) -> list[str]:
     kinds = shown_kinds(results) if results.valid is False else []
     kinds = kinds or alike(results.evidence)
     lines = []
-    for kind in kinds[:FINDINGS_SHOWN]:
+    causes = sum(is_cause(kind.first) for kind in kinds) if results.valid is False else 0
+    shown = max(FINDINGS_SHOWN, min(causes, CAUSES_SHOWN))
+    for kind in kinds[:shown]:
         checker = kind.first["checker"]
         text = ("" if checker == STIMULI else f"{checker}: ") + summary_of(kind.first)
         text += f"; {kind.first[CIRCUMSTANCES]}" if CIRCUMSTANCES in kind.first else ""
@@ -190,7 +208,7 @@ def finding_lines(results: Mapping[str, Any]) -> list[str]:
             cap = f"; {CAPPED}" if is_capped(results, checker) else ""
             text += f" (and {len(kind.others):,} more like it{cap})"
         lines += _wrapped("  ! ", text)
-    if more := len(kinds[FINDINGS_SHOWN:]):
+    if more := len(kinds[shown:]):
         lines.append(f"  ! and {counted(more, 'more kind')} of finding in the report")
     return lines
 

@@ -78,7 +78,7 @@ def command(
     \b
     The exit code says whether it was reproduced, not whether it is valid:
       0    it was identical, or it failed again
-      2    it did not fail again, or has another verdict
+      2    it did not fail again, failed in another way, or has another verdict
       255  a simulated run differs although nothing has changed
     """  # noqa: D301 - click needs the backspace itself
     from harness.records.crash_causes import cause_folder

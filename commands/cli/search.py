@@ -241,8 +241,9 @@ def _prepared(
     if request.workload is not None:
         return scenarios[0], ()
     names = tuple(scenario.workload for scenario in scenarios)
+    apart = request.subject.searching.workloads_apart(scenarios[0])
     # A joint run would have the given number of clients for each of its workloads.
-    return scenarios[0], joined(names) if request.concurrency is None else names
+    return scenarios[0], joined(names, apart) if request.concurrency is None else names
 
 
 def _scenarios(request: Request, probe: Probe, *, wide: bool, mixed: bool) -> list[Scenario]:

@@ -12,8 +12,9 @@ from msgspec.structs import replace
 
 from harness.check.run_checker import Linearizability
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding, untested
+from harness.checkers.evidence import capped, finding, untested
 from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.traits import Tick, Traits
 from harness.history.paired import Paired, paired, shown
 
 
@@ -21,6 +22,10 @@ class DurableRegisters:
     """Checks that no write is lost; see the module."""
 
     name = "registers"
+    traits = Traits(
+        judges_part=True,
+        ticks=(Tick("no write was lost; reads may be stale", "{registers_read_in_the_end:key}"),),
+    )
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of linearizability, and ``registers_read_in_the_end``."""
@@ -40,7 +45,7 @@ class DurableRegisters:
         facts = {**verdict.facts, "registers_read_in_the_end": len({key for _, key in last})}
         evidence = [{**found, "checker": self.name} for found in verdict.evidence]
         if invented := [*self._invented(operations, reads)]:
-            evidence = (invented + evidence if verdict.valid is False else invented)[:EVIDENCE_MAX]
+            evidence = capped(invented + evidence if verdict.valid is False else invented)
             return Verdict(valid=False, facts=facts, evidence=evidence)
         if verdict.valid is True and not last:
             return untested(self.name, facts, "no key was read after the last fault")

@@ -8,6 +8,7 @@ from collections.abc import Callable, Mapping
 from msgspec.structs import replace
 
 from harness.checkers.checker import Run, Verdict
+from harness.checkers.traits import Tick, Traits
 
 Knowledge = Callable[[Run], Mapping[int, bool]]
 """From a run to positions of invocations with unknown outcome: whether they took effect."""
@@ -22,6 +23,10 @@ class LinearizableObject:
     """
 
     name = "linearizable"
+    traits = Traits(
+        judges_part=True,
+        ticks=(Tick("the history was linearizable", "{operations_judged:operation}"),),
+    )
 
     def __init__(
         self,

@@ -14,6 +14,7 @@ import msgspec
 
 from cluster.ledger import LedgerPart
 from cluster.trace import Event
+from harness.checkers.finding import Finding
 from harness.history.operation import Operation
 from harness.user_files import mistake_in_file, words_of
 
@@ -39,8 +40,7 @@ class Verdict(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one checker for one run.
 
     `facts` are the numbers that the verdict rests on; the results keep them by name. Each dict in
-    `evidence` is one finding: always ``{"checker", "what"}`` and, where known, ``{"node", "group",
-    "index", "crash_point", "epoch_entry", "epoch_row", "time_ns", "operations"}``.
+    `evidence` is one finding, with at least ``{"checker", "what"}``; `Finding` has all fields.
     """
 
     valid: Valid
@@ -78,7 +78,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Checker(Protocol):
-    """Checks a finished run."""
+    """Checks a finished run. It may describe itself in an attribute ``traits``, see `Traits`."""
 
     name: str
 
@@ -113,4 +113,5 @@ def check_safely(checker: Checker, run: Run) -> Verdict:
         what = f"the checker returned {verdict!r}, not a Verdict"
     except Exception as error:  # noqa: BLE001 - a bug in a checker must show in the verdict
         what = f"the checker itself failed: {mistake_in_file(error) or words_of(error)}"
-    return Verdict(valid="unknown", evidence=[{"checker": checker.name, "what": what}])
+    found = Finding(checker=checker.name, what=what, blocks_pass=True)
+    return Verdict(valid="unknown", evidence=[found])

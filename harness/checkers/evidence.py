@@ -1,14 +1,17 @@
 """Findings: the evidence of all checkers, in one format.
 
 `finding` builds one, and `LastCrash` adds what happened to the node before. The fields of a finding
-are described in `harness.checkers.checker`.
+are described in `harness.checkers.finding`.
 """
 
+from collections.abc import Sequence
 from typing import Any
 
 from cluster.trace import Applied, Event, HitPoint, Started, Stopped
 from harness.checkers.checker import Verdict
+from harness.checkers.finding import STIMULUS, Finding
 from harness.checkers.invariant_names import CODES
+from harness.checkers.signature import cause_in
 from harness.history.shown import short_lines
 
 EVIDENCE_MAX = 100
@@ -82,7 +85,19 @@ def prioritise_findings(evidence: list[dict[str, Any]]) -> list[dict[str, Any]]:
     """Return at most `EVIDENCE_MAX` findings. Those of nodes that had crashed come first, because
     they say most.
     """
-    return sorted(evidence, key=lambda found: not found.get("crash_point"))[:EVIDENCE_MAX]
+    return capped(sorted(evidence, key=lambda found: not found.get("crash_point")))
+
+
+def capped(evidence: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Return at most `EVIDENCE_MAX` findings, in their order. The first with each signature is
+    among them, so that a frequent cause hides no rare one.
+    """
+    if len(evidence) <= EVIDENCE_MAX:
+        return [*evidence]
+    places = range(len(evidence))
+    firsts = {cause_in(evidence[place]).signature: place for place in reversed(places)}
+    kept = [*dict.fromkeys([*sorted(firsts.values()), *places])][:EVIDENCE_MAX]
+    return [evidence[place] for place in sorted(kept)]
 
 
 def finding(
@@ -93,7 +108,7 @@ def finding(
     An `invariant` that has a code is stored by that (`harness.checkers.invariant_names`).
     """
     code = CODES.get(invariant, invariant)
-    found: dict[str, Any] = {"checker": checker, "invariant": code, "what": short_lines(what)}
+    found = Finding(checker=checker, invariant=code, what=short_lines(what))
     if event is not None:
         found["node"] = event.node
         found["group"] = event.group
@@ -110,7 +125,15 @@ def finding(
 
 def untested(checker: str, facts: dict[str, Any], what: str) -> Verdict:
     """Return the verdict unknown, for a run in which nothing could go wrong; `what` says why."""
-    return Verdict(valid="unknown", facts=facts, evidence=[finding(checker, "stimulus", what)])
+    return Verdict(valid="unknown", facts=facts, evidence=[finding(checker, STIMULUS, what)])
+
+
+def obstructed(checker: str, facts: dict[str, Any], what: str) -> Verdict:
+    """Return the verdict unknown, for a run that the program or its client kept from proving
+    anything; `what` says how. No search passes with such a run.
+    """
+    found = finding(checker, STIMULUS, what, blocks_pass=True)
+    return Verdict(valid="unknown", facts=facts, evidence=[found])
 
 
 def concluded(
@@ -118,5 +141,5 @@ def concluded(
 ) -> Verdict:
     """Return invalid if there is evidence; else `untested` if `idle` gives a reason; else valid."""
     if evidence:
-        return Verdict(valid=False, facts=facts, evidence=evidence[:EVIDENCE_MAX])
+        return Verdict(valid=False, facts=facts, evidence=capped(evidence))
     return untested(checker, facts, idle) if idle else Verdict(valid=True, facts=facts)

@@ -1,10 +1,8 @@
-"""The findings of all checkers in the order in which they explain a run, grouped by kind.
+"""The findings of all checkers, grouped by signature, in the one order that a run's causes have.
 
-What clients lost comes first, then what went wrong in the nodes, the earliest first, because it is
-nearest to the cause; missing progress comes last. Each failing checker is heard once before any is
-heard again. Findings of one checker that violate the same invariant are one kind: the first of
-them in time usually caused the others. All findings of replica agreement are one kind, because a
-state that differs once goes on to differ.
+Wrong or lost data comes first. Then each failing checker is heard once before any is heard again,
+by the gravity of its promise (`harness.checkers.traits.Promise`). Among equals the earliest finding
+leads, because it is nearest to the bug. Mere consequences follow all causes.
 """
 
 from collections.abc import Iterable, Mapping
@@ -12,58 +10,57 @@ from typing import Any, Final
 
 import msgspec
 
+from harness.checkers.finding import STIMULUS, Finding
 from harness.checkers.invariant_names import named_finding
+from harness.checkers.signature import Cause, cause_in
+from harness.checkers.stored_traits import stored_traits
+from harness.checkers.traits import PROMISES
 
 _LATER: Final = 2**63
 
-_RANKS: Final = {
-    "registry": 1,
-    "agreement": 1,
-    "images": 1,
-    "raft": 1,
-    "errors": 1,
-    "restart loop": 1,
-    "livelock": 1,
-    "answers": 1,
-    "availability": 2,
-    "liveness": 2,
-}
-"""Checker -> place of its findings; 0 is for those that judge what clients saw."""
-
-_NO_VIOLATION: Final = 3
 _DECISIONS: Final = ("one vote per term", "election by quorum", "commit by quorum")
 """Rules of Raft for single decisions: of two findings at one moment theirs is nearer to
 the cause.
 """
-_WITHOUT_JUDGEMENT: Final = frozenset(
-    {"harness", "stimuli", "stats", "crashes", "exact-faults", "named-faults", "clocks"}
-)
 
 
 class FindingKind(msgspec.Struct, frozen=True):
-    """The first finding of a kind, and the later ones."""
+    """The first finding with a signature, and the later ones."""
 
-    first: dict[str, Any]
-    others: list[dict[str, Any]]
+    first: Finding
+    others: list[Finding]
 
 
 def finding_kinds(checkers: Mapping[str, Mapping[str, Any]]) -> list[FindingKind]:
     """Return the findings of ``checkers`` in results.json; those of failed checkers come first."""
     ordered: list[tuple[tuple[Any, ...], FindingKind]] = []
     for name, checker in checkers.items():
-        valid = checker.get("valid")
+        if not checker.get("evidence"):
+            continue
+        valid, traits = checker.get("valid"), stored_traits(name, checker)
         severity = 0 if valid is False else 1 if valid == "unknown" else 2
-        evidence = [{"checker": name, **found} for found in checker.get("evidence", ())]
-        for number, kind in enumerate(alike(sorted(evidence, key=_moment))):
-            ordered.append(((severity, number > 0, _rank(name), _moment(kind.first)), kind))
+        evidence = [Finding.of({**found, "checker": name}) for found in checker["evidence"]]
+        evidence.sort(key=lambda found: (not is_cause(found), _moment(found)))
+        if traits.first_explains_rest:
+            evidence[1:] = [one.replace(signed_as=evidence[0].invariant) for one in evidence[1:]]
+        gravity = PROMISES.index(traits.promise)
+        for number, kind in enumerate(alike(evidence)):
+            is_minor = valid is False and not is_cause(kind.first)
+            rank = (severity, is_minor, traits.promise != "data", number > 0, gravity)
+            ordered.append(((*rank, _moment(kind.first)), kind))
     return [kind for _, kind in sorted(ordered, key=lambda pair: pair[0])]
 
 
+def is_cause(found: Finding) -> bool:
+    """Return whether this finding of a failed checker shows a bug of its own."""
+    return not found.is_consequence and found.invariant != STIMULUS
+
+
 def alike(evidence: Iterable[Mapping[str, Any]]) -> list[FindingKind]:
-    """Group findings by kind, in the order in which the kinds appear."""
-    kinds: dict[Any, list[dict[str, Any]]] = {}
+    """Group findings by signature, in the order in which the signatures appear."""
+    kinds: dict[Cause, list[Finding]] = {}
     for found in evidence:
-        kinds.setdefault(_kind(found), []).append(dict(found))
+        kinds.setdefault(cause_in(found).signature, []).append(Finding.of(found))
     return [FindingKind(first, others) for first, *others in kinds.values()]
 
 
@@ -73,24 +70,12 @@ def summary(found: Mapping[str, Any]) -> str:
     return named_finding(text.split("\n", 1)[0].rstrip(":. "))
 
 
-def _moment(found: Mapping[str, Any]) -> tuple[int, bool]:
-    """Return what orders findings in time; those without a time come last."""
-    time_ns = found.get("time_ns")
-    at_ns = time_ns if isinstance(time_ns, int) else _LATER
-    return at_ns, found.get("invariant") not in _DECISIONS
-
-
-def _kind(found: Mapping[str, Any]) -> tuple[Any, ...]:
-    """Return what findings of one kind have in common. Without an invariant, the entry
-    must be the same, or else the text.
+def _moment(found: Finding) -> tuple[int, bool]:
+    """Return what orders findings in time: their own time, or that of the last operation that they
+    show. Those without either come last.
     """
-    checker, invariant = found.get("checker"), found.get("invariant")
-    if checker == "agreement" and invariant != "stimulus":
-        return (checker,)
-    return (
-        (checker, invariant) if invariant else (checker, "", found.get("index", found.get("what")))
-    )
-
-
-def _rank(checker: str) -> int:
-    return _NO_VIOLATION if checker in _WITHOUT_JUDGEMENT else _RANKS.get(checker, 0)
+    at_ns = found.time_ns
+    if not isinstance(at_ns, int):
+        shown = [one for one in found.operations if isinstance(one, Mapping)]
+        at_ns = max((one["time_ns"] for one in shown if "time_ns" in one), default=_LATER)
+    return at_ns, found.invariant not in _DECISIONS

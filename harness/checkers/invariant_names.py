@@ -63,7 +63,7 @@ def name_of(invariant: str) -> str:
 
 def named_cause(cause: str) -> str:
     """Return a stored cause, such as ``registry: I1, after kill``, with its invariant's name."""
-    return re.sub(r"(?<=: )\w+(?=$|, after )", lambda code: name_of(code[0]), cause, count=1)
+    return re.sub(r"(?<=: )\w+(?=$|, after | \()", lambda code: name_of(code[0]), cause, count=1)
 
 
 def named_finding(what: str) -> str:

@@ -12,7 +12,7 @@ from typing import Any, Protocol
 import msgspec
 
 from harness.checkers.checker import verdict_word
-from harness.records.failure_cause import main_cause
+from harness.records.failure_cause import causes_of, main_cause
 from harness.run_result import RunResult
 
 CAUSES_KEPT_MAX = 20
@@ -59,6 +59,15 @@ def cause_of(results: Mapping[str, Any]) -> str:
         return cause.stored
     names = [name for name, checker in run.checkers.items() if checker.valid == run.valid]
     return f"{', '.join(names)}: {verdict_word(run.valid)}"
+
+
+def cause_texts(results: Mapping[str, Any]) -> list[str]:
+    """Return what a search groups a run by: the signature of each cause, the main one first. Unlike
+    `cause_of`, these texts name no crash point.
+    """
+    if results["valid"] is True:
+        return []
+    return [cause.signature.stored for cause in causes_of(results)] or [cause_of(results)]
 
 
 def grouped(briefs: Iterable[FailedRun]) -> list[Group]:

@@ -1,8 +1,7 @@
-"""The cause of a failure, so that shrinking does not replace one bug by another.
+"""The causes of a run, and whether another run fails for one of them.
 
-A cause is a checker, the kind of anomaly that it reports, and the crash point that preceded it, if
-the finding has one. A run fails alike if the cause of the original run is among its own causes. The
-earliest cause of a run is the main one; later ones are often its consequences.
+`harness.checkers.signature` says what a cause is, `harness.checkers.finding_order` in which order
+causes stand. The first is the main one: the headline names it, and shrinking keeps it.
 
 Some checkers conclude from what is missing at the end of a history, and assume that the workload
 asked for everything. `PRESUMED` has their condition, because shrinking leaves operations out.
@@ -11,54 +10,36 @@ asked for everything. `PRESUMED` has their condition, because shrinking leaves o
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-import msgspec
-
-from harness.checkers.invariant_names import named_cause
+from harness.checkers.finding import Finding
+from harness.checkers.finding_order import FindingKind, finding_kinds, is_cause
+from harness.checkers.signature import Cause, cause_in
+from harness.checkers.stored_traits import stored_traits
 from harness.history.joint import part_of
 from harness.history.operation import Operation
 from harness.run_result import RunResult
 
-_NO_ANOMALY = frozenset({"", "stimulus"})
-_LATER = 2**63
-
-
-class Cause(msgspec.Struct, frozen=True):
-    """Why a run is invalid. `code_point` is empty if no crash preceded the anomaly or the checker
-    does not report one.
-    """
-
-    checker: str
-    anomaly: str
-    code_point: str = ""
-
-    @property
-    def words(self) -> str:
-        """The cause as output and pages show it."""
-        return named_cause(self.stored)
-
-    @property
-    def stored(self) -> str:
-        """The cause as results store it, with the code of its invariant."""
-        after = f", after {self.code_point}" if self.code_point else ""
-        return f"{self.checker}: {self.anomaly}{after}"
+__all__ = [
+    "PRESUMED",
+    "Cause",
+    "causes_of",
+    "fails_for",
+    "findings_of",
+    "main_cause",
+    "other_causes",
+    "signatures_of",
+]
 
 
 def causes_of(results: Mapping[str, Any]) -> list[Cause]:
-    """Return the causes for which a run with these results is invalid, each once; none if it is not
-    invalid.
-
-    The earliest comes first, findings without a time last; those of the same time keep the order of
-    their checkers.
+    """Return the causes for which a run with these results is invalid, one for each signature; none
+    if it is not invalid.
     """
-    found = [
-        (_when(piece), _cause(name, piece))
-        for name, checker in RunResult.of(results).checkers.items()
-        if checker.valid is False
-        for piece in checker.evidence
-        if piece.get("invariant", "") not in _NO_ANOMALY
-    ]
-    found.sort(key=lambda entry: entry[0])
-    return list(dict.fromkeys([cause for _, cause in found]))
+    return [cause_in(kind.first) for kind in _causing(results)]
+
+
+def signatures_of(results: Mapping[str, Any]) -> list[str]:
+    """Return the signatures of `causes_of` in words."""
+    return [cause.signature.words for cause in causes_of(results)]
 
 
 def main_cause(results: Mapping[str, Any]) -> Cause | None:
@@ -66,18 +47,38 @@ def main_cause(results: Mapping[str, Any]) -> Cause | None:
     return next(iter(causes_of(results)), None)
 
 
-def findings_of(cause: Cause, results: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """Return the findings that have `cause`, of a run that fails for it."""
-    evidence = RunResult.of(results).checkers[cause.checker].evidence
-    return [one for one in evidence if "invariant" in one and _cause(cause.checker, one) == cause]
+def findings_of(cause: Cause, results: Mapping[str, Any]) -> list[Finding]:
+    """Return the findings of a run that have `cause`."""
+    findings = [found for kind in _causing(results) for found in (kind.first, *kind.others)]
+    return [found for found in findings if cause.is_shown_by(found)]
 
 
 def fails_for(cause: Cause, results: Mapping[str, Any], history: Sequence[Operation]) -> bool:
     """Return whether a run with these results and this history fails for `cause`, and its checker
     may conclude so.
     """
-    presumed = PRESUMED.get(cause.checker)
-    return cause in causes_of(results) and (presumed is None or presumed(history))
+    if not findings_of(cause, results):
+        return False
+    traits = stored_traits(cause.checker, results["checkers"][cause.checker])
+    return traits.presumes not in PRESUMED or PRESUMED[traits.presumes](history)
+
+
+def other_causes(cause: Cause, results: Mapping[str, Any]) -> list[str]:
+    """Return the signatures of a run that should have failed for `cause`, if it has failed in
+    another way; else none.
+    """
+    return [] if findings_of(cause.signature, results) else signatures_of(results)
+
+
+def _causing(results: Mapping[str, Any]) -> list[FindingKind]:
+    """Return the findings of each cause. An invalid run has one, whatever its checkers wrote."""
+    failed = {
+        name: checker.replace(evidence=checker.evidence or [{}])
+        for name, checker in RunResult.of(results).checkers.items()
+        if checker.valid is False and not checker.same_as
+    }
+    kinds = finding_kinds(failed)
+    return [kind for kind in kinds if is_cause(kind.first)] or kinds[:1]
 
 
 def _ends_drained(history: Sequence[Operation]) -> bool:
@@ -97,19 +98,4 @@ def _ends_drained(history: Sequence[Operation]) -> bool:
 
 
 PRESUMED: dict[str, Callable[[Sequence[Operation]], bool]] = {"total-queue": _ends_drained}
-"""Checker -> condition on the history under which its conclusions hold."""
-
-
-def _cause(checker: str, piece: Mapping[str, Any]) -> Cause:
-    return Cause(checker, str(piece["invariant"]), str(piece.get("crash_point") or ""))
-
-
-def _when(piece: Mapping[str, Any]) -> int:
-    """Return the time of a finding in nanoseconds: its own, or that of the last operation that it
-    shows.
-    """
-    time_ns = piece.get("time_ns")
-    if isinstance(time_ns, int):
-        return time_ns
-    operations = [shown for shown in piece.get("operations") or () if isinstance(shown, Mapping)]
-    return max([shown["time_ns"] for shown in operations if "time_ns" in shown], default=_LATER)
+"""The conditions that a checker may name in `harness.checkers.traits.Traits.presumes`."""

@@ -13,7 +13,7 @@ import msgspec
 
 from harness.checkers.checker import Valid, verdict_word
 from harness.checkers.finding_order import summary as summary_of
-from harness.records.failure_cause import Cause, main_cause
+from harness.records.failure_cause import signatures_of
 from harness.records.night_plan import Step
 from harness.run_result import Summary
 
@@ -53,7 +53,9 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     """The guarantees that a valid run says nothing about."""
     system: str = ""
     cause: str = ""
-    """The checker and the invariant of an invalid run, which tell one failure from another."""
+    """The signature of the main cause of an invalid run."""
+    causes: tuple[str, ...] = ()
+    """Those of all causes of the run or search. Earlier releases stored none."""
     runs: dict[str, int] = {}
     set_aside: list[dict[str, Any]] = []
     thin: dict[str, Any] = {}
@@ -158,6 +160,7 @@ def run_line(summary: dict[str, Any], latencies_ns: Sequence[int] = ()) -> RunLi
     """
     summary = Summary.of(summary)
     evidence = summary.evidence
+    causes = signatures_of(summary)
     count = len(latencies_ns)
     words = f"{evidence[0]['checker']}: {summary_of(evidence[0])}" if evidence else ""
     if summary.passed is not None:
@@ -175,7 +178,8 @@ def run_line(summary: dict[str, Any], latencies_ns: Sequence[int] = ()) -> RunLi
         interrupted=summary.interrupted,
         not_exercised=tuple(summary.not_exercised),
         system=summary.system,
-        cause=Cause(cause.checker, cause.anomaly).words if (cause := main_cause(summary)) else "",
+        cause=causes[0] if causes else "",
+        causes=tuple(causes),
         runs=summary.runs,
         set_aside=summary.set_aside,
         thin=summary.thin,

@@ -21,6 +21,7 @@ from harness.checkers.checker import UNKNOWN, Valid
 from harness.errors import UserMistake
 from harness.history.columns import Events
 from harness.history.operation import Operation
+from harness.records.failure_cause import signatures_of
 from harness.store import NotARunFolder, RunFolder
 from reports.results.events import events_of, nemesis_operations, read_events
 
@@ -65,6 +66,11 @@ class Result:
     def findings(self) -> list[dict[str, Any]]:
         """What the checkers found; each has ``checker`` and ``what``."""
         return list(self.data.get("evidence", ()))
+
+    @property
+    def causes(self) -> list[str]:
+        """The signature of each cause for which the run is invalid, the main one first."""
+        return signatures_of(self.data)
 
     @property
     def facts(self) -> Mapping[str, Any]:

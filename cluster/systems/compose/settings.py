@@ -21,6 +21,7 @@ _OF_SERVICES = {"group": str, "job": bool, "spare": bool, **dict.fromkeys(LOGIN,
 """Its other keys, with their types."""
 _AT_THE_TOP = (
     *("name", "faults", "promises", "source", "maintenance", "log_errors", "settle_s", "timeout_s"),
+    "shares_data",
     *("final_timeout_s", "ready_timeout_s", "recovery_timeout_s", "failover_timeout_s"),
 )
 

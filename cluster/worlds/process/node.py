@@ -11,9 +11,12 @@ from typing import Any
 from cluster.reference.client import NodeConnection
 from cluster.reference.node.replica import NodeHalted
 from cluster.requests import CrashOrder
+from cluster.telling_line import telling_line
 from cluster.worlds.process.host import ProcessHandle
 
 _TAIL_BYTES = 4096
+_BACKTRACE_BYTES = 1 << 18
+"""How much may follow an error: Go prints the stack of every goroutine."""
 
 
 class NodeRecord:
@@ -71,14 +74,19 @@ class NodeRecord:
     line = property(lambda self: self.connection)
 
 
-def log_tail(log: Path, start: int = 0) -> str:
+def log_tail(log: Path, start: int = 0, size_max: int = _TAIL_BYTES) -> str:
     """Return the last lines of a log file, at most those after byte `start`."""
     if not log.exists():
         return ""
     with log.open("rb") as file:
         size = file.seek(0, os.SEEK_END)
-        file.seek(max(start, size - _TAIL_BYTES))
+        file.seek(max(start, size - size_max))
         return file.read().decode(errors="replace").strip()
+
+
+def error_in(log: Path, start: int = 0) -> str:
+    """Return the telling line of a program that has failed, whose output begins at byte `start`."""
+    return telling_line(log_tail(log, start, _BACKTRACE_BYTES))
 
 
 def exit_cause(node: NodeRecord, exit_code: int, strike: str) -> tuple[str, str]:

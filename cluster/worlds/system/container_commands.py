@@ -15,7 +15,7 @@ from cluster.systems.compose.antithesis import OUTPUT_FILE, OUTPUT_VARIABLE
 from cluster.worlds.assertion_writes import VARIABLE
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.log_excerpt import quoted_log
-from cluster.worlds.process.node import log_tail
+from cluster.worlds.process.node import error_in
 from cluster.worlds.system.node import NodeSlot
 
 LOG = "commands.log"
@@ -96,7 +96,7 @@ async def _execute(slot: NodeSlot, path: str, output: Path) -> CommandEnd:
     is_cut_short = slot.intent or slot.host.killed_by or incarnation.ended_ns >= 0
     if (is_killed and began_ns < slot.memory_limit_end_ns) or (code != 0 and is_cut_short):
         return CommandEnd(None, "it was killed, or its container has ended")
-    return CommandEnd(code, log_tail(output).rpartition("\n")[2])
+    return CommandEnd(code, error_in(output) if code else "")
 
 
 def _keep_output(output: Path, path: str, end: CommandEnd) -> None:

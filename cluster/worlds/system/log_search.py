@@ -4,15 +4,22 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from typing import BinaryIO
+from itertools import islice
+from typing import BinaryIO, NamedTuple
 
 from cluster.systems.log_errors import LOG_ERRORS, UNCAUGHT
+from cluster.telling_line import announced_error
 
 BLOCK_BYTES = 1 << 20
 _OVERLAP_BYTES = 2048
 """How much of a line that is longer than a block is searched again with its next part."""
 _LINE_MAX = 300
 _BEFORE_MATCH = 60
+_ERROR_MAX = 4000
+_FOLLOWING = 12
+"""So many lines after a banner may tell its error."""
+_COMPARED_MAX = 20_000
+_NUMBER = re.compile(r"\b\w*\d\w*")
 
 _COLOUR = re.compile(rb"\x1b\[[0-9;?]*[A-Za-z]")
 _SPELT_COLOUR = re.compile(rb"(?:\\u001[bB]|\\x1[bB]|\\033|#033)\[[0-9;]*m")
@@ -29,7 +36,29 @@ _PYTHON_THREAD = re.compile(
 """Python names the thread that an exception ended before the stack, and the exception after it."""
 
 
-def matching_lines(log: BinaryIO, end: int, patterns: Sequence[str]) -> Iterator[str]:
+class Match(NamedTuple):
+    """The fields of `cluster.trace.Logged`."""
+
+    line: str
+    error: str
+
+
+def first_of_each_error(matches: Iterator[Match], limit: int) -> Iterator[Match]:
+    """Yield the first `limit` matches, and as many again that tell of other errors: a program that
+    repeats one error must not hide the next.
+    """
+    seen: set[str] = set()
+    for number, match in enumerate(islice(matches, _COMPARED_MAX)):
+        # This only saves the time of comparing signatures, which the checker does.
+        error = _NUMBER.sub("", match.error or match.line)
+        if number < limit or error not in seen:
+            yield match
+        seen.add(error)
+        if len(seen) >= 2 * limit:
+            return
+
+
+def find_matches(log: BinaryIO, end: int, patterns: Sequence[str]) -> Iterator[Match]:
     """Yield the lines from the position of `log` to byte `end` that match one of `patterns`.
 
     Lines are searched without colours and control characters, and with patterns of the user also as
@@ -47,7 +76,10 @@ def matching_lines(log: BinaryIO, end: int, patterns: Sequence[str]) -> Iterator
             for word in asked:
                 chosen = [pattern for pattern, its_word in searches if its_word == word]
                 found |= _matches(lines, word.decode(), chosen)
-        yield from (found[number] for number in sorted(found))
+        for number in sorted(found):
+            whole = lines[number][:_ERROR_MAX]
+            error = announced_error([whole, *lines[number + 1 : number + _FOLLOWING]]) or whole
+            yield Match(found[number], "" if error == found[number] else error)
 
 
 def skip_to(log: BinaryIO, end: int) -> None:

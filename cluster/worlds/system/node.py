@@ -6,7 +6,6 @@ import asyncio
 import shlex
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from itertools import islice
 from typing import BinaryIO
 
 import msgspec
@@ -18,7 +17,7 @@ from cluster.systems.system import Node, Service
 from cluster.trace import Asserted, Event, Logged, RoleChanged, Started
 from cluster.worlds.system import assertions
 from cluster.worlds.system.hosts import SystemHost
-from cluster.worlds.system.log_search import matching_lines, skip_to
+from cluster.worlds.system.log_search import find_matches, first_of_each_error, skip_to
 
 MATCHES_MAX = 20
 """Lines that are reported of each part of a log; those that a fault excuses hide no later ones."""
@@ -201,9 +200,15 @@ def matches(
     with open_log() as log:
         for one, last in zip(slot.incarnations, ends, strict=True):
             for end, at_ns in one.log_parts(last):
-                for line in islice(matching_lines(log, end, patterns), MATCHES_MAX):
+                for line, error in first_of_each_error(
+                    find_matches(log, end, patterns), MATCHES_MAX
+                ):
                     yield Logged(
-                        at_ns=at_ns, node=slot.node.name, incarnation=one.number, line=line
+                        at_ns=at_ns,
+                        node=slot.node.name,
+                        incarnation=one.number,
+                        line=line,
+                        error=error,
                     )
                 skip_to(log, end)
 

@@ -18,7 +18,7 @@ from cluster.systems.system import Node, Service, System
 from cluster.trace import Event, Fault, Stopped, VersionStarted, WorkLost, ZerosLeft
 from cluster.worlds.assertion_writes import VARIABLE
 from cluster.worlds.isolated.first import LEFT_RUNNING
-from cluster.worlds.process.node import log_tail
+from cluster.worlds.process.node import error_in, log_tail
 from cluster.worlds.process.timeline import WallTimeline
 from cluster.worlds.system import readiness
 from cluster.worlds.system.calls import CallThread, call
@@ -206,7 +206,9 @@ class NodeProcesses(WallTimeline):
                 incarnation=incarnation.number,
                 cause=cause,
                 exit_code=exit_code,
-                message=slot.crash_point() if slot.intent else tail.rpartition("\n")[2],
+                message=slot.crash_point()
+                if slot.intent
+                else error_in(slot.host.log, incarnation.log_start),
             )
         )
         if not slot.intent and not slot.stays_down and self._is_up and not self._closing:

@@ -108,7 +108,9 @@ def replay_exactly(job: Job, times: int | None) -> Conclusion:
         again["words"] += ", and the logs of the nodes" + (f"; {done} times" if done > 1 else "")
     elif again["same_code"]:
         again["words"] += f"; {first_difference(replaying.scenario)}"
-    elif cause and (_program_has_changed(job, again) or "verdict" in again["differs"]):
+    elif cause and (
+        _program_has_changed(job, again) or "verdict" in again["differs"] or again["other_causes"]
+    ):
         outcomes = _try_further_seeds(replaying, cause, times, end_s)
         again |= rate_summary(job.run, outcomes["alike"], outcomes.total())
         again["words"] += f"\n{rate_words(again)}{_other_outcomes(outcomes)}"

@@ -67,7 +67,7 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
     @classmethod
     def of_replay(cls, again: dict[str, Any], results: RunResult | None = None) -> Conclusion:
         """Return the conclusion of `commands.campaign.run.replay.replay`."""
-        same_verdict = again["valid"] == again["valid_before"]
+        is_alike = again["valid"] == again["valid_before"] and not again.get("other_causes")
         return cls(
             summary=again,
             text=again["words"],
@@ -75,7 +75,7 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
             results=results,
             end="not deterministic"
             if again["same_code"] and not again["identical"]
-            else ("confirmed" if same_verdict else "unconfirmed"),
+            else ("confirmed" if is_alike else "unconfirmed"),
         )
 
     @classmethod

@@ -16,6 +16,7 @@ from commands.campaign.project.keeping import Used, keep_project
 from commands.campaign.run.shared_plan import Planned
 from commands.campaign.run.stages import CHECKERS, report_stage
 from harness.checkers.checker import Checker, Run
+from harness.checkers.composition import compose_checkers
 from harness.checkers.run.cut_off import Unfinished
 from harness.code_version import environment
 from harness.history.journal import Journal
@@ -78,7 +79,7 @@ def judge_run(
         is_cut_off=any(isinstance(one, Unfinished) for one in plan.test.checkers),
     )
     judgement = judge(
-        (*plan.test.checkers, *([raft] if raft else ())),
+        compose_checkers([*plan.test.checkers, *([raft] if raft else ())]),
         run,
         stimuli=plan.test.stimuli,
         harness_facts=journal.facts,

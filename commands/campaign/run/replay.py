@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +17,11 @@ from commands.campaign.run.plan import Plan, make_plan
 from commands.campaign.run.simulation import simulate
 from harness.checkers.checker import verdict_word
 from harness.errors import UserMistake
-from harness.records.failure_cause import Cause, main_cause
+from harness.records.failure_cause import (
+    Cause,
+    main_cause,
+    other_causes,
+)
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import NotARunFolder, RunFolder
 
@@ -52,11 +56,11 @@ def replay(
     trace.
 
     Other code may run differently, and so may another `copy` of the user's program; then only the
-    verdicts are compared.
+    verdicts and the causes are compared.
 
     Returns ``identical``, both fingerprints, both verdicts, ``same_code``, ``differs`` (what is not
-    the same) and ``words`` (a sentence). Raises CannotReplay, NotARunFolder, ScenarioError,
-    HistoryDamaged.
+    the same), ``other_causes`` (if it failed in another way) and ``words``. Raises CannotReplay,
+    NotARunFolder, ScenarioError, HistoryDamaged.
     """
     scenario = load_scenario(folder.read_scenario(), known)
     if not scenario.simulated:
@@ -84,13 +88,7 @@ def replay(
         )
         if not same
     ]
-    now_versions = now.environment
-    old_versions = {"code": "an earlier release", **before.environment}
-    other_versions = {
-        name: [version, now_versions.get(name, "gone")]
-        for name, version in old_versions.items()
-        if now_versions.get(name, "gone") != version
-    }
+    other_versions = _other_versions(before.environment, now.environment)
     reasons = _reasons(other_versions, copy or ProgramCopy(), of_system=bool(scenario.system))
     if not reasons and "fingerprint" not in differs and "history" in differs:
         raise NotARunFolder(
@@ -98,6 +96,11 @@ def replay(
             "but this file is "
             "another; copy the run again"
         )
+    cause = main_cause(before)
+    others = other_causes(cause, now) if cause else []
+    words = _words(differs, reasons, now.fingerprint)
+    if cause and others:
+        words = "\n".join([words, *another_way("it", others, cause)])
     return {
         "identical": not differs,
         "differs": differs,
@@ -107,7 +110,26 @@ def replay(
         "valid_before": before.valid,
         "same_code": not reasons,
         "other_environment": other_versions,
-        "words": _words(differs, reasons, now.fingerprint),
+        "other_causes": others,
+        "words": words,
+    }
+
+
+def another_way(who: str, others: Sequence[str], cause: Cause) -> list[str]:
+    """Return the lines which say that replays have failed for `others`, and not for `cause`."""
+    return [
+        f"  {who} failed in another way:",
+        f"    before: {cause.signature.words}",
+        *(f"    now:    {other}" for other in others),
+    ]
+
+
+def _other_versions(before: dict[str, str], now: dict[str, str]) -> dict[str, list[str]]:
+    """Return the old and the new version of all that has changed."""
+    return {
+        name: [version, now.get(name, "gone")]
+        for name, version in {"code": "an earlier release", **before}.items()
+        if now.get(name, "gone") != version
     }
 
 

@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 
 from cluster.worlds.run_signals import RunSignals
+from harness.checkers.composition import compose_checkers
 from harness.checkers.run.episode_facts import EpisodeFacts
 from harness.checkers.run.exact_faults import ExactFaults
 from harness.checkers.run.named_faults import NamedFaults
@@ -186,12 +187,16 @@ def make_test(
             signals=signals,
             waiting_hz=scenario.drawn.waiting_rate,
         ),
-        checkers=(
-            *workload.checkers,
-            *([ExactFaults(scenario.faults)] if scenario.faults else ()),
-            *([NamedFaults(strikes)] if strikes else ()),
-            *([EpisodeFacts()] if faults.outlasts else ()),
-            *([clocks] if "realtime" in faults.needs else ()),
+        checkers=compose_checkers(
+            [
+                *workload.checkers,
+                *([ExactFaults(scenario.faults)] if scenario.faults else ()),
+                *([NamedFaults(strikes)] if strikes else ()),
+                *([EpisodeFacts()] if faults.outlasts else ()),
+                *([clocks] if "realtime" in faults.needs else ()),
+            ],
+            # Shrinking adds and drops these, which must not rename the checker of a user.
+            reserved=(ExactFaults.name, NamedFaults.name, EpisodeFacts.name, clocks.name),
         ),
         options=workload.options,
         stimuli={**workload.stimuli, **scenario.stimuli},

@@ -34,6 +34,7 @@ class _Online:
     """
 
     name = RaftInvariants.name
+    traits = RaftInvariants.traits
 
     def __init__(self, invariants: RaftInvariants) -> None:
         self._invariants = invariants

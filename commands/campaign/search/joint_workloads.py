@@ -2,33 +2,39 @@
 
 The names of a client's methods do not tell: ``elements`` may list a table that ``write`` fills too.
 So the first joint run of a search is a short *trial* without faults. Such a client then fails its
-checker at once. Its workload gets seeds of its own, and so does one that fails for a real bug,
-which the next seed then reports.
+checker at once, and its workload gets seeds of its own.
 
-A trial that did not pass is kept, because a bug may need the workloads together. What shared keys
-cannot excuse, such as a panic, is a finding of the search.
+But a bug may also need the workloads together, and would never show in those seeds. So a trial
+that fails is a failure of the search, unless its history shows the shared data.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
 from cluster.systems.catalogue import SHIPPED
-from commands.campaign.search.run_brief import AttemptResult
 from commands.campaign.seeds.seed_plan import in_turns, turn_of
-from harness.checkers.run.joint import WORKLOAD
+from harness.checkers.checker import Valid
+from harness.checkers.finding import Finding
+from harness.checkers.run.shared_data import DISTURBED
+from harness.checkers.run.stats import NEVER_SUCCEEDED
 from harness.history.joint import JOINABLE, workload_of
+from harness.run_result import RunResult
 from harness.scenario import workloads_in
 
 _ANY_PROGRAM: Final = ("maelstrom",)
 """Shipped systems whose program is the user's. The clients of all others keep workloads apart."""
 
 
-def joined(names: Sequence[str]) -> tuple[str, ...]:
-    """Return the workloads `names`, with one joint run in place of all that can be part of one."""
-    joint = "+".join(sorted({*names} & {*JOINABLE}))
-    return tuple(dict.fromkeys(joint if name in JOINABLE else name for name in names))
+def joined(names: Sequence[str], apart: Collection[str] = ()) -> tuple[str, ...]:
+    """Return the workloads `names`, with one joint run in place of all that can be part of one.
+
+    The system has declared that those `apart` share data with others.
+    """
+    joinable = {*names} & {*JOINABLE} - {*apart}
+    joint = "+".join(sorted(joinable))
+    return tuple(dict.fromkeys(joint if name in joinable else name for name in names))
 
 
 class WorkloadTurns:
@@ -49,14 +55,14 @@ class WorkloadTurns:
         order = in_turns({name: len(workloads_in(name)) for name in self._workloads}) or [""]
         return self._due.get(number) or turn_of(order, number, "workloads")
 
-    def learn(self, trial: AttemptResult, next_number: int) -> Sequence[str]:
+    def learn(self, valid: Valid, checkers: Mapping[str, Any], next_number: int) -> Sequence[str]:
         """Take the result of a trial, and return the workloads that run alone from now on."""
         joint, self.untried = self.untried, ""
-        if trial.brief.valid is True:
+        if valid is True:
             return ()
-        names, failed = workloads_in(joint), _failed(trial.checkers)
+        names, failed = workloads_in(joint), _failed(checkers)
         apart = [name for name in names if name in failed] or names
-        if trial.brief.valid is False:
+        if valid is False:
             self.suspects.update(apart)
         rest = "+".join(name for name in names if name not in apart)
         self._workloads.remove(joint)
@@ -66,11 +72,23 @@ class WorkloadTurns:
         return apart
 
 
+def is_excused(results: RunResult) -> bool:
+    """Return whether shared data explains all that kept a trial from passing."""
+    disturbed = {*results.facts.get(DISTURBED, ())}
+    failed = {name: one for name, one in results.checkers.items() if one.valid == results.valid}
+    named = _failed(failed)
+    if results.valid is not False:
+        # A client that stumbles over foreign data is counted for the whole run. A violation
+        # without a workload, such as a panic, is never excused.
+        named.discard("")
+    return bool(disturbed) and named <= disturbed
+
+
 def _failed(checkers: Mapping[str, Any]) -> set[str]:
-    """Return the workloads that a finding names, and those with an operation that never worked."""
-    named = {found.get(WORKLOAD, "") for one in checkers.values() for found in one["evidence"]}
-    stats = checkers.get("stats")
-    if stats is not None and stats["valid"] is not True:
-        never = stats["evidence"][0]["what"].partition(";")[0].replace(",", "").split()
-        named |= {*map(workload_of, never)}
-    return named
+    """Return the workloads that a finding names, and those with an operation that never worked.
+
+    A finding about the whole run names ``""``.
+    """
+    findings = [Finding.of(found) for one in checkers.values() for found in one["evidence"]]
+    never = [f for found in findings for f in found.get(NEVER_SUCCEEDED, ())]
+    return {found.workload for found in findings} | {*map(workload_of, never)}

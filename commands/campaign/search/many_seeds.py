@@ -196,7 +196,7 @@ class _Progress:
         if reached.brief.aside == TRIAL:
             return self._take_trial(reached, runner)
         if reached.attempt.is_trial and reached.brief.is_failure:
-            self._turns.learn(reached, self._number)
+            self._turns.learn(reached.brief.valid, reached.checkers, self._number)
         is_cut = reached.brief.aside in (CUT_OFF, UNCHECKED)
         if is_cut and not is_early and self._must_count(reached):
             reached = reached.with_brief(aside="", run=runner.keep_aside(reached))
@@ -210,7 +210,9 @@ class _Progress:
         return self._set_aside(reached, runner, keeps=keeps)
 
     def _take_trial(self, trial: AttemptResult, runner: SeedRunner) -> RunBrief:
-        if (apart := self._turns.learn(trial, self._number)) and not self.stops:
+        if (
+            apart := self._turns.learn(trial.brief.valid, trial.checkers, self._number)
+        ) and not self.stops:
             self._say(
                 f"seeds of their own for {', '.join(apart)}: a trial of "
                 f"{trial.attempt.scenario.workload} without faults did not pass; "

@@ -11,7 +11,8 @@ import msgspec
 from commands.campaign.project.copies import relative_paths
 from commands.campaign.project.extensions import is_file as is_extension
 from commands.campaign.project.systems import is_file
-from harness.records.failure_cause import Cause
+from harness.checkers.signature import cause_in
+from harness.records.failure_cause import Cause, findings_of
 from harness.records.project import Project, read_project
 from harness.records.shrunk import TEST_FILE, FailureRate
 from harness.scenario import Scenario, dump_scenario
@@ -44,7 +45,8 @@ def test_the_failure_is_gone(tmp_path):
         findings = [f"{{one['checker']}}: {{one['what']}}" for one in result.findings]
         about = "\\n".join([*findings, f"seed {{seed}}{of}", f"run: {{result.folder}}"])
 
-        assert result.valid is not False, about
+        assert FAILURE not in result.causes, about
+        assert result.valid is not False, f"it fails in another way than {{FAILURE}}\\n{{about}}"
         passed += result.valid is True
 
     assert passed, f"no seed has proved anything\\n{{about}}"
@@ -62,7 +64,7 @@ def write_test(run: RunFolder, scenario: Scenario, cause: Cause, rate: FailureRa
     arguments = [] if project is None else [project.main, project.place]
     given = ", ".join(repr(one) for one in arguments if one != ".")
     text = _TEST.format(
-        failure=cause.words,
+        failure=_signature(cause, run),
         project=_PROJECT.format(arguments=given) if project else "",
         folder="folder=PROJECT, " if project else "",
         of=", program in {PROJECT}" if project else "",
@@ -72,6 +74,12 @@ def write_test(run: RunFolder, scenario: Scenario, cause: Cause, rate: FailureRa
     )
     (file := run.path / TEST_FILE).write_text(text, encoding="utf-8")
     return file
+
+
+def _signature(cause: Cause, run: RunFolder) -> str:
+    """Return the signature as `run` has it: a `cause` from an earlier release lacks its message."""
+    findings = findings_of(cause, run.read_results()) if run.results.exists() else []
+    return (cause_in(findings[0]) if findings else cause).signature.words
 
 
 def seeds_needed(rate: FailureRate | None) -> int:

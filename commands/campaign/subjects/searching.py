@@ -25,6 +25,10 @@ class Searching(Protocol):
         """Return the workloads of a search that names none."""
         raise UserMistake("no workload: name one, or give --scenario")
 
+    def workloads_apart(self, scenario: Scenario) -> Collection[str]:
+        """Return the workloads that are declared to share data, and so join no others."""
+        return ()
+
     def kinds_of_fault(self, scenario: Scenario, *, profiles: bool) -> Collection[str]:
         """Return the nemeses whose kinds of fault the seeds of a search draw; with `profiles` they
         draw their kind of run too.

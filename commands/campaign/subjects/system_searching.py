@@ -16,6 +16,8 @@ from commands.campaign.systems.faults import faults_left_out
 from commands.campaign.systems.supported_workloads import Probe, supported_workloads
 from commands.campaign.systems.versions import set_versions
 from commands.campaign.systems.went_through import draws_episodes, left_out, went_through
+from harness.errors import UserMistake, allowed_names
+from harness.history.joint import JOINABLE
 from harness.scenario import Scenario
 from harness.store import RunFolder
 
@@ -25,6 +27,16 @@ class SystemSearching(Searching):
 
     def workloads(self, scenario: Scenario, probe: Probe) -> list[str]:
         return supported_workloads(scenario, probe)
+
+    def workloads_apart(self, scenario: Scenario) -> Collection[str]:
+        declared = self._system(scenario).shares_data
+        for name in declared:
+            if name not in JOINABLE:
+                raise UserMistake(
+                    f"{scenario.system}: shares_data has the unknown workload {name!r}; "
+                    f"{allowed_names(name, JOINABLE)}"
+                )
+        return declared
 
     def kinds_of_fault(self, scenario: Scenario, *, profiles: bool) -> Collection[str]:
         if scenario.faults:

@@ -29,6 +29,7 @@ from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS, set_ver
 from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.late_jobs import LateJobs
 from harness.checkers.run.recovery import AWAIT_SERVICE
+from harness.checkers.run.shared_data import SharedData
 from harness.checkers.run.unused_disks import UnusedDisks
 from harness.checkers.run.wall_clocks import WallClocks
 from harness.errors import UserMistake
@@ -209,9 +210,10 @@ def plan_system(
         workload = msgspec.structs.replace(workload, generator=NOTHING, readers=NOTHING)
     checkers = excusing_exits(workload.checkers, system, scenario.nodes)
     jobs = [LateJobs()] if containers_of(system) else []
+    trial = [SharedData()] if scenario.kind == TRIAL else []
     test = make_test(
         scenario,
-        msgspec.structs.replace(workload, checkers=(*checkers, UnusedDisks(), *jobs)),
+        msgspec.structs.replace(workload, checkers=(*checkers, UnusedDisks(), *jobs, *trial)),
         package,
         nodes=all_nodes(system, scenario.nodes),
         strikes=faults.strikes,
@@ -284,7 +286,7 @@ def _command_load(
     given = {"templates": templates_of(system), "timeouts": timeouts, "threads": threads}
     drawn = entry.swarm(tape.stream("plan"), {**scenario.options, **given})
     workload = entry.make(drawn | given)
-    checkers = (*workload.checkers, *node_checkers(limits, may_exit=all_may_exit(system)).values())
+    checkers = (*workload.checkers, *node_checkers(limits, may_exit=all_may_exit(system)))
     workload = msgspec.structs.replace(workload, checkers=checkers)
     return _Load(workload=workload, threads=threads + 1, drawn=drawn, promises={}, aside=())
 

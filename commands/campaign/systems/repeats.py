@@ -2,7 +2,8 @@
 
 Other programs are not deterministic, so a repeat proves nothing on its own; `replay` says how many
 of several failed. One of the repeats that failed is kept in the folder ``replayed`` of the run; if
-none failed, one is kept in ``passed``, and an earlier ``replayed`` stays.
+none failed, one is kept in ``passed``, and an earlier ``replayed`` stays. The first that failed in
+another way is kept in ``failed-otherwise``.
 """
 
 from __future__ import annotations
@@ -25,12 +26,12 @@ from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.project.copies import ProgramCopy, choose_copy
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.replay import failure_of
+from commands.campaign.run.replay import another_way, failure_of
 from commands.campaign.run.storing import store_finished
 from commands.campaign.systems.execution import execute_system
 from commands.campaign.systems.recorded_faults import written_down
 from harness.errors import RunFailed, UserMistake
-from harness.records.failure_cause import Cause, fails_for
+from harness.records.failure_cause import Cause, fails_for, findings_of, other_causes
 from harness.records.shrunk import measured_rate
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
@@ -48,7 +49,7 @@ CHANGED_BUDGET_S = 60.0
 how many.
 """
 
-REPLAYED, PASSED, TRIAL = "replayed", "passed", "trial"
+REPLAYED, PASSED, OTHERWISE, TRIAL = "replayed", "passed", "failed-otherwise", "trial"
 """The folders of repeats, in that of the run."""
 
 LOST_MAX = 3
@@ -132,7 +133,7 @@ def recorded_failure(
     cause = failure_of(run, "repeat", UserMistake)
     copy = copy or choose_copy(run)
     scenario = copy.in_place(load_scenario(run.read_scenario(), known), run)
-    words = next(found["what"] for found in results.evidence if found["checker"] == cause.checker)
+    words = findings_of(cause, results)[0].what or cause.anomaly
     return Failure(
         run=run,
         scenario=written_down(
@@ -150,7 +151,10 @@ def folder_for_repeats(run: RunFolder, copy: ProgramCopy) -> Path:
     """Return the folder that gets the repeats of `run`: its own, or a temporary one if it is
     another user's. Raises UserMistake if a repeat would replace the program that it runs.
     """
-    if any(Path(copy.file).is_relative_to(run.path / name) for name in (REPLAYED, PASSED, TRIAL)):
+    if any(
+        Path(copy.file).is_relative_to(run.path / name)
+        for name in (REPLAYED, PASSED, OTHERWISE, TRIAL)
+    ):
         raise UserMistake(f"--system: this replay replaces {copy.file}; copy its folder elsewhere")
     return run.path if os.access(run.path, os.W_OK) else Path(mkdtemp(prefix="reprise-replay-"))
 
@@ -166,6 +170,8 @@ def repeat_failure(
     """
     runs = failed = 0
     kept: Trial | None = None
+    otherwise: list[list[str]] = []
+    """The causes of each repeat that failed in another way."""
     base, began_s = folder_for_repeats(failure.run, failure.copy), time.monotonic()
     folder, passed = base / REPLAYED, base / PASSED
     budget_s = CHANGED_BUDGET_S if failure.copy.changed and times is None else math.inf
@@ -174,7 +180,12 @@ def repeat_failure(
             trial = repeats.run(failure.scenario)
             runs += 1
             failed += trial.alike
-            if kept is None or (trial.alike and not kept.alike):
+            if others := other_causes(failure.cause, trial.finished.results):
+                otherwise.append(others)
+            if others and len(otherwise) == 1:
+                trial.keep(base / OTHERWISE)
+                kept = kept or trial
+            elif not others and (kept is None or (trial.alike and not kept.alike)):
                 trial.keep(folder if trial.alike else passed)
                 kept = trial
             progress(runs, failed)
@@ -184,7 +195,7 @@ def repeat_failure(
     if kept.alike:
         shutil.rmtree(passed, ignore_errors=True)
     else:
-        folder = passed
+        folder = base / OTHERWISE if other_causes(failure.cause, kept.finished.results) else passed
     program = kept.finished.results.program
     return {
         **rate_summary(failure.run, failed, runs),
@@ -193,6 +204,9 @@ def repeat_failure(
         "did_not_start": repeats.lost,
         "cause": msgspec.to_builtins(failure.cause),
         "what": failure.words,
+        "failed_otherwise": len(otherwise),
+        "other_causes": [*dict.fromkeys(cause for causes in otherwise for cause in causes)],
+        "other_run": str(base / OTHERWISE) if otherwise else "",
         "program": program,
         "program_before": failure.program,
         "replayed": str(failure.run.path),
@@ -230,6 +244,14 @@ def place_lines(repeat: RunFolder) -> list[str]:
     return [f"  logs:      {repeat.path / 'nodes'}", f"  report:    {repeat.report}"]
 
 
+def _failed_otherwise(summary: Mapping[str, Any]) -> list[str]:
+    if not summary.get("other_causes"):
+        return []
+    count, cause = summary["failed_otherwise"], Cause(**summary["cause"])
+    lines = another_way(str(count), summary["other_causes"], cause)
+    return [*lines, f"    kept:   {summary['other_run']}"]
+
+
 def describe_repeats(summary: Mapping[str, Any]) -> str:
     """Return the summary of `repeat_failure` as text."""
     before, program = summary["program_before"], summary["program"]
@@ -237,6 +259,7 @@ def describe_repeats(summary: Mapping[str, Any]) -> str:
     scenario, run = shlex.quote(summary["scenario"]), shlex.quote(summary["replayed"])
     lines = [
         f"{summary['failed']} of {summary['runs']} repeats failed again: {summary['what']}",
+        *_failed_otherwise(summary),
         *([f"  another version: it was {before}, and is {program}"] if before != program else []),
         *([f"  {lost} more did not start"] if lost else []),
         *([f"  {rate_words(summary)}"] if summary["changed_files"] else []),

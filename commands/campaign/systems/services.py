@@ -20,6 +20,9 @@ from cluster.systems.services import (
 )
 from cluster.systems.system import Service, System
 from harness.checkers.checker import Checker, Run, Verdict
+from harness.checkers.raft.unexpected_exits import UnexpectedExits
+from harness.checkers.run.circumstances import WithCircumstances
+from harness.checkers.traits import traits_of
 from harness.errors import UserMistake
 from harness.scenario import FaultEntry, Scenario
 from nemesis.catalogue import NEMESES
@@ -143,6 +146,7 @@ class _ForSomeNodes:
 
     def __init__(self, checker: Checker, nodes: Sequence[str]) -> None:
         self.name, self._checker, self._nodes = checker.name, checker, {"", *nodes}
+        self.traits = traits_of(checker)
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
@@ -161,7 +165,11 @@ def excusing_exits(checkers: Sequence[Checker], system: System, own: int) -> tup
     may_exit = {name: kind_of(system, name).may_exit for name in services_of(system)}
     may_exit[OWN] = system.may_exit
     steady = [node for node in nodes if not may_exit[service_of(node)]]
-    return tuple(
-        _ForSomeNodes(one, steady) if one.name == "errors" and len(steady) < len(nodes) else one
-        for one in checkers
-    )
+    if len(steady) == len(nodes):
+        return tuple(checkers)
+    return tuple(_ForSomeNodes(one, steady) if _checks_exits(one) else one for one in checkers)
+
+
+def _checks_exits(checker: Checker) -> bool:
+    inner = checker.checker if isinstance(checker, WithCircumstances) else checker
+    return isinstance(inner, UnexpectedExits)

@@ -50,6 +50,7 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
 from harness.checkers.run.assertions import Assertions
 from harness.checkers.run.cut_off import Wait
+from harness.checkers.traits import Traits
 from harness.errors import UserMistake
 from harness.generator import SECOND_NS
 from harness.history.journal import Journal
@@ -64,6 +65,7 @@ class _Obstacle:
     """Returns unknown: the simulation could not follow the programs."""
 
     name = "simulation"
+    traits = Traits(promise="none", time_may_settle=False)
 
     def __init__(self, ending: Ending) -> None:
         self._ending = ending

@@ -18,6 +18,7 @@ from harness.checkers.causal.memory import PASSED_MAX, check_causal_memory
 from harness.checkers.causal.patterns import Pattern, causal_consistency_patterns, conflict_cycle
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.traits import Tick, Traits
 from harness.history.paired import paired, shown
 
 Level = Literal["consistency", "convergence", "memory"]
@@ -32,6 +33,9 @@ class CausalConsistency:
     """Checks causal consistency at one level; see the module."""
 
     name = "causal"
+    traits = Traits(
+        ticks=(Tick("the history was causally consistent", "{causal_accesses:operation}"),)
+    )
 
     def __init__(
         self, level: Level = "consistency", *, keyed: bool = False, passed_max: int = PASSED_MAX

@@ -34,8 +34,9 @@ from harness.checkers.causal.accesses import (
     accesses_of,
 )
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.evidence import capped, finding
 from harness.checkers.objects.acyclic import topological_order
+from harness.checkers.traits import Tick, Traits
 from harness.history.paired import paired, shown
 
 Guarantee = Literal[
@@ -52,6 +53,7 @@ class SessionGuarantees:
     """Checks session guarantees; see the module."""
 
     name = "session"
+    traits = Traits(ticks=(Tick("sessions kept their guarantees", "{session_accesses:operation}"),))
 
     def __init__(
         self, guarantees: Sequence[Guarantee] = GUARANTEES, *, keyed: bool = False
@@ -88,7 +90,7 @@ class SessionGuarantees:
             broken = [found for found in alone if found] or [together]
         evidence = [*broken, *evidence]
         if evidence:
-            return Verdict(valid=False, facts=facts, evidence=evidence[:EVIDENCE_MAX])
+            return Verdict(valid=False, facts=facts, evidence=capped(evidence))
         if AMBIGUOUS in accesses.saw:
             what = "a value was written twice to one register: unknown which write its reads saw"
             evidence.append(finding(self.name, "ambiguous-writes", what))

@@ -18,6 +18,7 @@ from typing import Any
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import concluded, finding
+from harness.checkers.traits import Tick, Traits
 from harness.history.paired import Paired, paired, shown
 from harness.history.values import frozen
 
@@ -34,6 +35,7 @@ class SessionVersions:
     """Checks session guarantees by version numbers; see the module."""
 
     name = "session"
+    traits = Traits(ticks=(Tick("sessions kept their guarantees", "{session_accesses:operation}"),))
 
     def __init__(self, *, keyed: bool = False) -> None:
         """`keyed`: values are [key, version]."""

@@ -40,6 +40,7 @@ from harness.checkers.raft.committed_log import (
 from harness.checkers.raft.memberships import Members, members_at
 from harness.checkers.raft.replica_state import corrupt_replicas, is_file_damage
 from harness.checkers.registry.reference_model import RowKey, reference_registries
+from harness.checkers.traits import Tick, Traits
 from harness.history.operation import Operation
 
 _LOG_OP = {"write": "put", "cas": "cas"}
@@ -70,6 +71,10 @@ class Durability:
     """
 
     name = "durability"
+    traits = Traits(
+        ticks=(Tick("synced writes survived", "{acked_sync_writes} of {acked_sync_writes}"),),
+        is_about_crashes=True,
+    )
     needs_trace = True
 
     def __init__(self, logged: Logged = logged_register) -> None:

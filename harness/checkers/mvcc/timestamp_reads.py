@@ -19,6 +19,7 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import concluded, finding
 from harness.checkers.mvcc.version_model import VersionModel
 from harness.checkers.raft.committed_log import GroupLog, committed_logs
+from harness.checkers.traits import Tick, Traits
 from harness.history.operation import NEMESIS, Operation
 
 _FACTS = (
@@ -33,6 +34,9 @@ class TimestampReads:
     """Checks the reads of group 0; see the module."""
 
     name = "timestamp reads"
+    traits = Traits(
+        ticks=(Tick("reads saw the version of their timestamp", "{reads_at_timestamps:read}"),)
+    )
     needs_trace = True
 
     def check(self, run: Run) -> Verdict:

@@ -24,7 +24,8 @@ from typing import Any
 import msgspec
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding, untested
+from harness.checkers.evidence import capped, finding, untested
+from harness.checkers.traits import Tick, Traits
 from harness.history.paired import NEVER, Paired, paired, shown
 from harness.history.values import frozen
 
@@ -46,6 +47,17 @@ class Bank:
     """Checks the balances of accounts; see the module."""
 
     name = "bank"
+    traits = Traits(
+        judges_part=True,
+        ticks=(
+            Tick("the total of all accounts stayed the same", "{bank_reads:read}"),
+            Tick(
+                "the last balances followed from the transfers",
+                "{bank_transfers_kept:transfer}",
+                is_optional=True,
+            ),
+        ),
+    )
 
     def __init__(
         self,
@@ -87,13 +99,13 @@ class Bank:
         correct = [read for read in reads if not self._problems(read, expected)]
         context = _Context(correct, transfers)
         evidence = []
-        for read, problems in wrong[:EVIDENCE_MAX]:
+        for read, problems in wrong:
             related = context.of(read)
             evidence += [
                 finding(self.name, name, what, balances=read.result, **shown(read, *related))
                 for name, what in problems
             ]
-        return Verdict(valid=False, facts=facts, evidence=evidence[:EVIDENCE_MAX])
+        return Verdict(valid=False, facts=facts, evidence=capped(evidence))
 
     def _expected(self, reads: list[Paired]) -> _Expected:
         """Return the given total and accounts, or those that the reads suggest."""

@@ -15,7 +15,8 @@ from typing import Any
 import msgspec
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
+from harness.checkers.evidence import concluded, finding
+from harness.checkers.traits import Tick, Traits
 from harness.history.paired import Paired, paired, shown
 
 
@@ -36,6 +37,10 @@ class CounterBounds:
     """Checks the bounds of a counter; see the module."""
 
     name = "counter"
+    traits = Traits(
+        judges_part=True,
+        ticks=(Tick("reads of the counter matched its additions", "{counter_reads:read}"),),
+    )
 
     def __init__(self, *, any_initial: bool = False) -> None:
         """With `any_initial` the counter starts at some value, the same for all reads."""
@@ -59,7 +64,7 @@ class CounterBounds:
             "counter_reads": len(readings),
             "counter_reads_wrong": len(wrong),
         }
-        evidence = [self._wrong(reading) for reading in wrong[:EVIDENCE_MAX]]
+        evidence = [self._wrong(reading) for reading in wrong]
         idle = "" if readings else "the counter was never read"
         return concluded(self.name, facts, evidence, idle=idle)
 
@@ -68,7 +73,10 @@ class CounterBounds:
         bound = f"at least {low:,}" if value < low else f"at most {high:,}"
         what = f"the counter was read as {value:,} when it was {bound}"
         bounds = {"low": low, "read": value, "high": high}
-        return finding(self.name, "bounds", what, bounds=bounds, **shown(reading.read))
+        message = "too low" if value < low else "too high"
+        return finding(
+            self.name, "bounds", what, message=message, bounds=bounds, **shown(reading.read)
+        )
 
 
 def _from_any_start(readings: list[_Reading]) -> list[_Reading]:

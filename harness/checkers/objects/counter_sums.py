@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding, untested
+from harness.checkers.evidence import finding, obstructed
 from harness.checkers.objects.counter_bounds import CounterBounds
 from harness.history.paired import Paired, paired, shown
 
@@ -33,7 +33,7 @@ class CounterSums(CounterBounds):
         highest = max((read.result for read in reads), default=0)
         if 0 < highest <= len(adds) < min(add.argument for add in adds):
             what = "the counter grew by 1 each time: the client's increment must add its amount"
-            return untested(self.name, verdict.facts, what)
+            return obstructed(self.name, verdict.facts, what)
         wrong = verdict and (_going_back(reads) or _no_sum(adds, reads))
         if not wrong:
             return verdict

@@ -26,6 +26,7 @@ from typing import Any
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import concluded, finding, untested
+from harness.checkers.traits import Tick, Traits
 from harness.history.paired import Paired, paired, shown
 
 _NOT_SENT = "no client"
@@ -36,6 +37,17 @@ class FencedLock:
     """Checks fencing tokens; see the module."""
 
     name = "fenced-lock"
+    traits = Traits(
+        judges_part=True,
+        ticks=(
+            Tick("fencing tokens only grew", "{lock_grants:grant}"),
+            Tick(
+                "writes with old tokens were refused",
+                "{lock_writes_refused:write}",
+                is_optional=True,
+            ),
+        ),
+    )
 
     def __init__(self, holds_max: int = 1) -> None:
         self._holds_max = holds_max

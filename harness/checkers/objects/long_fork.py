@@ -18,7 +18,8 @@ from typing import Any
 import msgspec
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.evidence import EVIDENCE_MAX, capped, finding
+from harness.checkers.traits import Tick, Traits
 from harness.history.paired import Paired, paired, shown
 from harness.history.values import frozen, thawed
 
@@ -35,6 +36,10 @@ class LongFork:
     """Checks for long forks; see the module."""
 
     name = "long-fork"
+    traits = Traits(
+        judges_part=True,
+        ticks=(Tick("readers agreed on the order of writes", "{fork_reads:read}"),),
+    )
 
     def __init__(self, group_size: int = 0) -> None:
         """`group_size`: number of registers that every read must have; 0 allows any number."""
@@ -59,7 +64,7 @@ class LongFork:
         }
         evidence = unexpected + forks
         if evidence and not twice:
-            return Verdict(valid=False, facts=facts, evidence=evidence[:EVIDENCE_MAX])
+            return Verdict(valid=False, facts=facts, evidence=capped(evidence))
         unknown = [finding(self.name, "multiple-writes", what) for what in twice]
         odd = [each for each in readings if len(each.registers) != self._group_size]
         if odd and self._group_size:

@@ -16,6 +16,7 @@ from typing import Any
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, untested
 from harness.checkers.objects.acyclic import topological_order
+from harness.checkers.traits import Tick, Traits
 from harness.history.paired import Paired, paired, shown
 from harness.history.values import frozen
 
@@ -24,6 +25,10 @@ class Monotonic:
     """Checks values that only increase; see the module."""
 
     name = "monotonic"
+    traits = Traits(
+        judges_part=True,
+        ticks=(Tick("values never went back", "{monotonic_operations:operation}"),),
+    )
 
     def check(self, run: Run) -> Verdict:
         """Return the verdict.

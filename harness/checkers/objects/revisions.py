@@ -6,7 +6,8 @@ others that have a revision are writes.
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding, untested
+from harness.checkers.evidence import EVIDENCE_MAX, finding, obstructed, untested
+from harness.checkers.traits import Tick, Traits
 from harness.history.operation import REVISION, Operation
 
 
@@ -14,6 +15,11 @@ class Revisions:
     """Reports a revision that is given twice or goes back."""
 
     name = "revisions"
+    traits = Traits(
+        judges_part=True,
+        scope="the run",
+        ticks=(Tick("revisions were unique and rose", "{revisions_seen:revision}"),),
+    )
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``revisions_seen``, ``revisions_wrong``."""
@@ -37,7 +43,9 @@ class Revisions:
         facts = {"revisions_seen": seen, "revisions_wrong": len(wrong)}
         if not seen and any(one.f == REVISION for one in run.history):
             what = "the client has newest_revision, but no operation returned a revision"
-            return untested(self.name, facts, what)
+            answered = any(one.f == REVISION and one.type == "ok" for one in run.history)
+            is_wrong = answered and not run.is_cut_off
+            return (obstructed if is_wrong else untested)(self.name, facts, what)
         evidence = [self._finding(*pair) for pair in wrong[:EVIDENCE_MAX]]
         return Verdict(valid=not wrong, facts=facts, evidence=evidence)
 

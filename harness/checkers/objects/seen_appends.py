@@ -9,6 +9,7 @@ from typing import Any
 
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.evidence import untested
+from harness.checkers.traits import traits_of
 from harness.history.paired import NEVER, Paired, paired
 
 
@@ -16,7 +17,7 @@ class SeenAppends:
     """Judges like a checker of isolation, but returns unknown if no append had an effect."""
 
     def __init__(self, checker: Checker) -> None:
-        self.name = checker.name
+        self.name, self.traits = checker.name, traits_of(checker)
         self._checker = checker
 
     def check(self, run: Run) -> Verdict:

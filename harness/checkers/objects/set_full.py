@@ -24,6 +24,7 @@ from typing import Any
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import concluded, finding
 from harness.checkers.run.stats import quantiles
+from harness.checkers.traits import Tick, Traits
 from harness.history.paired import NEVER, Paired, failed_words, paired, shown
 from harness.history.values import frozen, frozen_all, thawed
 
@@ -140,6 +141,13 @@ class SetFull:
     """Checks a growing set; see the module."""
 
     name = "set"
+    traits = Traits(
+        judges_part=True,
+        ticks=(
+            Tick("acknowledged elements survived", "{elements_acknowledged:element}, none lost"),
+        ),
+        is_about_crashes=True,
+    )
 
     def __init__(self, *, linearizable: bool = True) -> None:
         self._linearizable = linearizable
@@ -174,7 +182,7 @@ class SetFull:
         }
         evidence = [self._lost(element) for element in lost]
         evidence += [
-            self._finding(f"a read contains {thawed(key)!r} twice", thawed(key), read)
+            self._finding("duplicated", f"a read contains {thawed(key)!r} twice", thawed(key), read)
             for key, read in states.duplicated.items()
         ]
         evidence += [
@@ -192,20 +200,29 @@ class SetFull:
         what = f"element {value!r} was added and then lost"
         if element.present is None:
             what = f"the add of element {value!r} was acknowledged, but no later read contains it"
-        return self._finding(what, value, element.add, element.present, element.absent)
+        return self._finding("lost", what, value, element.add, element.present, element.absent)
 
     def _unexpected(self, value: Any, read: Paired, element: _Element | None) -> dict[str, Any]:
         what = f"a read contains {value!r}, which was not added"
         failed = element.failed if element else None
         if failed is None or failed.called > read.returned:
-            return self._finding(what, value, read)
-        return self._finding(f"{what}: {failed_words(failed)}", value, failed, read)
+            return self._finding("unexpected", what, value, read)
+        return self._finding("unexpected", f"{what}: {failed_words(failed)}", value, failed, read)
 
     def _stale(self, element: _Element) -> dict[str, Any]:
         value = element.add.argument
         what = f"a read lacks element {value!r}, which was known before"
-        return self._finding(what, value, element.add, element.absent)
+        return self._finding("stale", what, value, element.add, element.absent)
 
-    def _finding(self, what: str, value: Any, *operations: Paired | None) -> dict[str, Any]:
+    def _finding(
+        self, anomaly: str, what: str, value: Any, *operations: Paired | None
+    ) -> dict[str, Any]:
         known = [operation for operation in operations if operation is not None]
-        return finding(self.name, "acknowledged-survives", what, element=value, **shown(*known))
+        return finding(
+            self.name,
+            "acknowledged-survives",
+            what,
+            message=anomaly,
+            element=value,
+            **shown(*known),
+        )

@@ -13,6 +13,7 @@ from typing import Any
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
+from harness.checkers.traits import Traits
 from harness.history.paired import Paired, paired, shown
 
 
@@ -25,6 +26,7 @@ class SubkeyOrder:
     """Checks the order of subkeys; see the module."""
 
     name = "sequential"
+    traits = Traits()
 
     def check(self, run: Run) -> Verdict:
         """Return the verdict.

@@ -19,7 +19,8 @@ from collections import Counter
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding, untested
+from harness.checkers.evidence import capped, finding, untested
+from harness.checkers.traits import Tick, Traits
 from harness.history.paired import Paired, failed_words, paired, shown
 from harness.history.values import frozen, frozen_all, thawed
 
@@ -77,6 +78,12 @@ class TotalQueue:
     """Checks a queue by counts; see the module."""
 
     name = "total-queue"
+    traits = Traits(
+        judges_part=True,
+        presumes="total-queue",
+        ticks=(Tick("acknowledged messages arrived", "{queue_acknowledged:message}, none lost"),),
+        is_about_crashes=True,
+    )
 
     def __init__(self, *, redelivers: bool = False) -> None:
         self._redelivers = redelivers
@@ -113,9 +120,9 @@ class TotalQueue:
             counts.drains_crashed or lost.total() <= counts.dequeues_crashed
         )
         if unexpected or (lost and not explained):
-            return Verdict(valid=False, facts=facts, evidence=evidence[:EVIDENCE_MAX])
+            return Verdict(valid=False, facts=facts, evidence=capped(evidence))
         if lost:
-            return Verdict(valid="unknown", facts=facts, evidence=evidence[:EVIDENCE_MAX])
+            return Verdict(valid="unknown", facts=facts, evidence=capped(evidence))
         if not counts.delivered:
             return untested(self.name, facts, "the queue delivered no element")
         return Verdict(valid=True, facts=facts)

@@ -7,6 +7,7 @@ from typing import Any
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
+from harness.checkers.traits import Tick, Traits
 from harness.history.paired import Paired, paired, shown
 from harness.history.values import frozen, thawed
 
@@ -15,6 +16,9 @@ class UniqueIds:
     """Checks that identifiers are unique; see the module."""
 
     name = "unique-ids"
+    traits = Traits(
+        ticks=(Tick("no identifier was returned twice", "{ids_acknowledged:identifier}"),)
+    )
 
     def check(self, run: Run) -> Verdict:
         """Return the verdict.

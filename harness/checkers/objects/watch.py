@@ -23,6 +23,7 @@ import msgspec
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import concluded, finding
 from harness.checkers.objects.compactions import acknowledged_changes, false_compactions
+from harness.checkers.traits import Tick, Traits
 from harness.history.paired import Paired, paired, shown
 
 
@@ -49,6 +50,10 @@ class Watch:
     """Checks the events of watches; see the module."""
 
     name = "watch"
+    traits = Traits(
+        judges_part=True,
+        ticks=(Tick("watchers got every change once and in order", "{watch_events:event}"),),
+    )
 
     def __init__(
         self, *, compactions: Literal["asked", "any"] | None = None, by_key: bool = True

@@ -14,6 +14,7 @@ from typing import Any
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import concluded, finding
+from harness.checkers.traits import Traits
 from harness.history.paired import Paired, paired, shown
 from harness.history.values import frozen, frozen_all, thawed
 
@@ -25,6 +26,7 @@ class WritePrecedence:
     """Checks the order of writes that reads show; see the module."""
 
     name = "write-precedence"
+    traits = Traits()
 
     def check(self, run: Run) -> Verdict:
         """Return the verdict.

@@ -17,6 +17,7 @@ from harness.checkers.evidence import EVIDENCE_MAX, finding
 from harness.checkers.partitioned_log.anomalies import ANOMALIES, LogAnomaly
 from harness.checkers.partitioned_log.messages import log_operations
 from harness.checkers.partitioned_log.orders import reconstruct_log
+from harness.checkers.traits import Traits
 from harness.history.paired import paired, shown
 
 ALLOWED: Final = frozenset(["int-send-skip"])
@@ -34,6 +35,7 @@ class LogOrder:
     """Checks the order of messages in a log; see the module."""
 
     name = "log"
+    traits = Traits()
 
     def check(self, run: Run) -> Verdict:
         """Return the verdict.

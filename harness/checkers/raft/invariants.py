@@ -44,13 +44,14 @@ from cluster.trace import (
     VoteDecided,
 )
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, LastCrash, finding
+from harness.checkers.evidence import LastCrash, capped, finding
 from harness.checkers.raft.apply_order import ApplyOrder
 from harness.checkers.raft.committed_log import UNKNOWN, Conflict, GroupLog, Peer
 from harness.checkers.raft.configurations import ConfigurationRules
 from harness.checkers.raft.decisions import DecisionRules, Report
 from harness.checkers.raft.memberships import Members, members_of
 from harness.checkers.raft.replica_state import is_file_damage
+from harness.checkers.traits import Traits
 
 _CONFLICTS = {"data": "log matching", "history": "log matching", "commit": "state machine safety"}
 
@@ -114,6 +115,7 @@ class RaftInvariants:
     """
 
     name = "raft"
+    traits = Traits(promise="nodes")
 
     def __init__(self) -> None:
         self.violations: list[dict[str, Any]] = []
@@ -164,7 +166,7 @@ class RaftInvariants:
             "terms_with_leader": sum(len(group.leaders) for group in self._groups.values()),
         }
         if self.violations:
-            return Verdict(valid=False, facts=facts, evidence=self.violations[:EVIDENCE_MAX])
+            return Verdict(valid=False, facts=facts, evidence=capped(self.violations))
         if not self.entries_committed:
             what = "no entry was committed, so nothing was tested"
             evidence = [finding(self.name, "stimulus", what)]
@@ -453,6 +455,7 @@ class RaftChecker:
     """Checks the same invariants when the run is over."""
 
     name = RaftInvariants.name
+    traits = RaftInvariants.traits
 
     def check(self, run: Run) -> Verdict:
         invariants = RaftInvariants()

@@ -36,6 +36,7 @@ from cluster.trace import (
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
 from harness.checkers.run.availability import RECOVERY_LIMIT_NS, healed_at_ns
+from harness.checkers.traits import Traits
 from harness.history.operation import Operation
 
 UNDONE_BY = {
@@ -63,6 +64,7 @@ class Liveness:
     """Reports members that do not catch up after the heal although no fault holds them back."""
 
     name = "liveness"
+    traits = Traits(promise="progress")
     needs_trace = True
 
     def __init__(self, limit_ns: int = RECOVERY_LIMIT_NS) -> None:

@@ -17,6 +17,7 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, LastCrash, finding
 from harness.checkers.raft.memberships import members_at
 from harness.checkers.raft.replica_state import ROW_CORRUPT
+from harness.checkers.traits import Traits
 
 _Incarnation = tuple[str, int]
 """(node, incarnation) that reported a hash."""
@@ -29,6 +30,8 @@ class Agreement:
     """Compares the state hashes of all replicas."""
 
     name = "agreement"
+    # A state that differs once goes on to differ.
+    traits = Traits(promise="nodes", first_explains_rest=True)
     needs_trace = True
 
     def check(self, run: Run) -> Verdict:

@@ -14,6 +14,7 @@ from harness.checkers.evidence import LastCrash, finding
 from harness.checkers.raft.replica_state import is_disk_fault
 from harness.checkers.raft.trace_views import rare_events
 from harness.checkers.registry.reference_model import HALT_KINDS
+from harness.checkers.traits import Traits
 
 FAILING_STARTS_MAX = 2
 """Consecutive failing starts at one entry that are not yet a loop."""
@@ -37,6 +38,7 @@ class RestartLoop:
     """Reports nodes that keep failing to start at the same entry."""
 
     name = "restart loop"
+    traits = Traits(promise="recovery")
     needs_trace = True
 
     def check(self, run: Run) -> Verdict:

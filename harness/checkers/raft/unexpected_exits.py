@@ -11,7 +11,8 @@ from typing import Any
 
 from cluster.trace import Fault, HitPoint, Started, Stopped
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, LastCrash, finding
+from harness.checkers.evidence import LastCrash, capped, finding
+from harness.checkers.exits import message_of
 from harness.checkers.raft.replica_state import (
     DISK_HEALED,
     ROW_CORRUPT,
@@ -19,6 +20,7 @@ from harness.checkers.raft.replica_state import (
     is_file_damage,
 )
 from harness.checkers.raft.trace_views import rare_events
+from harness.checkers.traits import Traits
 
 _CORRUPT_ROW = "RegistryValueMalformed"
 _INJECTED = "(injected: "
@@ -29,6 +31,7 @@ class UnexpectedExits:
     """Reports exits with an error that no injected disk fault explains."""
 
     name = "errors"
+    traits = Traits(promise="nodes", judges_part=True, scope="the run")
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``errors_forced``, ``errors_unforced``."""
@@ -69,10 +72,9 @@ class UnexpectedExits:
                         f"{node} ended with exit code "
                         f"{event.exit_code}{crashes.words(node, event)}: {event.message}"
                     )
-                    point = crashes.of(node)
-                    evidence.append(
-                        finding(self.name, "no-unexpected-failure", what, event, crash_point=point)
-                    )
+                    found = finding(self.name, "no-unexpected-failure", what, event)
+                    found.update(crash_point=crashes.of(node), message=message_of(event, run.nodes))
+                    evidence.append(found)
                 was_broken[node] = broken.get(node, False)
             crashes.observe(event)
-        return Verdict(valid=not evidence, facts=facts, evidence=evidence[:EVIDENCE_MAX])
+        return Verdict(valid=not evidence, facts=facts, evidence=capped(evidence))

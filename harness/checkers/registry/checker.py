@@ -37,6 +37,7 @@ from harness.checkers.registry.reference_model import (
     Version,
     reference_registries,
 )
+from harness.checkers.traits import Tick, Traits
 
 _INVARIANT_OF_KIND = {
     "rollback": "rollback-halts",
@@ -74,6 +75,16 @@ class RegistryModel:
     """Checks the writer registry. `check` may be called for any number of runs."""
 
     name = "registry"
+    traits = Traits(
+        promise="nodes",
+        ticks=(
+            Tick(
+                "replays of an equal epoch changed nothing",
+                "{replayed_noops} of {replayed_noops}, older epochs included",
+            ),
+            Tick("rollbacks halted the replica", "{rollbacks_halted} of {rollbacks_halted}"),
+        ),
+    )
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; reads option ``expect_halt``."""

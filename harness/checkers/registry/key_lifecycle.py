@@ -22,6 +22,7 @@ from harness.checkers.raft.replica_state import is_file_damage
 from harness.checkers.registry.key_model import KeyModel, KeyVersion
 from harness.checkers.registry.reference_model import reference_registries
 from harness.checkers.run.availability import RECOVERY_LIMIT_NS, healed_at_ns
+from harness.checkers.traits import Tick, Traits
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 
@@ -56,6 +57,7 @@ class KeyLifecycle:
     """Checks the data keys, which belong to group 0 and encrypt the values of all groups."""
 
     name = "data keys"
+    traits = Traits(ticks=(Tick("no epoch of a data key was used twice", "{epochs_begun:epoch}"),))
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``bootstraps``, ``rotations``, ``storage_cutovers``,

@@ -8,10 +8,12 @@ What must happen in some run, not in each, is only counted; `never_met` words it
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from cluster.telling_line import without_particulars
 from cluster.trace import Asserted, AssertionsUnread, Event, Fault, Started
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
 from harness.checkers.run.rejoin import broken_at
+from harness.checkers.traits import Tick, Traits
 
 _NEVER_SHOWN = 10
 
@@ -20,6 +22,17 @@ class Assertions:
     """Checks the assertions that the world has read."""
 
     name = "assertions"
+    traits = Traits(
+        promise="nodes",
+        judges_part=True,
+        time_may_settle=False,
+        scope="the run",
+        ticks=(
+            Tick(
+                "the program's assertions held", "{assertions_checked:assertion}", is_optional=True
+            ),
+        ),
+    )
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`. A program without assertions has no facts.
@@ -52,6 +65,8 @@ class Assertions:
         for one in unexcused:
             first.setdefault((one.node, one.message, one.rule), one)
         evidence = [_finding(one.message or one.place, words(one), one) for one in first.values()]
+        for found in evidence:
+            found["signed_as"] = without_particulars(found["invariant"], run.nodes)
         unreadable = [one for one in unread if not one.torn]
         counts = {
             "assertions_excused": len(violated) - len(unexcused),

@@ -14,6 +14,7 @@ from typing import Any
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, untested
+from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS, Operation
 
 _SECOND_NS = 1_000_000_000
@@ -56,6 +57,7 @@ class Availability:
     """Checks that the cluster serves clients again after the last fault."""
 
     name = "availability"
+    traits = Traits(promise="progress", scope="each workload")
 
     def __init__(self, limit_ns: int = RECOVERY_LIMIT_NS, *, aside: tuple[str, ...] = ()) -> None:
         """Create the checker.

@@ -17,6 +17,7 @@ from cluster.trace import Event, Fault, Stopped, WorkLost, ZerosLeft
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.raft.replica_state import is_disk_fault, is_file_damage
 from harness.checkers.run.crash_facts import failed_stops
+from harness.checkers.traits import traits_of
 from harness.history.operation import Operation
 from harness.history.paired import NEVER, Paired, paired
 
@@ -41,11 +42,11 @@ class WithCircumstances:
     """Judges like another checker, whose findings name operations or a node."""
 
     def __init__(self, checker: Checker) -> None:
-        self.name = checker.name
-        self._checker = checker
+        self.name, self.traits = checker.name, traits_of(checker)
+        self.checker = checker
 
     def check(self, run: Run) -> Verdict:
-        verdict = self._checker.check(run)
+        verdict = self.checker.check(run)
         if verdict.valid is not False:
             return verdict
         operations = {end: one for one in paired(run.history) for end in (one.called, one.index)}

@@ -25,6 +25,7 @@ from cluster.trace import (
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.raft.memberships import joined_by_change
 from harness.checkers.raft.trace_views import rare_events
+from harness.checkers.traits import Traits
 
 _EXIT_FACTS = {
     "kill": "kills",
@@ -74,6 +75,7 @@ class CrashFacts:
     """Counts events of the trace."""
 
     name = "crashes"
+    traits = Traits(promise="none", judges_part=True, scope="the run")
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`. `restores` counts stores rebuilt from a snapshot, `installs` snapshots

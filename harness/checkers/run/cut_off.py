@@ -11,42 +11,13 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import untested
 from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.recovery import AWAIT_SERVICE
+from harness.checkers.traits import Traits
 from harness.history.operation import COMPARE, NEMESIS, WRITE_AGAIN, Operation
 
 BUDGET: Final = "budget"
 """The checker that the results of such a run name."""
 WAITED: Final = "waited_s"
 """Its fact: for how long the run had been waiting, without a fault, when it was cut off."""
-
-SAFETY: Final = frozenset(
-    {
-        "answers",
-        "assertions",
-        "bank",
-        "commands",
-        "counter",
-        "crashes",
-        "episodes",
-        "errors",
-        "fenced-lock",
-        "isolation",
-        "keys",
-        "linearizable",
-        "log",
-        "long-fork",
-        "monotonic",
-        "registers",
-        "rejoin",
-        "revisions",
-        "set",
-        "stats",
-        "total-queue",
-        "watch",
-    }
-)
-"""The checkers that can judge the beginning of a run. Those that also conclude from its last reads
-look at `Run.is_cut_off`.
-"""
 
 STUCK_MIN_S: Final = 10.0
 STUCK_STARTS: Final = 10
@@ -131,6 +102,7 @@ class Unfinished:
     """Returns unknown, with `words` about the cut and with the `wait` that it found."""
 
     name = BUDGET
+    traits = Traits(promise="none")
 
     def __init__(self, words: str, wait: Wait | None = None) -> None:
         self._words, self._wait = words, wait

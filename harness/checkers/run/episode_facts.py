@@ -3,6 +3,7 @@
 from collections import Counter
 
 from harness.checkers.checker import Run, Verdict
+from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS
 
 LAST_EPISODE = "last_episode_at_ns"
@@ -13,6 +14,7 @@ class EpisodeFacts:
     """Sums the ``counts`` in the completions of episodes."""
 
     name = "episodes"
+    traits = Traits(promise="none", judges_part=True)
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the fact ``episodes`` is a table of what happened how often. The other

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
+from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS, Operation
 from harness.scenario import THERE, After, At, FaultEntry, InOrder
 from harness.triggers import Trigger, conditions_of
@@ -17,6 +18,7 @@ class ExactFaults:
     """Returns unknown if a fault of the scenario was never invoked."""
 
     name = "exact-faults"
+    traits = Traits(promise="none")
 
     def __init__(self, faults: Sequence[FaultEntry]) -> None:
         self._faults = faults

@@ -9,10 +9,12 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
+from cluster.telling_line import without_particulars
 from cluster.trace import Event, Fault, Stopped
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding
+from harness.checkers.evidence import concluded, finding, obstructed
 from harness.checkers.run.rejoin import broken_at
+from harness.checkers.traits import Tick, Traits
 from harness.history.faults import healing_position
 from harness.history.operation import NEMESIS, Operation
 
@@ -28,6 +30,15 @@ class ExitCodes:
     """Reports each command that failed, unless the disk of its own node was broken on purpose."""
 
     name = "commands"
+    traits = Traits(
+        judges_part=True,
+        ticks=(
+            Tick(
+                "test commands succeeded",
+                "{commands_ended:command}, {commands_under_faults} under faults",
+            ),
+        ),
+    )
 
     def __init__(self, template: str, every: Collection[str], last: Collection[str]) -> None:
         """`every` command is given as ``template/name``; one of the names in `last` must end."""
@@ -51,12 +62,13 @@ class ExitCodes:
             "commands_without_end": len(done) - len(ended),
             "commands_excused": len(failed) - len(wrong),
         }
+        slow = next((one for one in done if one.error == TOO_SLOW), None)
+        if slow and not wrong:
+            return obstructed(self.name, facts, f"{slow.f} on {slow.node}: {TOO_SLOW}")
         idle = "" if run.is_cut_off else self._why_no_pass(done, tested)
-        return concluded(self.name, facts, [*map(self._finding, wrong)], idle=idle)
+        return concluded(self.name, facts, [self._finding(one, run) for one in wrong], idle=idle)
 
     def _why_no_pass(self, done: Collection[Operation], tested: int) -> str:
-        if slow := next((one for one in done if one.error == TOO_SLOW), None):
-            return f"{slow.f} on {slow.node}: {TOO_SLOW}"
         if not tested:
             return (
                 "no test command ended under faults: the run needs faults, "
@@ -69,10 +81,16 @@ class ExitCodes:
             )
         return ""
 
-    def _finding(self, one: Operation) -> dict[str, Any]:
+    def _finding(self, one: Operation, run: Run) -> dict[str, Any]:
         what = f"{one.f} on {one.node} ended with {one.error}"
         return finding(
-            self.name, one.f, what, node=one.node, time_ns=one.time_ns, operations=[one.index]
+            self.name,
+            one.f,
+            what,
+            node=one.node,
+            time_ns=one.time_ns,
+            operations=[one.index],
+            message=without_particulars(one.error, run.nodes),
         )
 
 

@@ -6,6 +6,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from harness.checkers.checker import Checker, Run, Verdict, check_safely, merge_valid
+from harness.checkers.traits import traits_of
 from harness.history.joint import part_of
 
 WORKLOAD = "workload"
@@ -29,6 +30,7 @@ class OfWorkloads:
         self, checkers: Mapping[str, Checker], renamed: Mapping[str, Mapping[str, str]]
     ) -> None:
         [self.name] = {checker.name for checker in checkers.values()}
+        self.traits = traits_of(next(iter(checkers.values())))
         self._checkers, self._renamed = checkers, renamed
 
     def check(self, run: Run) -> Verdict:
@@ -56,11 +58,12 @@ class ForEachWorkload:
     """
 
     def __init__(self, checker: Checker, workloads: tuple[str, ...]) -> None:
-        self.name = checker.name
+        self.name, self.traits = checker.name, traits_of(checker)
         self._checker, self._workloads = checker, workloads
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
         verdicts = [_judged(self._checker, run, one, places=False) for one in self._workloads]
         valid = merge_valid([verdict.valid for verdict in verdicts])
-        return next(verdict for verdict in verdicts if verdict.valid == valid)
+        worst = [verdict for verdict in verdicts if verdict.valid == valid]
+        return replace(worst[0], evidence=[found for one in worst for found in one.evidence])

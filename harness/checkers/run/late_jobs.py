@@ -6,6 +6,7 @@ slow job, or a server that has given up.
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import untested
+from harness.checkers.traits import Traits
 
 ENDED_LATE = "ended_late"
 """In the final state of such a node."""
@@ -15,6 +16,7 @@ class LateJobs:
     """Returns unknown if a container has ended like a job, but after the load began."""
 
     name = "jobs"
+    traits = Traits(promise="none", time_may_settle=False)
 
     def check(self, run: Run) -> Verdict:
         late = [node for node, groups in run.final_state.items() if ENDED_LATE in groups["0"]]

@@ -2,12 +2,14 @@
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
+from harness.checkers.traits import Traits
 
 
 class LivelockFound:
     """Returns invalid: the world saw the livelock and ended the run."""
 
     name = "livelock"
+    traits = Traits(promise="nodes")
 
     def __init__(self, at_ns: int, what: str) -> None:
         self._at_ns = at_ns

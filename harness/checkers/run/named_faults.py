@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping
 from cluster.trace import HitPoint
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
+from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS, Operation
 
 _CRASH_POINT = "crash-point"
@@ -18,6 +19,7 @@ class NamedFaults:
     """Returns unknown if a named nemesis made no fault. `faults` maps each to its operations."""
 
     name = "named-faults"
+    traits = Traits(promise="none")
 
     def __init__(self, faults: Mapping[str, Collection[str]]) -> None:
         self._faults = faults

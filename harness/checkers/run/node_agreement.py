@@ -12,6 +12,7 @@ from typing import Any
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, untested
+from harness.checkers.traits import Tick, Traits
 from harness.history.operation import COMPARE, Operation
 
 _KEYS_MAX = 100
@@ -47,6 +48,11 @@ class NodeAgreement:
     """Reports the nodes that hold something else than most do."""
 
     name = "nodes"
+    traits = Traits(
+        time_may_settle=False,
+        scope="the run",
+        ticks=(Tick("all nodes held the same in the end", "{keys_compared:key}"),),
+    )
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``nodes_compared``, ``keys_compared``."""

@@ -16,9 +16,10 @@ import msgspec
 
 from cluster.node_names import is_majority, service_of
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
+from harness.checkers.evidence import finding, obstructed, untested
 from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS, Availability
 from harness.checkers.run.rejoin import broken_at, damaged_nodes
+from harness.checkers.traits import Traits
 from harness.history.operation import COMPARE, NEMESIS, WRITE_AGAIN, Operation
 
 AWAIT_SERVICE = "await-service"
@@ -32,6 +33,7 @@ class Recovery:
     """Reports a system that did not recover."""
 
     name = "availability"
+    traits = Traits(promise="progress", scope="each workload")
 
     def __init__(self, limit_ns: int = RECOVERY_LIMIT_NS) -> None:
         """`limit_ns`: time after the last fault within which an operation must succeed."""
@@ -53,6 +55,7 @@ class Recovery:
             what = f"the system's client does not work: {errors[-1]}"
         elif is_majority(damaged_nodes(run.trace), run.nodes, or_half=True):
             what = "nothing could be read in the end: no majority of the nodes has undamaged files"
+            return untested(self.name, verdict.facts, what)
         elif errors and _never_worked(run.history, verdict.facts["healed_at_ns"]):
             what = (
                 "all nodes are ready, but what failed has never succeeded; check the client: "
@@ -62,9 +65,7 @@ class Recovery:
         hint = f" (a slow system needs a longer {'final' if slow else 'recovery'}_timeout_s)"
         if what:
             what += hint if slow else ""
-            return msgspec.structs.replace(
-                verdict, valid="unknown", evidence=[finding(self.name, "stimulus", what)]
-            )
+            return obstructed(self.name, verdict.facts, what)
         last = f"; the last error: {errors[-1]}" if errors else ""
         evidence = [
             {**found, "what": f"did not recover after the last fault: {found['what']}{last}{hint}"}

@@ -13,8 +13,10 @@ from typing import Any
 from cluster.trace import Event, Fault, Started
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
+from harness.checkers.exits import exit_that_keeps_down, message_of
 from harness.checkers.raft.replica_state import DISK_HEALED, is_disk_fault, is_file_damage
 from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS, Operation
 
 CANNOT_START = "it fails at every start"
@@ -52,6 +54,7 @@ class Rejoin:
     """Reports nodes that do not serve again within `limit_ns`."""
 
     name = "rejoin"
+    traits = Traits(promise="recovery", judges_part=True, scope="the run")
 
     def __init__(self, limit_ns: int) -> None:
         self._limit_s = limit_ns / _SECOND_NS
@@ -62,28 +65,41 @@ class Rejoin:
         done = [one for one in run.history if one.process == NEMESIS][1::2]
         is_downgraded = any(one.f == "downgrade" for one in done)
         evidence = [
-            finding(self.name, "cluster-recovers", what, node=node, time_ns=operation.time_ns)
-            for operation, node, what in self._problems(done)
+            finding(
+                self.name, "cluster-recovers", what, node=node, time_ns=operation.time_ns, **more
+            )
+            for operation, node, what, more in self._problems(done, run)
             if not is_downgraded and node not in broken_at(run.trace, operation.time_ns)
         ]
         crashes = sum(len(_table(one, "struck")) for one in done)
         return Verdict(valid=not evidence, facts={"disk_crashes": crashes}, evidence=evidence)
 
-    def _problems(self, done: Sequence[Operation]) -> Iterator[tuple[Operation, str, str]]:
-        """Yield what is wrong after each fault, with the node; each node that stays down once."""
+    def _problems(
+        self, done: Sequence[Operation], run: Run
+    ) -> Iterator[tuple[Operation, str, str, dict[str, Any]]]:
+        """Yield what is wrong after each fault, with the node and further fields of the finding.
+
+        A node that stays down is reported once.
+        """
+        waits = [_table(one, "behind") for one in done if one.f == CATCH_UP]
+        down_in_the_end = waits[-1] if waits else {}
         down: set[str] = set()
         for operation in done:
             crashed = _table(operation, "struck")
             for node, where in crashed.items():
                 if operation.value.get("others_served") is False:
                     what = f"no other node served while {node} was down {_after(operation, where)}"
-                    yield operation, node, what
+                    yield operation, node, what, {"message": "no other node serves"}
             waiting = _table(operation, "behind" if operation.f == CATCH_UP else "not_ready")
             for node, reason in waiting.items():
                 if node not in down:
                     after = _after(operation, crashed.get(node, ""))
                     limit = "" if reason == CANNOT_START else f" within {self._limit_s:.0f} s"
-                    yield operation, node, f"{node} does not serve again{limit} {after}: {reason}"
+                    what = f"{node} does not serve again{limit} {after}: {reason}"
+                    ending = exit_that_keeps_down(run.trace, node, operation.time_ns)
+                    message = message_of(ending, run.nodes) if ending else "a node is not ready"
+                    more = {"message": message, "stays_down": node in down_in_the_end}
+                    yield operation, node, what, more
             down |= {*waiting}
 
 

@@ -4,12 +4,20 @@ As in Jepsen, the verdict is valid if every kind of client operation succeeded a
 otherwise unknown: a workload in which all writes failed has tested nothing.
 """
 
+from collections.abc import Sequence
+from itertools import takewhile
 from typing import Any
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import untested
-from harness.history.operation import NEMESIS
+from harness.checkers.evidence import obstructed, untested
+from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.run.recovery import AWAIT_SERVICE
+from harness.checkers.run.rejoin import broken_at
+from harness.checkers.traits import Traits
+from harness.history.operation import NEMESIS, Operation
 
+NEVER_SUCCEEDED = "never_succeeded"
+"""The field of the finding that lists these kinds of operation."""
 _QUANTILES = (0.5, 0.95, 0.99, 1.0)
 
 
@@ -31,10 +39,15 @@ class Stats:
     """Counts operations; returns unknown if a kind of operation never succeeded."""
 
     name = "stats"
+    traits = Traits(promise="none", judges_part=True, scope="the run")
 
-    def __init__(self, may_fail: tuple[str, ...] = ()) -> None:
-        """Create the checker. None of the operations in `may_fail` needs to succeed."""
-        self._may_fail = may_fail
+    def __init__(self, may_fail: tuple[str, ...] = (), limit_ns: int | None = None) -> None:
+        """Create the checker. None of the operations in `may_fail` needs to succeed.
+
+        `limit_ns` is the recovery timeout of a system. What fails for so long without a fault does
+        not lack time.
+        """
+        self._may_fail, self.limit_ns = may_fail, limit_ns
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; fact ``operations``: f -> counts by type, fraction of ok, latency
@@ -72,7 +85,24 @@ class Stats:
                 (f"; the first error: {errors[f]}" for f in never if f in errors), ""
             )
             what = f"never succeeded: {', '.join(never)}{first_error}"
-        return untested(self.name, facts, what)
+        is_refused = self.limit_ns is not None and _failing_ns(run, never) >= self.limit_ns
+        verdict = (obstructed if is_refused else untested)(self.name, facts, what)
+        verdict.evidence[0][NEVER_SUCCEEDED] = never
+        return verdict
+
+
+def _failing_ns(run: Run, never: Sequence[str]) -> int:
+    """Return for how long the operations `never` were tried before the faults, or after them."""
+
+    def is_calm(one: Operation) -> bool:
+        return one.process != NEMESIS or one.f in (AWAIT_SERVICE, CATCH_UP)
+
+    after = [] if broken_at(run.trace) else takewhile(is_calm, reversed(run.history))
+    tried = [
+        [one.time_ns for one in calm if one.f in never]
+        for calm in (takewhile(is_calm, run.history), after)
+    ]
+    return max((max(times) - min(times) for times in tried if times), default=0)
 
 
 def _row(counts: dict[str, int], latencies: list[int]) -> dict[str, Any]:

@@ -7,6 +7,7 @@ it: a lock that a crash left behind is enough. The operation ``write-again`` tri
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, untested
+from harness.checkers.traits import Traits
 from harness.history.operation import WRITE_AGAIN
 
 
@@ -14,6 +15,7 @@ class StuckKeys:
     """Reports keys that take no write while another does; unknown if none does."""
 
     name = "keys"
+    traits = Traits(promise="progress", judges_part=True, time_may_settle=False, scope="the run")
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; fact ``keys_written_again``."""

@@ -9,6 +9,7 @@ from collections import Counter
 from cluster.trace import Stopped, WorkLost
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import untested
+from harness.checkers.traits import Traits
 
 NOT_FSYNCED = "not_fsynced"
 SYNCFS = "syncfs and sync store nothing on a mounted disk: see Limits in docs/power-loss.md"
@@ -26,6 +27,7 @@ class UnusedDisks:
     """
 
     name = "disks"
+    traits = Traits(promise="none", time_may_settle=False)
 
     def check(self, run: Run) -> Verdict:
         losses = Counter(

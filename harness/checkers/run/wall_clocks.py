@@ -17,6 +17,7 @@ from typing import Any
 from cluster.trace import Fault
 from harness.checkers.checker import Run, Valid, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS
 
 _JUMP_NS = 100_000_000
@@ -30,6 +31,7 @@ class WallClocks:
     """
 
     name = "clocks"
+    traits = Traits(promise="none")
 
     def __init__(self, *, jump_needed: bool = True, readable: bool = True) -> None:
         self._jump_needed = jump_needed

@@ -5,6 +5,7 @@ from typing import Any
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding
 from harness.checkers.run.joint import WORKLOAD
+from harness.checkers.traits import Traits
 from harness.history.joint import workload_of
 from harness.history.operation import WRONG_ANSWER, Operation
 
@@ -13,6 +14,7 @@ class WrongAnswers:
     """Returns invalid if a client could not interpret an answer (`harness.runner.client`)."""
 
     name = "answers"
+    traits = Traits(promise="nodes", judges_part=True, scope="the run")
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; fact ``wrong_answers``."""

@@ -18,6 +18,7 @@ import msgspec
 
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import EVIDENCE_MAX, finding
+from harness.checkers.traits import Tick, Traits
 from harness.checkers.transactions import list_append, rw_register, weak_lists, weak_registers
 from harness.checkers.transactions.anomalies import (
     Anomaly,
@@ -305,6 +306,15 @@ class Isolation:
     """Checks the isolation of a run's transactions; see the module."""
 
     name = _NAME
+    traits = Traits(
+        judges_part=True,
+        ticks=(
+            Tick(
+                "transactions were {isolation_models}",
+                "{isolation_transactions_judged:transaction}",
+            ),
+        ),
+    )
 
     def __init__(
         self, models: Sequence[str] = (DEFAULT_MODEL,), key_order: KeyOrder = "unknown"

@@ -16,10 +16,8 @@ from cluster.systems.etcd import Etcd
 from cluster.systems.redis import Redis
 from cluster.systems.services import further_nodes
 from cluster.worlds.tape import Stream
-from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.joint_workloads import WorkloadTurns, joined
 from commands.campaign.search.many_seeds import SearchMode, fresh_attempt
-from commands.campaign.search.run_brief import AttemptResult, RunBrief
 from commands.campaign.seeds.seed_plan import Place, in_turns, plan_seed
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from commands.campaign.subjects.catalogue import subject_of
@@ -81,9 +79,8 @@ def test_a_workload_that_fails_the_trial_gets_the_next_seed_and_the_rest_another
     workloads = joined(["append", "register", "set", "own.py"])
     turns = WorkloadTurns(workloads, "system.py")
     checkers = {"set": {"valid": False, "evidence": [{"workload": "set"}]}}
-    attempt = Attempt(-1, Scenario(workload=turns.untried))
 
-    apart = turns.learn(AttemptResult(attempt, RunBrief(0, False, "", {}, 0), [], {}, checkers), 4)
+    apart = turns.learn(False, checkers, 4)
 
     assert (apart, turns.workload(4), turns.untried) == (["set"], "set", "append+register")
     assert {*map(turns.workload, range(5, 20))} == {"append+register", "set", "own.py"}

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 import pytest
 
 from cluster.systems.system import System
-from cluster.worlds.system.log_search import BLOCK_BYTES, matching_lines
+from cluster.worlds.system.log_search import BLOCK_BYTES, find_matches
 
 PYTHON_THREAD = (
     'Exception in thread Thread-1 (merge):\nTraceback (most recent call last):\n  File "db.py", '
@@ -77,7 +77,7 @@ DECORATIONS: dict[str, Callable[[str], str]] = {
 
 def found(log: bytes, patterns: Sequence[str] = System.log_errors) -> list[str]:
     """The lines of `log` that match."""
-    return [*matching_lines(io.BytesIO(log), len(log), patterns)]
+    return [match.line for match in find_matches(io.BytesIO(log), len(log), patterns)]
 
 
 @pytest.mark.parametrize("decoration", DECORATIONS)

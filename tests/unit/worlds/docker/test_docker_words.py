@@ -70,8 +70,10 @@ def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
     assert parts - packed == {
         "command_name.py",
         "image",
+        "log_record.py",
         "node_names.py",
         "systems",
+        "telling_line.py",
         "user_cache.py",
         "worlds",
     }

@@ -1,0 +1,42 @@
+"""Mark the findings that merely follow from another, so that one bug is one cause.
+
+A node that refuses to start also fails to come back, and its system may fail to serve. These
+findings stay in the results, but are no causes. Wrong or lost data is never a consequence.
+"""
+
+from collections.abc import Mapping, Sequence
+
+from cluster.trace import Event
+from harness.checkers.exits import exit_that_keeps_down
+from harness.checkers.finding import Finding
+from harness.checkers.traits import Promise
+
+
+def mark_consequences(found: Mapping[Promise, Sequence[Finding]], trace: Sequence[Event]) -> None:
+    """Set ``is_consequence`` in the findings of failed checkers, which are given by promise."""
+    # A panic that ends a node is found in its exit and again in its log.
+    first_checker: dict[tuple[str, str], str] = {}
+    for one in found["nodes"]:
+        first = first_checker.setdefault((one.invariant, one.message), one.checker)
+        if one.message and first != one.checker:
+            one["is_consequence"] = True
+    failed = dict.fromkeys(one.node for one in found["nodes"])
+
+    def down_at(one: Finding) -> list[str]:
+        return [node for node in failed if exit_that_keeps_down(trace, node, one.time_ns or 0)]
+
+    for one in found["recovery"]:
+        down = down_at(one)
+        if exit_that_keeps_down(trace, one.node, one.time_ns or 0):
+            # Where programs may exit, this finding is the only one with the reason.
+            told = [other.message for other in found["nodes"] if other.node == one.node]
+            follows = one.node in down and one.message in ("", *told)
+        else:
+            # It may wait for the nodes that are down, but not if the system serves without them.
+            follows = bool(down and found["progress"])
+        if follows:
+            one["is_consequence"] = True
+    for one in found["progress"]:
+        down = down_at(one) + [other.node for other in found["recovery"] if other.stays_down]
+        if one.node in down or (down and not one.node):
+            one["is_consequence"] = True

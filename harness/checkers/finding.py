@@ -1,0 +1,50 @@
+"""`Finding`: one thing that a checker has found. `harness.checkers.evidence.finding` makes one."""
+
+# ruff: noqa: RUF012 - `Record` copies a default whenever it returns it
+from typing import Any, Final
+
+from harness.typed_record import Record
+
+STIMULUS: Final = "stimulus"
+"""The `Finding.invariant` of a run that has not tested what it was meant to."""
+
+
+class Finding(Record):
+    """The fields that Reprise acts on. Pages list any further ones as they are."""
+
+    checker: str = ""
+    what: str = ""
+    """The finding in words, for people; its first line can stand alone."""
+    summary: str = ""
+    """A sentence that is shown in place of that line."""
+
+    # With `checker` these make the signature, see `harness.checkers.signature`.
+    invariant: str = ""
+    """The rule that was broken."""
+    signed_as: str = ""
+    """What the signature has in place of `invariant`, where that would split one cause."""
+    message: str = ""
+    """What tells two violations of the rule apart: a word such as ``lost``, or the program's own
+    telling line without its particulars.
+    """
+
+    is_consequence: bool = False
+    """Whether it merely follows from another finding, see `harness.checkers.consequences`."""
+    stays_down: bool = False
+    """Whether its node did not serve at the end of the run."""
+    blocks_pass: bool = False
+    """Of an unknown verdict: whether the program, its client or a defect gave the reason. A second
+    try would only hide that.
+    """
+
+    workload: str = ""
+    """In a run of several workloads: the one that it is about."""
+    node: str = ""
+    group: int = 0
+    index: int | None = None
+    """The place of an entry in the Raft log."""
+    time_ns: int | None = None
+    crash_point: str = ""
+    """Where or how the node had last crashed."""
+    operations: list[int | dict[str, Any]] = []
+    """The operations that show it: their indexes in the history, or their fields."""

@@ -1,0 +1,84 @@
+"""Finds the workloads of a joint run that share data: one reads a value that only another wrote.
+
+That happens if a client's ``elements`` lists a table that its ``write`` fills too. The checker of
+the reader then fails although the system is right. Nothing less than such a value shows it: a
+system may also have a bug that needs both workloads.
+"""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.traits import Traits
+from harness.history.joint import plain_name, workload_of
+from harness.history.operation import Operation
+
+DISTURBED: Final = "workloads_disturbed"
+"""The fact with the workloads whose findings shared data can explain."""
+
+_COMPUTED: Final = ("bank", "counter", "lock")
+"""Their reads return sums and tokens, in which the value of another workload cannot be seen."""
+_QUOTED: Final = re.compile(r"\b[a-z]+\d+\b|\b\d{7,}\b")
+"""A key or an element in an error. A smaller number may as well be a port or an offset."""
+
+
+class SharedData:
+    """Reports the fact `DISTURBED`; it judges nothing."""
+
+    name = "shared data"
+    traits = Traits(promise="none", judges_part=True)
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`."""
+        disturbed: set[str] = set()
+        for reader, writer in _foreign_reads(run.history):
+            disturbed.add(reader)
+            # To be read does a workload no harm, unless a dequeue takes its value away.
+            if reader == "queue" or writer in _COMPUTED:
+                disturbed.add(writer)
+        return Verdict(valid=True, facts={DISTURBED: sorted(disturbed)})
+
+
+def _foreign_reads(history: Sequence[Operation]) -> Iterator[tuple[str, str]]:
+    """Yield the reader and the writer of each value that its reader had not written by then."""
+    writers: defaultdict[str, set[str]] = defaultdict(set)
+    count = 0
+    for one in history:
+        workload, f = workload_of(one.f), plain_name(one.f)
+        if one.type == "invoke" and workload:
+            written = [*_texts(one.value)]
+            if (workload, f) == ("counter", "add"):
+                count += one.value
+                written.append(str(count))
+            elif (workload, f) == ("set", "add"):
+                written.append(f"e{one.value}")  # its key, where the client has only keys
+            for value in written:
+                writers[value].add(workload)
+        elif workload:
+            seen = _texts(_read(workload, one.value)) if one.type == "ok" else ()
+            for value in (*seen, *_QUOTED.findall(one.error)):
+                # Zero is what lost data reads as, whoever else has written it.
+                if value != "0" and workload not in writers[value]:
+                    yield from ((workload, writer) for writer in sorted(writers[value]))
+
+
+def _read(workload: str, value: Any) -> Any:
+    """Return a completion's value without the numbers that the system has made itself."""
+    if workload == "watch":
+        return [event[1:] for event in value["events"]] if isinstance(value, Mapping) else None
+    if workload == "bank":
+        return None if "amount" in value else [*value]
+    return None if workload == "lock" else value
+
+
+def _texts(value: Any) -> Iterator[str]:
+    """Yield the keys and numbers in `value` as texts, since a store may return either form."""
+    if isinstance(value, Mapping):
+        value = [*value.values()]
+    if isinstance(value, list | tuple):
+        for one in value:
+            yield from _texts(one)
+    elif value is not None:
+        yield str(value)

@@ -1,0 +1,80 @@
+"""The signature of a cause: the one answer to whether two findings show the same bug.
+
+It is the checker, the rule that was broken, and a message that tells two violations of that rule
+apart. It has nothing that differs between two seeds of one bug: no number, node or fault.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+
+from cluster.telling_line import without_particulars
+from harness.checkers.finding import Finding
+from harness.checkers.invariant_names import CODES, name_of
+
+UNNAMED: Final = "violation"
+"""The anomaly of a finding that names no rule."""
+_EXIT: Final = CODES["no-unexpected-failure"]
+
+
+class Cause(msgspec.Struct, frozen=True):
+    """Why a run is invalid. `checker`, `anomaly` and `message` are its signature.
+
+    `code_point` is the crash that preceded the anomaly in a replica of the reference cluster. It
+    is no part of the signature, because one bug shows after many crashes. But shrinking and a
+    replay in another world keep it, so that they show the same events.
+    """
+
+    checker: str
+    anomaly: str
+    code_point: str = ""
+    message: str = ""
+
+    @property
+    def signature(self) -> Cause:
+        """What is equal for all findings of one bug."""
+        return Cause(self.checker, self.anomaly, message=self.message)
+
+    @property
+    def words(self) -> str:
+        """The cause as output and pages show it."""
+        return self._text(name_of(self.anomaly))
+
+    @property
+    def stored(self) -> str:
+        """The cause as results store it, with the code of its invariant."""
+        return self._text(self.anomaly)
+
+    def is_shown_by(self, found: Finding) -> bool:
+        """Return whether a finding has this cause.
+
+        Earlier releases stored no messages, so a cause without one stands for any.
+        """
+        other = cause_in(found)
+        return (
+            self.checker == other.checker
+            and self.anomaly in (other.anomaly, found.invariant)
+            and self.message in ("", other.message)
+            and self.code_point in ("", found.crash_point)
+        )
+
+    def _text(self, anomaly: str) -> str:
+        message = f" ({self.message})" if self.message else ""
+        after = f", after {self.code_point}" if self.code_point else ""
+        return f"{self.checker}: {anomaly}{message}{after}"
+
+
+def cause_in(fields: Mapping[str, Any]) -> Cause:
+    """Return the cause of one finding."""
+    found = Finding.of(fields)
+    # Earlier releases stored the findings of users unchecked, so a field may be no text.
+    anomaly, message = str(found.signed_as or found.invariant), str(found.message)
+    if not anomaly:
+        # Its author's words are all that tells it from the other findings of its checker.
+        message = message or without_particulars(str(found.what).partition("\n")[0])
+    # A program that refuses to start has one bug, whether a kill or a power loss came before.
+    code_point = "" if anomaly == _EXIT else str(found.crash_point)
+    return Cause(str(found.checker), anomaly or UNNAMED, code_point, message)

@@ -1,0 +1,62 @@
+"""What a checker says about itself, so that no other code has to know it by its name.
+
+Results store the traits of each checker. `harness.checkers.stored_traits` reads them back.
+"""
+
+from typing import Final, Literal, NamedTuple, get_args
+
+import msgspec
+
+Promise = Literal["data", "nodes", "recovery", "progress", "none"]
+"""The kinds of promise, the gravest first. The causes of a run have this order.
+
+* ``data``: clients see no wrong data, and lose none.
+* ``nodes``: nothing goes wrong inside a node, such as a panic or a broken rule of Raft.
+* ``recovery``: each node comes back after a fault.
+* ``progress``: the system serves its clients again.
+* ``none``: the checker counts, or asks whether the run has tested anything.
+"""
+PROMISES: Final[tuple[Promise, ...]] = get_args(Promise)
+
+
+class Tick(NamedTuple):
+    """A line in the output of a pass: what has held, and the facts that show it.
+
+    ``{fact}`` stands for the value of a fact, ``{fact:noun}`` for a number with its noun. If the
+    `evidence` begins with zero, the guarantee was not exercised.
+    """
+
+    words: str
+    evidence: str
+    is_optional: bool = False
+    """Whether runs that lack its facts have not promised it."""
+
+
+class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The attribute ``traits`` of a checker. One without it has the defaults."""
+
+    promise: Promise = "data"
+    judges_part: bool = False
+    """Whether a violation that it finds in the beginning of a history is one whatever follows. It
+    is then also asked during a run, and about one that was cut off: see `Run.is_cut_off`.
+    """
+    time_may_settle: bool = True
+    """Whether a longer run could settle its unknown. If not, that keeps a search from passing."""
+    scope: Literal["its workload", "each workload", "the run"] = "its workload"
+    """What it judges in a run of several workloads."""
+    first_explains_rest: bool = False
+    """Whether its later findings follow from its first, and so have the same cause."""
+    presumes: str = ""
+    """A condition in `harness.records.failure_cause.PRESUMED` that a shrunk history must meet."""
+    ticks: tuple[Tick, ...] = ()
+    is_about_crashes: bool = False
+    """Whether its tick should say through how many crashes it has held."""
+
+
+DEFAULT_TRAITS: Final = Traits()
+
+
+def traits_of(checker: object) -> Traits:
+    """Return the traits of any checker."""
+    traits = getattr(checker, "traits", None)
+    return traits if isinstance(traits, Traits) else DEFAULT_TRAITS
