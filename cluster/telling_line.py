@@ -62,7 +62,7 @@ _EXCEPTION = re.compile(
 _FAILED_TEST = re.compile(r"E {3,}\S|\s+\w+_test\.go:\d+: ")
 """How pytest and Go's tests give the reason."""
 _FRAME = _any_of(
-    r"\s|#\d+\s|\S+\(\S*\)\s?\[0x|stack backtrace:",
+    r"\s|#\d+\s|\S+\(\S*\)\s?\[0x|stack backtrace:|assert (?!.*failed)",
     r"goroutine \d+ |created by |\[signal |[\w./-]+\.[\w.()*\[\]]+\(.*\)$|panic\(",
 )
 _BANNER = re.compile(r"[\W_]*$|(?:===|---|___|!!!)")
@@ -84,11 +84,12 @@ _TROUBLE = _any_of(
 )
 
 
-def telling_line(output: str) -> str:
+def telling_line(output: str, *, only_errors: bool = False) -> str:
     """Return the line that tells the error, from the last `output` of a program that has failed.
 
     The line is verbatim, but for colours. A message that stands in two lines is joined. Pass the
-    output of one start only; for none, the result is ``""``.
+    output of one start only; for none, the result is ``""``. If no line reads like an error, it is
+    the last one, or with `only_errors` none: that suits a program that still runs.
     """
     rows = [plain_text(row[:_LINE_MAX]).rstrip() for row in output.splitlines()[-_LINES_MAX:]]
     rows = [row for row in rows if row]
@@ -96,6 +97,8 @@ def telling_line(output: str) -> str:
     if crash := _first_of_last_crashes(lines):
         return crash
     near = [line for line in lines if line.weight > _Weight.FAREWELL][-_NEAR_LINES:] or lines
+    if only_errors:
+        near = [line for line in near if line.weight >= _Weight.ERROR]
     return max(reversed(near), key=lambda line: line.weight).text if near else ""
 
 

@@ -102,7 +102,7 @@ def explored(request: Request, store: Path, *, quiet: bool) -> Exploration:
 
 def replay_cause(folder: Path, *, json: bool, quiet: bool) -> int:
     """Check the image in `folder` again, and print the outcome; return the exit code."""
-    from commands.campaign.explore.program.stored_causes import check_again
+    from commands.campaign.explore.program.stored_causes import check_again, fails_alike
     from commands.cli.crash_causes import cause_lines
     from commands.cli.output import print_result
 
@@ -111,17 +111,24 @@ def replay_cause(folder: Path, *, json: bool, quiet: bool) -> int:
     _require_machine()
     ending, copy = check_again(folder, stored)
     lines = ["not reproduced: the check accepts this image now"]
-    if ending.symptom:
-        again = msgspec.structs.replace(
-            stored.cause, symptom=ending.symptom, before_first_output=False
-        )
-        lines = [ending.log.rstrip(), "reproduced:", *cause_lines(again, "check")]
+    again = fails_alike(folder, stored.cause, ending)
+    symptom = ending.symptom.words if ending.symptom else ""
+    if again:
+        cause = msgspec.structs.replace(stored.cause, symptom=symptom, before_first_output=False)
+        lines = [ending.log.rstrip(), "reproduced:", *cause_lines(cause, "check")]
+    elif symptom:
+        lines = [
+            ending.log.rstrip(),
+            "not reproduced: the check fails in another way",
+            f'  then: "{stored.cause.symptom}"',
+            f'  now:  "{symptom}"',
+        ]
     lines += copy.describe()
     if stored.command:
         lines.append(f"  the image is of the old run; after a fix: {as_called(stored.command)}")
-    results = {"again": bool(ending.symptom), "symptom": ending.symptom, "image": str(folder)}
+    results = {"again": again, "symptom": symptom, "image": str(folder)}
     print_result("\n".join(filter(None, lines)), results | copy.summary(), json=json, quiet=quiet)
-    return Exit.VALID if ending.symptom else Exit.UNKNOWN
+    return Exit.VALID if again else Exit.UNKNOWN
 
 
 def _checked_steps(exempt: Sequence[str], **given: Step | None) -> Steps:

@@ -18,6 +18,8 @@ from harness.records.night_plan import Step
 from harness.records.night_progress import RunLine
 from reports.crash_page import exploration_headline, main_finding
 
+_MESSAGES_SHOWN = 5
+
 
 def request_of(step: Step) -> Request:
     """Return what an entry with `explore` asks for. Raises UserMistake."""
@@ -38,6 +40,10 @@ def explore_entry(step: Step, store: Path) -> RunLine:
     click.echo("\n".join(exploration_lines(found)))
     failing = [cause for cause in found.causes if not cause.accepted]
     words = main_finding(found) or "; ".join(found.unknown) or exploration_headline(found)
+    if messages := [*dict.fromkeys(f'"{cause.message}"' for cause in failing)]:
+        more = len(messages[_MESSAGES_SHOWN:])
+        words += f"; messages: {', '.join(messages[:_MESSAGES_SHOWN])}"
+        words += f" and {more} more" if more else ""
     return RunLine(
         world="local",
         workload=found.name,

@@ -26,7 +26,9 @@ REORDERED: Final = "reordered"
 NOT_ATOMIC: Final = "not atomic"
 NOT_HANDLED: Final = "error not handled"
 NO_RECOVERY: Final = "no recovery"
-CAUSE_KINDS: Final = (NOT_SYNCED, REORDERED, NOT_ATOMIC, NOT_HANDLED, NO_RECOVERY)
+KINDS_OF_A_CRASH: Final = (NOT_SYNCED, REORDERED, NOT_ATOMIC)
+"""One loss can be of several of these, depending on the point at which it does harm."""
+CAUSE_KINDS: Final = (*KINDS_OF_A_CRASH, NOT_HANDLED, NO_RECOVERY)
 
 STATE_KINDS: Final = {
     "kill": "of a kill or with everything kept",
@@ -69,6 +71,10 @@ class CrashCause(msgspec.Struct, kw_only=True):
     symptom: str
     story: list[Line]
     advice: str
+    message: str = ""
+    """The symptom without its particulars. All of its failures have this one."""
+    hang_s: float = 0.0
+    """If the check did not end: how long it was waited for."""
     failures: int = 1
     before_first_output: bool = False
     """Whether all of its failures came before the program had printed anything."""
@@ -88,6 +94,10 @@ class CrashCause(msgspec.Struct, kw_only=True):
     """The named lines of the operations that are to blame."""
     entry: str = ""
     """What stands for it in the file of ``--accept``. It has no line numbers."""
+    rough_entries: dict[str, list[str]] = {}
+    """The entries without a message that cover it, each with its `lines`. One that names no kind
+    stands for all of `KINDS_OF_A_CRASH`.
+    """
     accepted: bool = False
 
 

@@ -195,11 +195,12 @@ def test_a_known_cause_is_accepted_until_it_is_fixed(explore, tmp_path):
 
     def with_syncs(first, second, **given):
         exec(compile(STORE.format(first, second), "store.py", "exec"), module := {})
-        check = "test ! -s {output} || test $(cat {data}/?.log) = 12"
+        check = "test ! -s {output} || test x$(cat {data}/?.log) = x12"
         return explore(module["run"], check, "touch {data}/1.log {data}/2.log", **given)
 
     one, other, known = "os.fsync(one)", "os.fsync(other)", tmp_path / "known.txt"
     entry = "not synced before it was acknowledged: lost write *.log (store.py in run)"
+    entry += "; message: exit code 1"
 
     assert with_syncs(one, "")["valid"] is False
     assert with_syncs(one, "", accept=known, accept_all=True)["valid"] is True
@@ -231,6 +232,19 @@ def test_a_cause_travels_with_its_check_and_a_broken_check_reproduces_nothing(tm
     assert (kept.returncode, "has kept" in kept.stdout) == (0, True), kept.stderr
 
 
+def test_a_replay_that_fails_in_another_way_says_so(tmp_path):
+    """Another number is no other way."""
+    (words := tmp_path / "words").write_text("3 rows are lost")
+    check = f"{CHECK} || ! cat words"
+    [cause] = explored(tmp_path, EARLY, check, "--prepare", PREPARE)["causes"]
+
+    words.write_text("12 rows are lost")
+    assert command("replay", cause["image"], folder=tmp_path).returncode == 0
+    words.write_text("a bad header")
+    other = command("replay", cause["image"], folder=tmp_path)
+    assert (other.returncode, "fails in another way" in other.stdout) == (2, True)
+
+
 def test_an_exploration_is_an_entry_of_a_night(tmp_path):
     """Its files are beside the plan, and the night's copy of a cause replays."""
     (plans := tmp_path / "plans").mkdir()
@@ -253,6 +267,7 @@ def test_an_exploration_is_an_entry_of_a_night(tmp_path):
     }
     page = Path(night["index"]).read_text()
     assert "not synced before it was acknowledged" in page
+    assert "exit code 1" in page
     assert "no longer occurs: reordered: long gone" in page
     [cause] = Path(night["night"]).glob("runs/*/*/cause-1")
     assert command("replay", cause, folder=tmp_path).returncode == 0

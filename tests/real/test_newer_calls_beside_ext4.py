@@ -99,7 +99,7 @@ def least_kept(step):
     with tempfile.TemporaryDirectory(dir="/dev/shm") as place:
         prepare(Path(place, "data"))
         recording, ending = Workplace(place).record(step, f"{place}/bytes", 600)
-        assert ending.symptom == ""
+        assert ending.symptom is None
         with opened_disk(recording, ext4=True) as disk:
             end = len(disk.operations)
             assert differences(image_of(disk, CrashState(end)), f"{place}/data", []) == []

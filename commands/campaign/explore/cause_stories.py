@@ -12,6 +12,7 @@ from cluster.worlds.host.crash_images.replayed_disk import ReplayedDisk
 from cluster.worlds.host.recording.operations import SHIFTS, SYNCS, UNSEEN, Operation
 from commands.campaign.explore.callers import Callers, function_of
 from commands.campaign.explore.causes import Reduced
+from commands.campaign.explore.symptom import Symptom
 from harness.records.crash_causes import (
     NO_RECOVERY,
     NOT_ATOMIC,
@@ -27,6 +28,7 @@ _LOST_SHOWN, _OUTPUT_SHOWN = 4, 40
 _DRAWN_NAME = re.compile(r"[0-9a-f]{16,}|(?<=[_.-])(?=\w*[A-Z0-9])[A-Za-z0-9]{6,}$|(?<=tmp)\w{6,}")
 """Hashes, and what mkstemp and its kin make up."""
 _BEFORE, _OPERATIONS_SHOWN = 8, 60
+_SECOND_RUN = ", in a second run"
 _ZEROS = Line("and leaves", "zeros in its place")
 
 
@@ -74,12 +76,15 @@ class Stories:
             advice = advice if reduced.minimal else "one of the lost operations needs a sync"
         return CrashCause(
             kind=kind,
-            symptom=reduced.symptom,
+            symptom=reduced.symptom.words,
+            message=reduced.symptom.message,
+            hang_s=reduced.symptom.hang_s,
             story=story,
             advice=advice,
             failures=reduced.failures,
             lines=self._lines(self._blamed(state)),
             entry=f"{kind}: {self._in_short(state)}",
+            rough_entries=self._rough_entry(reduced.rough_state or state),
             before_first_output=reduced.before_first_output,
             minimal=reduced.minimal,
             needs_zeros=needs_zeros(self._disk, state),
@@ -90,7 +95,10 @@ class Stories:
         """Return the story of a failure in a run that began on the image of the `first` crash."""
         cause = self.cause(reduced, "then, in the next run,")
         cause.story[:0] = first
-        cause.entry += ", in a second run"
+        cause.entry += _SECOND_RUN
+        cause.rough_entries |= {
+            entry + _SECOND_RUN: lines for entry, lines in cause.rough_entries.items()
+        }
         cause.needs_zeros |= _ZEROS in first
         if not reduced.state.lost:
             cause.advice = (
@@ -99,14 +107,19 @@ class Stories:
             )
         return cause
 
-    def no_recovery(self, state: CrashState, symptom: str) -> CrashCause:
+    def no_recovery(self, state: CrashState, symptom: Symptom) -> CrashCause:
         """Return the story of an image on which the program itself fails."""
         return CrashCause(
             kind=NO_RECOVERY,
-            symptom=symptom,
+            symptom=symptom.words,
+            message=symptom.message,
+            hang_s=symptom.hang_s,
             story=self.crash(state),
             lines=self._lines(self._blamed(state)),
             entry=f"{NO_RECOVERY}: {self._in_short(state)}",
+            rough_entries={
+                f"{NO_RECOVERY}: {self._in_short(state)}": self._lines(self._blamed(state))
+            },
             advice="the check accepts this image, but the program cannot go on with it",
             operations=self.around(state),
             before_first_output=not self._disk.output,
@@ -122,6 +135,7 @@ class Stories:
             error, how = self.line(f"after {errno.errorcode[operation.error]} at", failed), "failed"
         cause.entry = f"{NOT_HANDLED}: {how} {self._without_numbers(failed)}"
         cause.lines = self._lines([failed])
+        cause.rough_entries[cause.entry] = cause.lines
         cause.kind, cause.story = NOT_HANDLED, [error, *self.crash(reduced.state, "then")]
         cause.advice = "acknowledge nothing that rests on a failed write"
         if operation.short:
@@ -203,6 +217,9 @@ class Stories:
 
     def _lines(self, indexes: Sequence[int]) -> list[str]:
         return [*dict.fromkeys(filter(None, (self.line("", one).named_line for one in indexes)))]
+
+    def _rough_entry(self, state: CrashState) -> dict[str, list[str]]:
+        return {self._in_short(state): self._lines(self._blamed(state))}
 
     def _in_short(self, state: CrashState) -> str:
         """Return a crash in words that stay the same if lines move, or the load gets longer."""

@@ -1,9 +1,13 @@
-"""Reduces each failure to the fewest lost operations, and groups failures by those. Pure."""
+"""Reduces each failure to the fewest lost operations, and groups failures by those. Pure.
+
+A smaller state stands for a failure only if it fails with the same message. Otherwise a harmless
+bug would explain a grave one that happens at the same time, and hide it.
+"""
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Hashable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from itertools import takewhile
 
 import msgspec
@@ -12,6 +16,7 @@ from msgspec.structs import replace
 from cluster.worlds.host.crash_images.losses import CrashState, image_of, needs_zeros
 from commands.campaign.explore.checked_states import CheckedStates
 from commands.campaign.explore.crash_states import crash_points
+from commands.campaign.explore.symptom import Symptom
 from commands.campaign.shrink.descent import descend
 from harness.list_shrinking import shorter_lists
 
@@ -24,14 +29,16 @@ class Reduced(msgspec.Struct, kw_only=True):
 
     signature: Hashable
     state: CrashState
-    symptom: str
+    symptom: Symptom
     failures: int = 0
     before_first_output: bool = True
     minimal: bool = True
     guessed: bool = False
-    """Whether time ran out, so that failures were counted for it by their symptom alone."""
+    """Whether time ran out, so that failures were counted for it by their message alone."""
     mended_at: int = 0
-    """If it needs no loss: the first later point that passes; 0: none is known."""
+    """If it needs no loss: the first later point that does not fail so; 0: none is known."""
+    rough_state: CrashState | None = None
+    """What `state` is reduced to if messages do not matter."""
 
 
 def find_causes(
@@ -41,66 +48,90 @@ def find_causes(
 
     `kind_of` says which operations are alike. Once `go_on` is false, nothing more is checked.
     """
-    finder = _Finder(checked, kind_of, go_on)
-    for state, symptom in sorted(
-        checked.failures, key=lambda one: (one[0].point, len(one[0].lost))
-    ):
-        finder.add(state, symptom)
-    causes = finder.causes
-    for kinds, early in [*causes]:
-        if early and (later := causes.get((kinds, False))):  # the same cure, and a better example
-            later.guessed |= causes[kinds, early].guessed
-            later.failures += causes.pop((kinds, early)).failures
-    return sorted(causes.values(), key=lambda cause: cause.before_first_output)
+    points, done = crash_points(checked.disk.recording), 0
+    finders: dict[str, _Finder] = {}
+    # Reducing may meet further failures.
+    while waiting := checked.failures[done:]:
+        done += len(waiting)
+        for state, symptom in sorted(waiting, key=lambda one: (one[0].point, len(one[0].lost))):
+            if symptom.message not in finders:
+                finders[symptom.message] = _Finder(checked, points, kind_of, go_on, symptom.message)
+            finders[symptom.message].add(state)
+    causes = [cause for finder in finders.values() for cause in finder.merged_causes()]
+    rough = _Finder(checked, points, kind_of, go_on, None)
+    for cause in causes:
+        cause.rough_state = rough.reduced(cause.state).state
+    return sorted(causes, key=lambda cause: cause.before_first_output)
 
 
 class _Finder:
-    """Takes failures in the order of their points, so that the disk seldom goes back."""
+    """The causes of the failures with one `message`. With None, all failures are alike, and no
+    further state is tried.
+
+    It takes failures in the order of their points, so that the disk seldom goes back.
+    """
 
     def __init__(
-        self, checked: CheckedStates, kind_of: Callable[[int], Hashable], go_on: Callable[[], bool]
+        self,
+        checked: CheckedStates,
+        points: Sequence[int],
+        kind_of: Callable[[int], Hashable],
+        go_on: Callable[[], bool],
+        message: str | None,
     ) -> None:
-        self.causes: dict[tuple[Hashable, bool], Reduced] = {}
+        self._causes: dict[tuple[Hashable, bool], Reduced] = {}
         """By what they lose, and whether they begin before the first output."""
-        self._checked, self._disk = checked, checked.disk
-        self._kind_of, self._go_on = kind_of, go_on
-        self._points = crash_points(self._disk.recording)
+        self._checked, self._disk, self._points = checked, checked.disk, points
+        self._kind_of, self._go_on, self._message = kind_of, go_on, message
         self._first_output = next(
             (at for at, one in enumerate(self._disk.operations) if one.kind == "output"),
             len(self._disk.operations),
         )
         self._by_loss: dict[Hashable, Reduced] = {}
         self._by_kill: dict[int, Reduced] = {}
-        self._by_symptom: dict[str, Reduced] = {}
 
-    def add(self, state: CrashState, symptom: str) -> None:
+    def add(self, state: CrashState) -> None:
         """Count a failure for its cause, which may be new."""
-        cause = None if self._go_on() else self._by_symptom.get(symptom)
-        if cause is None:
-            cause = self._reduced(state)
-            cause.symptom = cause.symptom or symptom
-            self._by_symptom.setdefault(symptom, cause)
-            self._by_symptom.setdefault(cause.symptom, cause)
+        guess = None if self._go_on() else next(iter(self._causes.values()), None)
+        cause = guess or self.reduced(state)
         cause.guessed |= not self._go_on()
         cause.failures += 1
         cause.before_first_output &= state.point <= self._first_output
 
-    def _reduced(self, state: CrashState) -> Reduced:
+    def merged_causes(self) -> list[Reduced]:
+        """Return the causes. Of two with one cure, that after the first output is the example."""
+        causes = self._causes
+        for kinds, early in [*causes]:
+            if early and (later := causes.get((kinds, False))):
+                later.guessed |= causes[kinds, early].guessed
+                later.failures += causes.pop((kinds, early)).failures
+        return [*causes.values()]
+
+    def reduced(self, state: CrashState) -> Reduced:
+        """Return the cause of a failure."""
         small = self._fewest_losses(state)
         return self._of_loss(small) if small.lost or small.power else self._of_kill(small)
 
-    def _symptom(self, state: CrashState) -> str:
-        return self._checked.symptom(state) if self._go_on() else self._checked.known(state)
+    def _is_alike(self, symptom: Symptom | None) -> bool:
+        return symptom is not None and self._message in (None, symptom.message)
+
+    def _has_failed(self, state: CrashState) -> bool:
+        return self._is_alike(self._checked.known(state))
+
+    def _fails(self, state: CrashState) -> bool:
+        if self._message is None or not self._go_on():
+            return self._has_failed(state)
+        return self._is_alike(self._checked.try_for(state, self._message))
 
     def _first_failing(self, states: Iterable[CrashState]) -> CrashState | None:
-        return next(filter(self._symptom, states), None)
+        return next(filter(self._fails, states), None)
 
     def _fewest_losses(self, state: CrashState) -> CrashState:
         without = [CrashState(state.point), CrashState(state.point, power=state.power)]
         if none_needed := self._first_failing(without):
             return none_needed
         singles = (replace(state, lost=(index,), part=None) for index in reversed(state.lost))
-        state = next(filter(self._checked.known, singles), state)
+        state = next(filter(self._has_failed, singles), state)
         return descend(state, self._smaller, self._first_failing)
 
     def _smaller(self, state: CrashState) -> Iterator[CrashState]:
@@ -141,23 +172,28 @@ class _Finder:
             # To lose the last operation is to crash before it.
             point = self._points[bisect_left(self._points, state.point) - 1]
             lost = tuple(index for index in state.lost if index < point)
-            if self._symptom(before := CrashState(point, lost, power=state.power)):
-                return self._reduced(before)
-        signature = (kinds, state.point <= self._first_output)
+            if self._fails(before := CrashState(point, lost, power=state.power)):
+                return self.reduced(before)
+        return self._noted(state, kinds)
+
+    def _noted(self, state: CrashState, kinds: Hashable, mended_at: int = 0) -> Reduced:
+        """Return the cause with these `kinds`; if it is new, `state` is its example."""
+        key, symptom = (kinds, state.point <= self._first_output), self._checked.known(state)
+        assert symptom is not None
         found = Reduced(
-            signature=signature,
+            signature=(*key, self._message),
             state=state,
-            symptom=self._checked.known(state),
+            symptom=symptom,
             minimal=len(state.lost) <= 1 or self._go_on(),
+            mended_at=mended_at,
         )
-        return self.causes.setdefault(signature, found)
+        return self._causes.setdefault(key, found)
 
     def _earliest(self, state: CrashState) -> CrashState:
         """Return the same loss at a point where it does harm, but does none just before."""
 
         def does_harm(point: int) -> bool:
-            fails = self._symptom(replace(state, point=point))
-            return bool(fails) and not self._symptom(CrashState(point))
+            return self._fails(replace(state, point=point)) and not self._fails(CrashState(point))
 
         last_lost = max(state.lost, default=-1)
         points = [point for point in self._points if last_lost < point < state.point]
@@ -167,14 +203,36 @@ class _Finder:
     def _of_kill(self, state: CrashState) -> Reduced:
         """Failures at points in a row have one cause: the operation before the first."""
         if state.point not in self._by_kill:
-            at_start = state.point == self._disk.recording.first_point
-            kind = "start" if at_start else self._kind_of(state.point - 1)
-            signature = (("kill", kind), state.point <= self._first_output)
-            found = Reduced(signature=signature, state=state, symptom=self._checked.known(state))
-            cause = self._by_kill[state.point] = self.causes.setdefault(signature, found)
-            for point in self._points[bisect_right(self._points, state.point) :]:
-                if not self._checked.known(CrashState(point)):
-                    found.mended_at = point if self._checked.has_passed(CrashState(point)) else 0
-                    break
-                self._by_kill[point] = cause
+            row = self._row_around(state.point)
+            at_start = row[0] == self._disk.recording.first_point
+            kind = "start" if at_start else self._kind_of(row[0] - 1)
+            after = bisect_right(self._points, row[-1])
+            following = self._points[after] if after < len(self._points) else 0
+            is_mended = following and self._checked.was_tried(CrashState(following))
+            cause = self._noted(CrashState(row[0]), ("kill", kind), following if is_mended else 0)
+            self._by_kill |= dict.fromkeys(row, cause)
         return self._by_kill[state.point]
+
+    def _row_around(self, point: int) -> list[int]:
+        """Return the points in a row at which a kill fails as it does at `point`.
+
+        A check tells one failure only. So a row goes on after another that lies within it.
+        """
+
+        def symptom_at(point: int) -> Symptom | None:
+            return self._checked.known(CrashState(point))
+
+        before = [
+            *takewhile(symptom_at, reversed(self._points[: bisect_left(self._points, point)]))
+        ]
+        after = takewhile(symptom_at, self._points[bisect_right(self._points, point) :])
+        open_rows: dict[str | None, list[int]] = {}
+        row_of: dict[int, list[int]] = {}
+        for one in (*reversed(before), point, *after):
+            symptom = symptom_at(one)
+            message = symptom.message if symptom and self._message is not None else None
+            row_of[one] = open_rows.setdefault(message, [])
+            row_of[one].append(one)
+            while next(reversed(open_rows)) != message:
+                open_rows.popitem()
+        return row_of[point]

@@ -8,9 +8,10 @@ from collections.abc import Callable, Iterable, Iterator
 from cluster.worlds.host.crash_images.losses import CrashState, image_of
 from cluster.worlds.host.crash_images.replayed_disk import ReplayedDisk
 from commands.campaign.explore.crash_states import Candidate, kills_among
+from commands.campaign.explore.symptom import Symptom
 
-Check = Callable[[Iterator[CrashState]], Iterator[tuple[CrashState, str]]]
-"""Yields each state with what is wrong with it, or ``""``, in any order."""
+Check = Callable[[Iterator[CrashState]], Iterator[tuple[CrashState, Symptom | None]]]
+"""Yields each state with what is wrong with it, or None, in any order."""
 
 _Key = tuple[int, int]
 _OVERDUE_MAX = 100
@@ -23,11 +24,13 @@ class CheckedStates:
     def __init__(self, disk: ReplayedDisk, check: Check, *, only_kills: bool = False) -> None:
         self.disk, self._only_kills = disk, only_kills
         self.tried: Counter[str] = Counter()
-        self.failures: list[tuple[CrashState, str]] = []
+        self.failures: list[tuple[CrashState, Symptom]] = []
         self.passed: list[Candidate] = []
         """Those with at most one loss."""
         self._check = check
-        self._symptoms: dict[_Key, str] = {}
+        self._symptoms: dict[_Key, Symptom | None] = {}
+        self._kills: dict[CrashState, _Key] = {}
+        """Causes look at these in any order, and the disk is slow to go back."""
 
     def try_all(self, candidates: Iterable[Candidate], go_on: Callable[[], bool]) -> bool:
         """Try the `candidates` as long as `go_on` says so; return whether all were tried."""
@@ -61,19 +64,29 @@ class CheckedStates:
         """Return how many different states there are among `candidates`."""
         return len({self._key(state) for _, state in candidates})
 
-    def known(self, state: CrashState) -> str:
-        """Return what is wrong with `state`; ``""`` also if it was not tried."""
-        return self._symptoms.get(self._key(state), "")
+    def known(self, state: CrashState) -> Symptom | None:
+        """Return what is wrong with `state`; None also if it was not tried."""
+        return self._symptoms.get(self._key(state))
 
-    def has_passed(self, state: CrashState) -> bool:
-        """Return whether `state` was tried, and nothing is wrong with it."""
-        return self._symptoms.get(self._key(state)) == ""
+    def was_tried(self, state: CrashState) -> bool:
+        """Return whether `state`, or one that equals it, was tried."""
+        return self._key(state) in self._symptoms
 
-    def symptom(self, state: CrashState) -> str:
-        """Return what is wrong with `state`, or ``""``. A check for this is not counted."""
+    def try_for(self, state: CrashState, message: str) -> Symptom | None:
+        """Try `state` while a failure with `message` is reduced; return what is wrong with it.
+
+        It counts only if it fails in another way: that failure needs a cause of its own.
+        """
         if (key := self._key(state)) not in self._symptoms:
-            [(_, self._symptoms[key])] = self._check(iter([state]))
+            [(_, symptom)] = self._check(iter([state]))
+            self._symptoms[key] = symptom
+            if symptom and symptom.message != message:
+                self.tried["more" if state.lost else "kill"] += 1
+                self.failures.append((state, symptom))
         return self._symptoms[key]
 
     def _key(self, state: CrashState) -> _Key:
-        return image_of(self.disk, state).digest, len(self.disk.output)
+        key = self._kills.get(state) or (image_of(self.disk, state).digest, len(self.disk.output))
+        if not state.lost:
+            self._kills[state] = key
+        return key

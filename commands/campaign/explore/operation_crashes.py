@@ -41,6 +41,7 @@ from commands.campaign.explore.crash_states import (
     partial_losses,
 )
 from commands.campaign.explore.single_node import Recorded, SingleNode
+from commands.campaign.explore.symptom import Symptom
 from harness.checkers.checker import Valid
 from harness.records.crash_causes import CrashCause
 
@@ -162,19 +163,16 @@ def explore_system(
         disk = undo.enter_context(
             opened_disk(recorded.recording, ext4=name_rule == "ext4", zeros=zeros)
         )
-        logs: dict[CrashState, str] = {}
 
-        def check(states: Iterator[CrashState]) -> Iterator[tuple[CrashState, str]]:
+        def check(states: Iterator[CrashState]) -> Iterator[tuple[CrashState, Symptom | None]]:
             for state in states:
-                if problem := loop.wait_for(node.check(image_of(disk, state), disk.output)):
-                    logs[state] = node.log
-                yield state, problem
+                yield state, loop.wait_for(node.check(image_of(disk, state), disk.output))
 
         end = CrashState(len(disk.operations))
         if problem := loop.wait_for(node.check(image_of(disk, end), b"")):
-            raise WorldFailed(f"without any fault but a kill at the end, the node {problem}")
+            raise WorldFailed(f"without any fault but a kill at the end, the node {problem.words}")
         exploring = _Exploring(CheckedStates(disk, check), recorded, bounds, load=load)
-        return exploring.explore(end_s, folder / "findings", logs, progress)
+        return exploring.explore(end_s, folder / "findings", progress)
 
     return BlockingWork().carry_out(work)
 
@@ -193,7 +191,6 @@ class _Exploring:
         self,
         end_s: float,
         findings: Path,
-        logs: dict[CrashState, str],
         progress: Callable[[int, int, int], None],
     ) -> OperationCrashes:
         checked, disk, bounds = self._checked, self._disk, self._bounds
@@ -226,7 +223,9 @@ class _Exploring:
         late = has_budget and not complete and done != bounds.crashes_max
         what = "single losses" if bounds.power else "kills"
         unknown = [f"the budget ended before all {what} were tried"] if late else []
-        found = self._findings(findings, logs)
+        found = self._findings(findings)
+        causes = self._causes(findings.parent)
+        done = checked.tried.total()  # reducing may have met further failures
         crashes = {crash for crash, _ in self._named.values() if not crash.after}
         counts = Counter(crash.operation for crash in crashes)
         return OperationCrashes(
@@ -239,21 +238,23 @@ class _Exploring:
             findings=found,
             unknown=unknown,
             tried=dict(checked.tried),
-            causes=self._causes(findings.parent, logs),
+            causes=causes,
             zeros=disk.zeros,
         )
 
-    def _findings(self, folder: Path, logs: dict[CrashState, str]) -> list[CrashFinding]:
+    def _findings(self, folder: Path) -> list[CrashFinding]:
         """Keep the first state that has failed before each operation."""
         found: dict[tuple[str, int], CrashFinding] = {}
-        for state, what in sorted(self._checked.failures, key=lambda one: one[0].point):
+        for state, symptom in sorted(self._checked.failures, key=lambda one: one[0].point):
             crash, path = self._named[state.point]
             if (key := (crash.operation, crash.number)) not in found:
-                kept = _keep(self._disk, state, logs, folder / f"{crash.operation}-{crash.number}")
-                found[key] = CrashFinding(crash, path, what, kept)
+                kept = _keep(
+                    self._disk, state, symptom.log, folder / f"{crash.operation}-{crash.number}"
+                )
+                found[key] = CrashFinding(crash, path, symptom.words, kept)
         return [*found.values()]
 
-    def _causes(self, folder: Path, logs: dict[CrashState, str]) -> list[CrashCause]:
+    def _causes(self, folder: Path) -> list[CrashCause]:
         recording = self._disk.recording
         callers = Callers(recording, SourceLines(recording.stacks).of)
         stories, end_s = Stories(self._disk, callers), time.monotonic() + CAUSES_S
@@ -261,13 +262,15 @@ class _Exploring:
         for one in find_causes(self._checked, stories.kind_of, lambda: time.monotonic() < end_s):
             causes.append(cause := stories.cause(one))
             cause.before_first_output = False  # the phase says that
-            cause.image = _keep(self._disk, one.state, logs, folder / f"cause-{len(causes)}")
+            cause.image = _keep(
+                self._disk, one.state, one.symptom.log, folder / f"cause-{len(causes)}"
+            )
         return causes
 
 
-def _keep(disk: ReplayedDisk, state: CrashState, logs: dict[CrashState, str], folder: Path) -> str:
+def _keep(disk: ReplayedDisk, state: CrashState, log: str, folder: Path) -> str:
     """Store the image of `state` and the log of the node that has started on it."""
     (folder / "data").mkdir(parents=True)
     write_image(image_of(disk, state), str(folder / "data"))
-    (folder / "node.log").write_text(f"{logs.get(state, '')}\n", encoding="utf-8")
+    (folder / "node.log").write_text(f"{log}\n", encoding="utf-8")
     return str(folder)

@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from cluster.systems.system import Node, System
+from cluster.telling_line import telling_line, without_particulars
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.host.crash_images.image_files import write_image
 from cluster.worlds.host.crash_images.losses import Image
@@ -20,12 +21,12 @@ from cluster.worlds.host.recording.operations import Recording
 from cluster.worlds.host.recording.outside import OutsideRecorder, with_outputs
 from cluster.worlds.host.recording.stacks import python_environment
 from cluster.worlds.isolated.host import IsolatedHost
-from cluster.worlds.log_excerpt import log_excerpt
+from cluster.worlds.log_excerpt import log_end, log_excerpt
 from cluster.worlds.process.node import log_tail
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import open_client
 from cluster.worlds.system.programs import command_of, find_program
-from commands.campaign.explore.log_lines import last_error
+from commands.campaign.explore.symptom import Symptom, shortened
 from harness.errors import UserMistake
 
 LARGE_BYTES = 9000
@@ -86,11 +87,6 @@ class SingleNode:
         self._log_start = 0
         """Where the log of the newest start begins."""
 
-    @property
-    def log(self) -> str:
-        """The end of the log of the newest start."""
-        return log_tail(self._host.log, self._log_start)
-
     async def record(self, data: Path) -> Recorded:
         """Prepare the node, and record it with its bytes in the file `data`. Raises WorldFailed."""
         await call(self._thread, self._system.prepare, self._node)
@@ -114,19 +110,35 @@ class SingleNode:
         outputs = [(at_ns, f"acknowledged {number}") for at_ns, number in self._acknowledged]
         return Recorded(with_outputs(recording, outputs), ready_ns, start_s)
 
-    async def check(self, image: Image, output: bytes) -> str:
-        """Start the node on `image`, and return what is wrong with it, or ``""``."""
+    async def check(self, image: Image, output: bytes) -> Symptom | None:
+        """Start the node on `image`, and return what is wrong with it, if anything."""
         await self._host.replace_disk(lambda folder: write_image(image, folder))
         self._start()
         began_s = time.monotonic()
+        symptom: Symptom | None
         if problem := await self._until_ready(self._limit_s):
-            problem = f"does not serve again within {self._limit_s:.0f} s: {problem}"
+            symptom = self._refusal(f"does not serve again within {self._limit_s:.0f} s", problem)
         else:
             self._start_s = max(self._start_s, time.monotonic() - began_s)
             self._limit_s = max(READY_MIN_S, SLOWER * self._start_s)
-            problem = await self._examine([int(line.split()[-1]) for line in output.splitlines()])
+            symptom = await self._examine([int(line.split()[-1]) for line in output.splitlines()])
         await self._host.kill()
-        return problem
+        return symptom
+
+    def _refusal(self, what: str, problem: str) -> Symptom:
+        """Return the symptom of a node that does not serve, where a client has this `problem`."""
+        line = self._telling_line()
+        # What a client sees of a node that exits depends on the moment.
+        reasons = [problem, line] if self._host.is_running else [line or problem]
+        message = "; ".join(without_particulars(one, [self._node.name]) for one in reasons if one)
+        return self._symptom(f"{what}: {_with_log(problem, line)}", message)
+
+    def _symptom(self, words: str, message: str) -> Symptom:
+        return Symptom(words, message, log=log_tail(self._host.log, self._log_start))
+
+    def _telling_line(self) -> str:
+        output = log_end(self._host.log, self._log_start)
+        return telling_line(output, only_errors=self._host.is_running)
 
     async def _work(self, tracebacks: Path) -> tuple[float, int]:
         """Do what is recorded; return how long the first start took, and when it was over."""
@@ -186,28 +198,24 @@ class SingleNode:
         limit_s = self._system.ready_timeout_s * (TRACED if tracebacks else 1)
         if problem := await self._until_ready(limit_s):
             name = self._system.name or type(self._system).__name__
+            problem = _with_log(problem, self._telling_line())
             raise start_failure(name, self._system.nodes, problem, log_excerpt(self._host.log))
         return time.monotonic() - began_s
 
     async def _until_ready(self, limit_s: float) -> str:
-        """Wait until the node serves, ends, or `limit_s` are over; return why it does not serve,
-        with the last error in its log.
-        """
+        """Wait until the node serves, ends, or `limit_s` are over; return why it does not serve."""
         deadline, is_started = time.monotonic() + limit_s, False
         while True:
             if not self._host.is_running:
-                problem = f"it ended with exit code {await self._host.wait()}"
-                break
+                return f"it ended with exit code {await self._host.wait()}"
             if not is_started:
                 problem = await self._attempt(self._system.after_start, self._node, slower=SLOWER)
                 is_started = not problem
             if is_started and not (problem := await self._attempt(self._system.ready, self._node)):
                 return ""
             if time.monotonic() > deadline:
-                break
+                return problem
             await asyncio.sleep(READY_INTERVAL_S)
-        error = last_error(self.log)
-        return f"{problem}; its log: {error}" if error else problem
 
     async def _attempt(self, function: Callable[..., Any], *arguments: Any, slower: int = 1) -> str:
         """Call a method of the system; return the error, or ``""``."""
@@ -225,7 +233,7 @@ class SingleNode:
             thread.close()
         return ""
 
-    async def _examine(self, acknowledged: list[int]) -> str:
+    async def _examine(self, acknowledged: list[int]) -> Symptom | None:
         """Return what is wrong with a ready node: it must have all writes, and take more."""
         deadline = time.monotonic() + self._limit_s
         while True:
@@ -234,13 +242,14 @@ class SingleNode:
                 found, problem = await self._read(acknowledged)
                 lost = sorted({*acknowledged} - {*found})
                 if not problem and lost:
-                    return f"{len(lost)} of {len(acknowledged)} acknowledged writes are lost"
+                    message = "acknowledged writes are lost"
+                    return self._symptom(f"{len(lost)} of {len(acknowledged)} {message}", message)
             if not problem:
                 problem = (await self._write(WRITES))[1]
             if not problem:
-                return ""
+                return None
             if time.monotonic() > deadline or not self._host.is_running:
-                return f"is ready but does not serve: {problem}"
+                return self._refusal("is ready but does not serve", problem)
             await asyncio.sleep(READY_INTERVAL_S)
 
     async def _write(self, number: int, slower: int = 1) -> tuple[list[int], str]:
@@ -290,6 +299,10 @@ class SingleNode:
             self._thread.close()  # it may still wait for a reply
             self._thread = CallThread()
         return problem
+
+
+def _with_log(problem: str, line: str) -> str:
+    return f"{problem}; its log: {shortened(line)}" if line else problem
 
 
 def _has(client: Any, *methods: str) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from scripted_disk import PAGE, Script, files_of
 
-from cluster.worlds.host.crash_images.losses import image_of
+from cluster.worlds.host.crash_images.losses import CrashState, image_of
 from cluster.worlds.host.recording.operations import Operation, Recording, Stack
 from commands.campaign.explore.callers import Callers
 from commands.campaign.explore.cause_stories import Stories
@@ -16,6 +16,9 @@ from commands.campaign.explore.crash_states import (
     by_need_of_repair,
     further_states,
 )
+from commands.campaign.explore.program.accepted import Accepted, complete_entries
+from commands.campaign.explore.program.workplace import Ending
+from commands.campaign.explore.symptom import LINE_MAX, Symptom
 from harness.records.crash_causes import NOT_ATOMIC, NOT_SYNCED, REORDERED
 
 
@@ -26,18 +29,28 @@ def checked(script, is_well):
     def check(states):
         for state in states:
             files = files_of(image_of(disk, state))
-            yield state, "" if is_well(files, disk.output.decode().split()) else "wrong"
+            try:
+                message = "" if is_well(files, disk.output.decode().split()) else "wrong"
+            except ValueError as error:
+                message = str(error)
+            yield state, Symptom(message, message) if message else None
 
     return CheckedStates(disk, check)
 
 
-def causes(script, is_well):
-    """Kind, story, advice and failures of each cause."""
+def whole_causes(script, is_well):
     states = checked(script, is_well)
     assert states.try_all([*basic_states(states.disk), *further_states(states.disk)], lambda: True)
     stories = Stories(states.disk, Callers(states.disk.recording, lambda _: []))
     found = [stories.cause(one) for one in find_causes(states, stories.kind_of, lambda: True)]
     assert sum(cause.failures for cause in found) == len(states.failures)
+    complete_entries(found)
+    return found
+
+
+def causes(script, is_well):
+    """Kind, story and advice of each cause."""
+    found = whole_causes(script, is_well)
     return [(one.kind, [line.operation for line in one.story], one.advice) for one in found]
 
 
@@ -155,6 +168,109 @@ def test_a_loss_is_not_moved_back_into_another_bug():
         (NOT_ATOMIC, ["rename db backup", "rename pack db"]),
         (REORDERED, ["rename pack db", "write pack[0+3]"]),
     ]
+
+
+def checkpoint(*, rewrites):
+    """A crash leaves a marker behind; while it is there, the log may be rewritten in place."""
+    script = Script(log=b"pay")
+    script.print("pay")
+    script.create("busy")
+    if rewrites:
+        script.truncate("log", 0)
+        script.write("log", 0, b"pay")
+        script.fsync("log")
+    script.unlink("busy")
+    script.fsync("")
+    return script
+
+
+def commits(*, synced):
+    script = Script(log=b"")
+    for number, word in enumerate(("pay", "tip")):
+        script.write("log", 3 * number, word.encode())
+        if word in synced:
+            script.fsync("log")
+        script.print(word)
+    return script
+
+
+def gravest_first(files, printed):
+    for word in printed:
+        if word.encode() not in files["log"]:
+            raise ValueError(f"{word} is lost")
+    return "busy" not in files
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        (commits(synced=["pay"]), commits(synced=[])),
+        (checkpoint(rewrites=False), checkpoint(rewrites=True)),
+    ],
+)
+def test_an_accepted_cause_accepts_no_other_message(old, new, tmp_path):
+    """The grave bug loses the same kind of operation, or lies within the window of the small."""
+    Accepted(tmp_path / "known", renewed=True).mark(whole_causes(old, gravest_first), complete=True)
+    found = whole_causes(new, gravest_first)
+
+    stale = Accepted(tmp_path / "known", renewed=False).mark(found, complete=True)
+
+    assert ({one.message for one in found if not one.accepted}, stale) == ({"pay is lost"}, [])
+
+
+def test_an_entry_without_a_message_covers_its_whole_window_until_it_is_renewed(tmp_path):
+    """Its comment goes to each entry that takes its place."""
+    (known := tmp_path / "known").write_text("not atomic: crash after create busy # see 12\n")
+    found = whole_causes(checkpoint(rewrites=True), gravest_first)
+    rough, renewed = Accepted(known, renewed=False), Accepted(known, renewed=True)
+
+    assert (rough.mark(found, complete=True), rough.has_rough_entries) == ([], True)
+    assert {one.message for one in found if one.accepted} == {"wrong", "pay is lost"}
+    renewed.mark(found, complete=True)
+    assert not renewed.has_rough_entries
+    assert (
+        "not atomic: crash after truncate log; message: pay is lost  # see 12" in known.read_text()
+    )
+
+
+def test_a_failure_that_is_met_while_reducing_gets_its_own_cause():
+    """Only the loss of both files was to be tried."""
+    script = Script(one=b"", two=b"")
+    lost = (script.write("one", 0, b"a"), script.write("two", 0, b"a"))
+    end = script.print("a") + 1
+
+    def is_well(files, printed):
+        if printed and not files["one"]:
+            raise ValueError("one is lost" if files["two"] else "both are lost")
+        return True
+
+    states = checked(script, is_well)
+    states.try_all([("nothing", CrashState(end, lost))], lambda: True)
+    found = find_causes(states, lambda index: index, lambda: True)
+
+    assert {one.symptom.message: one.state.lost for one in found} == {
+        "both are lost": lost,
+        "one is lost": lost[:1],
+    }
+
+
+@pytest.mark.parametrize(
+    ("code", "log", "message"),
+    [
+        (1, "3 of 17 rows are lost\nbye", "N of N rows are lost"),
+        (3, "", "exit code 3"),
+        (4, "checking", "exit code 4: checking"),
+        (None, "checking", "no end"),
+    ],
+)
+def test_the_message_of_a_check_is_its_error_and_how_it_ended(code, log, message):
+    """The time limit differs between machines, so it is no part of it."""
+    assert Ending(code, log, 7.0).symptom.message == message
+
+
+def test_a_long_error_is_quoted_in_part():
+    """The log has all of it."""
+    assert Ending(1, "x" * 10_000, 1.0).symptom.words == "x" * LINE_MAX + "..."
 
 
 def test_names_that_are_made_up_do_not_tell_causes_apart():

@@ -12,7 +12,6 @@ from cluster.worlds.host.power_disk.crash_gate import CrashGate
 from cluster.worlds.host.power_disk.messages import Strike
 from cluster.worlds.host.recording.operations import Operation, Recording
 from cluster.worlds.world import DiskCrash
-from commands.campaign.explore.log_lines import LINE_MAX, last_error
 from commands.campaign.explore.operation_crashes import crashes_of
 from commands.campaign.explore.single_node import start_failure
 from harness.errors import UserMistake
@@ -39,25 +38,6 @@ def test_a_crash_is_named_by_the_operation_that_follows_it() -> None:
     assert all(crash.power for crash, _ in found.values())
 
 
-@pytest.mark.parametrize(
-    ("log", "line"),
-    [
-        (
-            "thread 'main' panicked at a.rs:3:5:\nlength too small\n 0: core::panicking::panic\n",
-            "length too small",
-        ),
-        ("panic: no page\n\ngoroutine 1 [running]:\nmain.fail()\n", "panic: no page"),
-        (
-            'Traceback (most recent call last):\n  File "a.py"\n    fail()\nTorn: page 3\nbye\n',
-            "Torn: page 3",
-        ),
-    ],
-)
-def test_of_a_backtrace_the_message_is_quoted(log: str, line: str) -> None:
-    """Later lines name failures and panics too."""
-    assert last_error(log) == line
-
-
 def test_the_gate_counts_only_what_matches_and_strikes_once() -> None:
     """The second fsync of a log is held until it is released, and then fails; later ones pass."""
     strikes: list[Strike] = []
@@ -80,23 +60,6 @@ def test_the_gate_counts_only_what_matches_and_strikes_once() -> None:
     assert met == [False, False, False, True, False]
     assert strikes == [Strike("fsync", "a/b/log.2")]
     assert raised.value.errno == errno.EIO
-
-
-@pytest.mark.parametrize(
-    ("log", "expected"),
-    [
-        ("", ""),
-        ("starting\nlistening\n", "listening"),
-        (
-            '[ERROR] agent: error="uuid string is wrong length"\n[INFO] agent: Exit code: code=1\n',
-            '[ERROR] agent: error="uuid string is wrong length"',
-        ),
-        ("panic: " + "x" * 10_000, "panic: " + "x" * (LINE_MAX - 7) + "..."),
-    ],
-)
-def test_a_finding_quotes_the_last_error_of_the_log(log: str, expected: str) -> None:
-    """Programs often log that they exit after they have said why."""
-    assert last_error(log) == expected
 
 
 def test_a_cluster_that_does_not_start_alone_needs_another_phase() -> None:

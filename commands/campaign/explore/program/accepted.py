@@ -1,17 +1,22 @@
-"""The file of ``--accept``: a line for each known cause, and comments after ``#``."""
+"""The file of ``--accept``: a line for each known cause, and comments after ``#``.
+
+An entry is ``KIND: CRASH; message: MESSAGE``. A *rough* entry has no message, as in the files of
+earlier releases. It covers every failure that can be reduced to its crash, whatever the check says.
+"""
 
 from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 from harness.errors import UserMistake
-from harness.records.crash_causes import CAUSE_KINDS, CrashCause
+from harness.records.crash_causes import CAUSE_KINDS, KINDS_OF_A_CRASH, CrashCause
 from harness.store import write_atomically
 
 _HEAD = "# Known causes, which do not fail `reprise explore --accept`."
+_BEFORE_MESSAGE = "; message: "
 
 
 class Accepted:
@@ -34,20 +39,36 @@ class Accepted:
             if entry and entry.partition(": ")[0] not in CAUSE_KINDS:
                 raise UserMistake(f"{file}:{number} is no cause; begin a comment with #")
 
+    @property
+    def has_rough_entries(self) -> bool:
+        """Whether an entry accepts any message."""
+        return any(entry and _BEFORE_MESSAGE not in entry for entry in map(_entry, self._lines))
+
     def mark(self, causes: Sequence[CrashCause], *, complete: bool) -> list[str]:
         """Mark the `causes` that are accepted, and return the entries that none of them has.
 
         Only a `complete` exploration tells that an entry is stale.
         """
-        entries = [entry for entry in map(_entry, self._lines) if entry]
-        found = dict.fromkeys(cause.entry for cause in causes)
-        stale = [entry for entry in entries if complete and entry not in found]
+        covered = {
+            entry: [cause.entry for cause in causes if _covers(entry, cause)]
+            for entry in filter(None, map(_entry, self._lines))
+        }
         for cause in causes:
-            cause.accepted = self._renewed or cause.entry in entries
+            cause.accepted = self._renewed or any(cause.entry in one for one in covered.values())
         if not self._renewed:
-            return stale
-        lines = [line for line in self._lines if _entry(line) not in stale]
-        lines += sorted(entry for entry in found if entry not in entries)
+            return [entry for entry, found in covered.items() if complete and not found]
+        lines, written = [], {*covered}
+        for line in self._lines:
+            entry = _entry(line)
+            if not entry or entry in covered[entry] or not (complete or covered[entry]):
+                lines.append(line)
+            else:  # a rough entry passes its place and its comment on
+                comment = "".join(line.partition("#")[1:])
+                lines += [
+                    f"{one}  {comment}".strip() for one in sorted({*covered[entry]} - written)
+                ]
+                written.update(covered[entry])
+        self._lines = lines = lines + sorted({cause.entry for cause in causes} - written)
         try:
             write_atomically(self.file.resolve(), "".join(f"{one}\n" for one in lines).encode())
         except OSError as error:
@@ -55,20 +76,46 @@ class Accepted:
         return []
 
 
-def tell_apart(causes: Sequence[CrashCause]) -> None:
-    """Number equal entries by their lines, so that one does not cover a second bug beside it."""
-    alike: dict[str, list[CrashCause]] = defaultdict(list)
+def complete_entries(causes: Sequence[CrashCause]) -> None:
+    """Give each entry its message, and a number if another reads the same."""
+    precise = _numbering((cause.entry, cause.lines, cause.message) for cause in causes)
+    rough = _numbering((*one, "") for cause in causes for one in cause.rough_entries.items())
     for cause in causes:
-        alike[" ".join(cause.entry.replace("#", "?").split())].append(cause)
-    for entry, group in alike.items():
-        places = sorted({*map(_line_numbers, group)})
-        for cause in group:
-            number = places.index(_line_numbers(cause)) + 1
-            cause.entry = entry if number == 1 else f"{entry} ({number})"
+        crash = precise(cause.entry, cause.lines, cause.message)
+        cause.entry = f"{crash}{_BEFORE_MESSAGE}{_writable(cause.message)}"
+        cause.rough_entries = {
+            rough(entry, lines, ""): lines for entry, lines in cause.rough_entries.items()
+        }
 
 
-def _line_numbers(cause: CrashCause) -> tuple[int, ...]:
-    return tuple(map(int, re.findall(r":(\d+) in ", " ".join(cause.lines))))
+def _numbering(
+    entries: Iterable[tuple[str, list[str], str]],
+) -> Callable[[str, list[str], str], str]:
+    """Number equal entries by their lines, so that one does not cover a second bug beside it."""
+    places: dict[tuple[str, str], set[tuple[int, ...]]] = defaultdict(set)
+    for entry, lines, message in entries:
+        places[_writable(entry), message].add(_line_numbers(lines))
+
+    def numbered(entry: str, lines: list[str], message: str) -> str:
+        entry = _writable(entry)
+        number = sorted(places[entry, message]).index(_line_numbers(lines)) + 1
+        return entry if number == 1 else f"{entry} ({number})"
+
+    return numbered
+
+
+def _covers(entry: str, cause: CrashCause) -> bool:
+    kind, _, crash = entry.partition(": ")
+    rough = crash if kind in KINDS_OF_A_CRASH else entry
+    return entry == cause.entry or rough in cause.rough_entries
+
+
+def _line_numbers(lines: Sequence[str]) -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r":(\d+) in ", " ".join(lines))))
+
+
+def _writable(text: str) -> str:
+    return " ".join(text.replace("#", "?").split())
 
 
 def _entry(line: str) -> str:

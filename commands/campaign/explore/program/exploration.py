@@ -34,7 +34,7 @@ from commands.campaign.explore.crash_states import (
     in_turns,
     torn_writes,
 )
-from commands.campaign.explore.program.accepted import Accepted, tell_apart
+from commands.campaign.explore.program.accepted import Accepted, complete_entries
 from commands.campaign.explore.program.first_run import TRACED, FirstRun
 from commands.campaign.explore.program.steps import Steps, words_for
 from commands.campaign.explore.program.trials import Trial, Trials
@@ -56,7 +56,6 @@ _BEFORE_SECOND_RUNS, _EARLY_SECOND_RUNS = 0.4, 6
 """The share of the budget after which second runs no longer wait, and how many come then."""
 _MISSED_SHARE_MAX = 0.25
 """The share of errors whose calls need not come again: threads batch their writes differently."""
-_HANGS = "--run hung after an error at"
 _LONGER = "give a longer --budget or a shorter load"
 _NOT_ALONE = "a failure did not come again alone"
 _LATE_S = 3.0
@@ -116,6 +115,7 @@ class Explorer:
         self._known: dict[Hashable, CrashCause] = {}
         """The same, by each of their signatures."""
         self._run_again: set[CrashState] = set()
+        self._has_hung = False
         self._missed = 0
         """Runs that have ended before the call that was to fail."""
         self._checked: CheckedStates
@@ -255,8 +255,11 @@ class Explorer:
             self._missed += trial.missed
             if trial.problem and not self._result.unknown:
                 self._result.unknown.append(f"a further --run failed by itself: {trial.problem}")
-            if trial.hung_at and not any(_HANGS in one for one in self._result.remarks):
-                self._result.remarks.append(f"{_HANGS} {trial.hung_at}, and was killed")
+            if trial.hung_at and not self._has_hung:
+                self._has_hung = True
+                self._result.remarks.append(
+                    f"--run hung after an error at {trial.hung_at}, and was killed"
+                )
             if is_second and trial.complete:
                 self._run_again.add(task)
             self._tried["second" if is_second else "error"] += trial.states
@@ -321,13 +324,13 @@ class Explorer:
             end_s = max(end_s, self._began_s + self._request.budget_s * _FOR_TRYING)
         found = find_causes(self._checked, self._stories.kind_of, lambda: time.monotonic() < end_s)
         causes = [self._stories.cause(one) for one in found]
-        by_symptom = {cause.symptom: signature for signature, cause in self._known.items()}
+        by_message = {cause.message: signature for signature, cause in self._known.items()}
         # The same operations may have source lines in one place, and none in another.
-        aliases = [(one.symptom, *(line.operation for line in one.story)) for one in causes]
+        aliases = [(one.message, *(line.operation for line in one.story)) for one in causes]
         confirms = self.workers.jobs > 1 and not self._result.interrupted
         for at, one in enumerate(found):
             if not one.minimal:  # it is likely to lose what a known cause does
-                one.signature = by_symptom.get(one.symptom, one.signature)
+                one.signature = by_message.get(one.symptom.message, one.signature)
             if one.signature not in self._known:
                 if confirms and not self.workers.ask(Trials.check, one.state):
                     raise _Disturbed
@@ -431,9 +434,14 @@ class Explorer:
 
     def _store_causes(self, first: FirstRun) -> None:
         request, result = self._request, self._result
-        tell_apart(self._causes)
+        complete_entries(self._causes)
         if request.accepted and not result.interrupted:
             result.stale = request.accepted.mark(self._causes, complete=not result.unknown)
+            if request.accepted.has_rough_entries:
+                result.remarks.append(
+                    f"{request.accepted.file} has entries without a message, which accept any "
+                    "failure at their place; add --accept-all once to make them precise"
+                )
         result.causes = sorted(
             self._causes, key=lambda one: (one.accepted, one.before_first_output)
         )

@@ -133,9 +133,11 @@ def _recorded(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float
     if workplace.carry_out(steps.run, budget_s).symptom:
         # The folder is a file system of its own, also without the recorder.
         cures = _cures([one for one in recording.refused if one in (MOVE_ACROSS, COPY_ACROSS)])
-        raise UserMistake("; ".join([f"--run fails without any crash: {ending.symptom}", *cures]))
+        raise UserMistake(
+            "; ".join([f"--run fails without any crash: {ending.symptom.words}", *cures])
+        )
     cure = "; ".join(_cures(recording.refused)) or TRACED
-    raise UserMistake(f"--run fails only while it is recorded ({ending.symptom}); {cure}")
+    raise UserMistake(f"--run fails only while it is recorded ({ending.symptom.words}); {cure}")
 
 
 def _cures(refused: list[str]) -> list[str]:

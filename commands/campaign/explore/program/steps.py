@@ -7,6 +7,7 @@ import os
 import select
 import signal
 import sys
+import textwrap
 import traceback
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -222,8 +223,8 @@ def _call(function: Callable[..., Any], *arguments: object) -> NoReturn:
             sys.stderr.write(f"{leaving.code}\n")
     except BaseException as error:  # noqa: BLE001 - that is how a function fails
         frames = error.__traceback__.tb_next if error.__traceback__ else None
-        if isinstance(error, AssertionError) and not error.args and frames:
-            error.args = (traceback.extract_tb(frames)[-1].line,)
+        if isinstance(error, AssertionError) and frames:
+            _name_by_statement(error, traceback.extract_tb(frames)[-1].line)
         traceback.print_exception(type(error), error, frames)
     finally:
         try:
@@ -231,3 +232,12 @@ def _call(function: Callable[..., Any], *arguments: object) -> NoReturn:
             sys.stderr.flush()
         finally:
             os._exit(code)
+
+
+def _name_by_statement(error: AssertionError, statement: str | None) -> None:
+    """Let an assert without a message begin with its statement.
+
+    pytest makes up a message of the values, which a replay without pytest would not give.
+    """
+    if statement and (not error.args or str(error).startswith("assert ")):
+        error.args = (f"{statement}\n{textwrap.indent(str(error), '  ')}".rstrip(),)

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import msgspec
 
+from cluster.telling_line import telling_line, without_particulars
 from commands.campaign.explore.program.first_run import HANG_MIN_S
 from commands.campaign.explore.program.steps import Step, Steps, words_for
 from commands.campaign.explore.program.trials import Trials
@@ -23,7 +24,7 @@ from commands.campaign.project.copies import ProgramCopy, original_or_kept
 from commands.campaign.project.files import is_readable
 from commands.campaign.project.keeping import Used, copy_project, project_of
 from harness.errors import UserMistake
-from harness.records.crash_causes import NO_RECOVERY, UNDAMAGED, StoredCause
+from harness.records.crash_causes import NO_RECOVERY, UNDAMAGED, CrashCause, StoredCause
 from harness.records.project import read_project, write_project
 from harness.scenario import Scenario
 from harness.store import link_tree
@@ -72,8 +73,8 @@ def check_again(folder: Path, stored: StoredCause) -> tuple[Ending, ProgramCopy]
     project = read_project(folder)
     copy = original_or_kept(folder, project) if project else ProgramCopy()
     steps = Steps(run="", check=_check_in(copy, stored))
-    hang = re.fullmatch(r"no end within (\d+) s", stored.cause.symptom)
-    limit_s = max(HANG_MIN_S, float(hang[1])) if hang else _HANG_MAX_S
+    hang_s = _hang_s(stored.cause)
+    limit_s = max(HANG_MIN_S, hang_s) if hang_s else _HANG_MAX_S
     with tempfile.TemporaryDirectory() as scratch:
         Path(scratch, "kept").touch()  # `Trials` removes empty folders around its own
         trials = Trials(steps, new_place(stored.place), Path(scratch, "unused"), ext4=True)
@@ -83,13 +84,39 @@ def check_again(folder: Path, stored: StoredCause) -> tuple[Ending, ProgramCopy]
             if ending.symptom and (folder / UNDAMAGED / "data").is_dir():
                 undamaged = workers.ask(Trials.check_kept, folder / UNDAMAGED, *how)
                 undamaged.require("the check cannot run here, as it fails on undamaged files too")
-            elif ending.symptom != stored.cause.symptom and _has_not_started(ending):
+            elif _has_not_started(ending) and not fails_alike(folder, stored.cause, ending):
                 ending.require("the check cannot be started here")
     return ending, copy
 
 
+def fails_alike(folder: Path, cause: CrashCause, ending: Ending) -> bool:
+    """Return whether a check has ended with the failure of the `cause` in `folder`."""
+    if not (symptom := ending.symptom):
+        return False
+    if cause.message:
+        return symptom.message == cause.message
+    # Earlier releases stored no message, but the log from which it is made.
+    if symptom.hang_s or _hang_s(cause):
+        return bool(symptom.hang_s and _hang_s(cause))
+    log = cause.symptom
+    with suppress(OSError):
+        log = (folder / "check.log").read_text(encoding="utf-8", errors="replace")
+    then, now = (without_particulars(telling_line(one)) for one in (log, ending.log))
+    # Under pytest, a bare assert gave its values; its statement is in the traceback.
+    statement = symptom.words.removeprefix("AssertionError: ")
+    same_assert = statement.startswith("assert ") and f" {statement}\n" in log
+    return then == now or same_assert or symptom.words == cause.symptom
+
+
+def _hang_s(cause: CrashCause) -> float:
+    # Earlier releases stored that time only in these words.
+    old = None if cause.message else re.fullmatch(r"no end within (\d+) s", cause.symptom)
+    return float(old[1]) if old else cause.hang_s
+
+
 def _has_not_started(ending: Ending) -> bool:
-    said = bool(_CANNOT_START.search(ending.symptom)) and "{data}" not in ending.symptom
+    line = telling_line(ending.log)
+    said = bool(_CANNOT_START.search(line)) and "{data}" not in line
     return said or ending.code in (126, 127)
 
 

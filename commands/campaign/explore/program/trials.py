@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import time
 from collections.abc import Hashable, Iterable, Iterator
@@ -38,10 +37,9 @@ from commands.campaign.explore.program.first_run import (
 from commands.campaign.explore.program.late_imports import import_all
 from commands.campaign.explore.program.steps import Steps
 from commands.campaign.explore.program.workplace import Ending, Workplace, copy_into
+from commands.campaign.explore.symptom import Symptom
 from harness.errors import UserMistake
 from harness.records.crash_causes import CrashCause
-
-_SYMPTOM_COMPARED = 150
 
 
 class Trial(msgspec.Struct):
@@ -110,8 +108,8 @@ class Trials:
         mistake = "--check fails on a copy of the undamaged files, with new times and inodes"
         ending.require(mistake)
 
-    def check(self, state: CrashState) -> str:
-        """Return what is wrong with a state, or ``""``."""
+    def check(self, state: CrashState) -> Symptom | None:
+        """Return what is wrong with a state, if anything."""
         return self._check(self._disk, state).symptom
 
     def accepts(self, point: int | None) -> bool:
@@ -172,7 +170,7 @@ class Trials:
         stories = Stories(self._disk, self._callers)
         if ending.symptom:
             cause = stories.no_recovery(state, ending.symptom)
-            signature = (cause.kind, cause.before_first_output, _without_numbers(cause.symptom))
+            signature = (cause.kind, cause.before_first_output, cause.message)
             if signature not in known:
                 self._store(self._disk, state, cause, ending)
             return Trial(1, {signature: cause})
@@ -183,7 +181,7 @@ class Trials:
             for one in reduced:
                 cause = Stories(disk, self._callers).second_crash(one, stories.crash(state))
                 # What the first crash has left behind fails many second crashes in the same way.
-                alias = trial.aliases[one.signature] = (first_kind, _without_numbers(one.symptom))
+                alias = trial.aliases[one.signature] = (first_kind, cause.message)
                 self._add(trial, disk, one, cause, [one.signature] if alias in known else known)
         return trial
 
@@ -192,7 +190,7 @@ class Trials:
         recording, ending = self._record(CrashState(self._disk.recording.start), fault)
         faulty = (at for at, one in enumerate(recording.operations) if one.error or one.short)
         if (failed := next(faulty, None)) is None:
-            return Trial(missed=True, problem=ending.symptom)
+            return Trial(missed=True, problem=ending.symptom.words if ending.symptom else "")
         with self._opened(recording) as disk:
             stories = Stories(disk, self._callers)
             trial, reduced = self._try(disk, states_after_error(disk, failed), end_s)
@@ -200,7 +198,8 @@ class Trials:
             for one in reduced:
                 if one.signature not in known:  # else it needs no error
                     how = "short" if fault.only else "error"
-                    one.signature = (how, stories.kind_of(failed), one.before_first_output)
+                    error = (how, stories.kind_of(failed))
+                    one.signature = (error, one.before_first_output, one.symptom.message)
                 self._add(trial, disk, one, stories.after_error(one, failed), known)
         return trial
 
@@ -218,7 +217,7 @@ class Trials:
     def _try(
         self, disk: ReplayedDisk, candidates: Iterable[Candidate], end_s: float
     ) -> tuple[Trial, list[Reduced]]:
-        def check(states: Iterator[CrashState]) -> Iterator[tuple[CrashState, str]]:
+        def check(states: Iterator[CrashState]) -> Iterator[tuple[CrashState, Symptom | None]]:
             return ((state, self._check(disk, state).symptom) for state in states)
 
         def go_on() -> bool:
@@ -263,8 +262,7 @@ class Trials:
 
     def _keep(self, disk: ReplayedDisk, state: CrashState, cause: CrashCause) -> CrashCause:
         # One hang has cost enough time.
-        hangs = cause.symptom == Ending(None, "", hang_s(self._first.check_s)).symptom
-        ending = Ending(None, "", 0) if hangs else self._check(disk, state)
+        ending = Ending(None, "", 0) if cause.hang_s else self._check(disk, state)
         self._store(disk, state, cause, ending)
         return cause
 
@@ -274,7 +272,3 @@ class Trials:
         self.write_state(disk, state, folder)
         (folder / "check.log").write_text(end.log, encoding="utf-8")
         cause.image, cause.repeats = str(folder), bool(end.symptom)
-
-
-def _without_numbers(symptom: str) -> str:
-    return re.sub(r"\d+", "", symptom)[:_SYMPTOM_COMPARED]

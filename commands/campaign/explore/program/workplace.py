@@ -22,6 +22,7 @@ from pathlib import Path
 import msgspec
 
 from cluster.ledger import legible
+from cluster.telling_line import telling_line, without_particulars
 from cluster.worlds.host.crash_images.image_files import empty, remove, write_image
 from cluster.worlds.host.crash_images.losses import Image
 from cluster.worlds.host.orphans import adopt_orphans, kill_children
@@ -34,8 +35,8 @@ from cluster.worlds.host.recording.operations import NO_FAULT, Fault, Recording
 from cluster.worlds.host.recording.python_start.sitecustomize import answer_signals
 from cluster.worlds.host.recording.tracer import install_filter
 from cluster.worlds.lockstep import linux
-from commands.campaign.explore.log_lines import last_error
 from commands.campaign.explore.program.steps import Commands, Forks, Step, become
+from commands.campaign.explore.symptom import Symptom, shortened
 from harness.errors import UserMistake
 
 _PLAIN_PATH = re.compile(r"[\w./-]+", re.ASCII)
@@ -55,17 +56,21 @@ class Ending(msgspec.Struct, frozen=True):
     limit_s: float
 
     @property
-    def symptom(self) -> str:
-        """What has gone wrong, in one line; ``""``: nothing."""
+    def symptom(self) -> Symptom | None:
+        """What has gone wrong, if anything."""
         if self.code == 0:
-            return ""
-        line = last_error(self.log)
+            return None
         if self.code is None:
-            return f"no end within {self.limit_s:.0f} s"
-        if self.code > 0:
-            return line or f"exit code {self.code}"
-        name = signal.strsignal(-self.code) or "unknown"
-        return f"ended by signal {-self.code} ({name})" + (f": {line}" if line else "")
+            return Symptom(f"no end within {self.limit_s:.0f} s", "no end", hang_s=self.limit_s)
+        how = f"exit code {self.code}"
+        if self.code < 0:
+            how = f"ended by signal {-self.code} ({signal.strsignal(-self.code) or 'unknown'})"
+        line = telling_line(self.log)
+        if not (message := without_particulars(line)):
+            return Symptom(how, how)
+        words = shortened(line) if self.code > 0 else f"{how}: {shortened(line)}"
+        # Some checks tell their failures apart by exit codes alone.
+        return Symptom(words, message if self.code == 1 else f"{how}: {message}")
 
     @property
     def lacks_a_call(self) -> bool:
@@ -74,8 +79,8 @@ class Ending(msgspec.Struct, frozen=True):
 
     def require(self, mistake: str) -> None:
         """Raise UserMistake with these words if the step has failed."""
-        if self.symptom:
-            raise UserMistake(f"{mistake}: {self.symptom}")
+        if symptom := self.symptom:
+            raise UserMistake(f"{mistake}: {symptom.words}")
 
 
 def new_place(wanted: str = "") -> str:
