@@ -11,7 +11,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster.worlds.local.cleanup import lists_directory
+from cluster.worlds.local.cleanup import runtime_directory
 
 SETTLE_S = 20.0
 """How long what a run made may take to be gone."""
@@ -22,7 +22,7 @@ def machine() -> set[str]:
     # `os.walk` passes over folders that go meanwhile.
     found = {
         f"file {folder}/{name}"
-        for folder, folders, files in os.walk(lists_directory())
+        for folder, folders, files in os.walk(runtime_directory())
         for name in (*folders, *files)
     }
     found |= {

@@ -106,7 +106,7 @@ def docker_runs() -> Iterator[dict[int, str]]:
 
 def left_here(folder: Path, harness: int, run: str) -> list[object]:
     """All but processes. A namespace, with its rules, lasts only as long as a process or mount."""
-    left: list[object] = [*folder.glob("tmp/reprise-*/**/*.json"), *folder.glob("tmp/*/disk-*")]
+    left: list[object] = [*folder.glob("runtime/**/*.json"), *folder.glob("runtime/*/disk-*")]
     mounts = Path("/proc/self/mounts").read_text(errors="replace").splitlines()
     left += [mount for mount in mounts if f"{folder}/" in mount]
     links = Path("/tmp").glob("reprise-*-nodes/*")
@@ -150,7 +150,12 @@ def test_one_ctrl_c_ends_a_run_and_leaves_nothing(tmp_path, require, processes, 
             [sys.executable, "-P", ROOT / "tests/support/interrupted_command.py", *words],
             stdin=subprocess.DEVNULL,
             stderr=file,
-            env={**os.environ, "PYTHONPATH": str(ROOT), "TMPDIR": str(tmp_path / "tmp")},
+            env={
+                **os.environ,
+                "PYTHONPATH": str(ROOT),
+                "TMPDIR": str(tmp_path / "tmp"),
+                "REPRISE_RUNTIME_DIR": str(tmp_path / "runtime"),
+            },
             start_new_session=True,
         )
         while harness.poll() is None and not (note.exists() and note.read_text()):

@@ -15,6 +15,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from itertools import pairwise, permutations
 from pathlib import Path
 
@@ -282,3 +283,31 @@ def test_no_device_of_the_machine_is_ever_shaped(lab: NamespaceLab, tmp_path: Pa
     assert "htb 7e57:" in rules_of(lab)
     network.close()
     changes.close()
+
+
+@pytest.mark.parametrize("is_ours", [True, False])
+def test_faults_spare_another_network_with_the_same_addresses(
+    lab: NamespaceLab, tmp_path: Path, *, is_ours: bool
+) -> None:
+    """Cuts go by the MAC addresses of the run's nodes, and delays by its bridge."""
+    places = {}
+    for number, (name, place) in enumerate(lab.places.items()):
+        link = run("nsenter", f"--net={place.namespace}", "ip", "-br", "link", "show", "eth0")
+        mac = link.split()[2] if is_ours else f"02:00:00:00:00:0{number}"
+        namespace = place.namespace if is_ours else ""
+        places[name] = NodeInterface(address=place.address, namespace=namespace, mac_address=mac)
+    network = HostNetwork(
+        places,
+        label="same",
+        namespace=lab.hub,
+        changes=ChangeLog(tmp_path, "run"),
+        seed=1,
+        bridge="br0" if is_ours else "br1",
+    )
+    with closing(network):
+        network.cut([("n1", "n2")])
+        network.cut_clients(["n1"])
+        network.degrade([("n2", "n3")], LinkFault(delay_ns=3600 * 1000 * MS))
+        links = [("n1", "n2"), ("c1", "n1"), ("n1", "c1"), ("n2", "n3")]
+
+        assert {lab.passes(*link) for link in links} == {0 if is_ours else 3}

@@ -2,8 +2,8 @@
 says so.
 
 A harness in a process of its own injects all faults into two containers and is killed; then another
-run starts in containers. Both keep their journals in a folder of the test, so that no other run
-repairs them first.
+run starts in containers, with another TMPDIR. Both keep their journals in a folder of the test, so
+that no other run repairs them first.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ import pytest
 import cluster
 from benchmarks.soak_machine import machine
 from cluster.worlds.docker.daemon import connect
+from commands.campaign.run.cleanup import clean_up_killed_runs
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -55,47 +56,70 @@ world.run(main())
 """
 
 
-def test_the_next_command_undoes_what_a_killed_harness_left_and_says_it(tmp_path, require):
-    """No container, network, rule, mount, process or file is left; a container of somebody
-    else is.
-    """
+@pytest.fixture
+def journals(tmp_path, monkeypatch, require):
+    """The folder of the test's journals. Whatever the test leaves is undone, also if it fails."""
     require("fuse", "mounts disks that lose power")
-    image = docker_lab.image()
-    environment = {
-        **os.environ,
-        "PYTHONPATH": f"{ROOT}:{ROOT}/tests/support",
-        "TMPDIR": str(tmp_path),
-    }
+    docker_lab.image()
+    monkeypatch.setenv("REPRISE_RUNTIME_DIR", str(tmp_path / "journals"))
+    monkeypatch.setenv("PYTHONPATH", f"{ROOT}:{ROOT}/tests/support")
+    yield tmp_path / "journals"
+    clean_up_killed_runs(containers=True)
+
+
+@pytest.fixture
+def left(tmp_path, journals):
+    """Kill a harness with all faults in force; return a function that lists what is left of it."""
     with subprocess.Popen(
         [sys.executable, "-c", HARNESS, str(tmp_path / "run")],
         stdout=subprocess.PIPE,
         text=True,
-        env=environment,
+        env={**os.environ, "TMPDIR": str(tmp_path)},
         start_new_session=True,
     ) as harness:
-        marks = [*harness.stdout.readline().split(), str(tmp_path)]
-        harness.kill()
-    assert len(marks) == 3
+        try:
+            names = harness.stdout.readline().split()
+        finally:
+            harness.kill()
+    assert len(names) == 2
+    marks = [*names, str(tmp_path)]
+    (records,) = journals.iterdir()
+    lasting = {f"file {records}/changes"}
+    return lambda: [thing for thing in machine() - lasting if any(mark in thing for mark in marks)]
 
-    def left():
-        journals = tmp_path / f"reprise-{os.getuid()}"
-        files = [*journals.rglob("*.json"), *journals.glob(f"*{harness.pid}.*")]
-        ours = [thing for thing in machine() if any(mark in thing for mark in marks)]
-        return [*ours, *[f"file {path}" for path in files]]
 
+def wait_until_empty(left):
+    deadline = time.monotonic() + 60
+    while found := left():
+        assert time.monotonic() < deadline, found
+        time.sleep(0.2)
+
+
+def test_rules_are_removed_also_if_the_journal_is_lost(journals, left):
+    """The kernel shows which rules have no network any more."""
+    (journal,) = journals.glob("*/changes/*.json")
+    journal.unlink()
+
+    assert any("nft-table" in line for line in clean_up_killed_runs(containers=True))
+    wait_until_empty(left)
+
+
+def test_the_next_command_undoes_what_a_killed_harness_left_and_says_it(tmp_path, left):
+    """No container, network, rule, mount, process or file is left; a container of somebody
+    else is.
+    """
     assert {thing.split(" ")[0] for thing in left()} >= {"container", "file", "network", "nft"}
     words = (
         "run set --world docker --nodes 1 --time-limit 3 -o election_timeout_ms=300 --nemesis "
         "none --store"
     )
     with closing(connect()) as client:
-        other = client.containers.create(image, labels={"somebody": "else"})
+        other = client.containers.create(docker_lab.image(), labels={"somebody": "else"})
         try:
             following = subprocess.run(
                 [sys.executable, "-m", "commands.cli", *words.split(), str(tmp_path / "store")],
                 capture_output=True,
                 text=True,
-                env=environment,
                 check=False,
             )
         finally:
@@ -105,7 +129,4 @@ def test_the_next_command_undoes_what_a_killed_harness_left_and_says_it(tmp_path
     assert following.returncode == 0, output
     for what in ("n1", "reprise-run-", "nft-table", "kernel-file"):
         assert what in output, output
-    deadline = time.monotonic() + 60
-    while found := left():
-        assert time.monotonic() < deadline, found
-        time.sleep(0.2)
+    wait_until_empty(left)

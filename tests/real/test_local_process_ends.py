@@ -218,7 +218,7 @@ def harness(tmp_path):
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
         text=True,
-        env={**os.environ, "PYTHONPATH": f"{ROOT}:{SUPPORT}", "TMPDIR": str(tmp_path)},
+        env={**os.environ, "PYTHONPATH": f"{ROOT}:{SUPPORT}", "REPRISE_RUNTIME_DIR": str(tmp_path)},
         start_new_session=True,
     )
     yield process, [int(word) for word in process.stdout.readline().split()]
@@ -241,7 +241,7 @@ def test_a_killed_harness_leaves_no_process(tmp_path, harness):
     process, pids = harness
     process.kill()
     process.wait()
-    lists = tmp_path / f"reprise-{os.getuid()}"
+    (lists,) = tmp_path.glob("pids-*")
 
     assert len(pids) == 3
     assert gone(pids)
@@ -250,7 +250,7 @@ def test_a_killed_harness_leaves_no_process(tmp_path, harness):
     again = subprocess.run(
         [sys.executable, "-c", HARNESS.replace("60 * SECOND", "0"), str(tmp_path / "again")],
         stdout=subprocess.DEVNULL,
-        env={**os.environ, "PYTHONPATH": f"{ROOT}:{SUPPORT}", "TMPDIR": str(tmp_path)},
+        env={**os.environ, "PYTHONPATH": f"{ROOT}:{SUPPORT}", "REPRISE_RUNTIME_DIR": str(tmp_path)},
         timeout=60,
         check=True,
     )
@@ -269,7 +269,8 @@ def test_ctrl_c_takes_everything_down(tmp_path, harness):
 
     assert gone(pids, seconds=0.5)
     assert "Traceback" not in log
-    assert list((tmp_path / f"reprise-{os.getuid()}").iterdir()) == []
+    (lists,) = tmp_path.glob("pids-*")
+    assert list(lists.iterdir()) == []
 
 
 def test_a_cluster_that_does_not_come_up_says_why(tmp_path):

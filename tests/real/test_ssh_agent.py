@@ -44,7 +44,13 @@ class Agent:
             [sys.executable, *words],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
-            env={**os.environ, "PYTHONPATH": str(ROOT), "HOME": str(home), "TMPDIR": str(home)},
+            env={
+                **os.environ,
+                "PYTHONPATH": str(ROOT),
+                "HOME": str(home),
+                "TMPDIR": str(home),
+                "REPRISE_RUNTIME_DIR": str(home),
+            },
         )
         self.received: list[FileChunk | NodeExit] = []
         self._frames = FrameDecoder(ToHarness)

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+import hashlib
 import ipaddress
 import socket
 import struct
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from cluster.worlds.docker.cleanup import labels
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.host.network import NodeInterface
 
 if TYPE_CHECKING:
     from docker import DockerClient
+    from docker.models.containers import Container
     from docker.models.networks import Network
 
 
@@ -71,6 +74,37 @@ def make_network(
         addresses = {name: str(subnet[number]) for number, name in enumerate(nodes, FIRST_HOST)}
         return network, addresses
     raise WorldFailed(f"every subnet of {POOL} is in use; remove networks: docker network prune")
+
+
+def bridge_of(network: Network) -> str:
+    """Return the name of the network's bridge, or ``""`` if it is not the usual one."""
+    name = f"br-{str(network.id)[:12]}"
+    return name if name in dict(socket.if_nameindex()).values() else ""
+
+
+def mac_address(network: str, address: str) -> str:
+    """Return a MAC address that no other run has; Docker's own may follow from `address`."""
+    locally_administered = b"\x02"
+    unique = hashlib.sha256(f"{network} {address}".encode()).digest()[:5]
+    return (locally_administered + unique).hex(":")
+
+
+def joining(client: DockerClient, network: str, address: str) -> dict[str, Any]:
+    """Return the options with which a new container joins `network` at `address`."""
+    mac = mac_address(network, address)
+    endpoint = client.api.create_endpoint_config(ipv4_address=address, mac_address=mac)
+    # Before version 25, Docker reads the MAC address of the container, not that of the endpoint.
+    return {"network": network, "networking_config": {network: endpoint}, "mac_address": mac}
+
+
+def interface_of(container: Container, address: str) -> NodeInterface:
+    """Return the interface of a container that was started and reloaded."""
+    network, endpoint = next(iter(container.attrs["NetworkSettings"]["Networks"].items()))
+    return NodeInterface(
+        address=address,
+        namespace=f"/proc/{container.attrs['State']['Pid']}/ns/net",
+        mac_address=endpoint.get("MacAddress") or mac_address(network, address),
+    )
 
 
 def _known(client: DockerClient) -> list[Subnet]:

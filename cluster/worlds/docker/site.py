@@ -24,7 +24,14 @@ from cluster.worlds.docker.cleanup import labels, remove_leftovers, remove_run
 from cluster.worlds.docker.container import ContainerProcess
 from cluster.worlds.docker.daemon import connect, require_daemon_here, require_host, require_visible
 from cluster.worlds.docker.image import USER_ID
-from cluster.worlds.docker.network import make_network
+from cluster.worlds.docker.network import (
+    bridge_of,
+    interface_of,
+    joining,
+    mac_address,
+    make_network,
+)
+from cluster.worlds.docker.stale_rules import remove_stale_rules
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.network import HostNetwork, NodeInterface
 from cluster.worlds.host.repair_journal import ChangeLog, changes_directory, repair
@@ -96,6 +103,7 @@ class DockerSite:
         assert client is not None
         repair(changes_directory())
         remove_leftovers(client)
+        remove_stale_rules()
         network, addresses = make_network(client, self._run, list(folders))
         hosts: dict[str, Host] = {}
 
@@ -124,13 +132,18 @@ class DockerSite:
         self.changes = ChangeLog(changes_directory(), self._run)
         self.network = HostNetwork(
             {
-                name: NodeInterface(address=address, namespace="")
+                name: NodeInterface(
+                    address=address,
+                    namespace="",
+                    mac_address=mac_address(str(network.name), address),
+                )
                 for name, address in addresses.items()
             },
             label=self.label,
             namespace="",
             changes=self.changes,
             seed=self._seed,
+            bridge=bridge_of(network),
         )
         return hosts
 
@@ -161,8 +174,8 @@ class DockerHost:
 
     async def start(self, config: ProcessConfig, ended: ExitCallback) -> ContainerProcess:
         await asyncio.to_thread(self._start, config)
+        place = interface_of(self.container, self.address[0])
         process = ContainerProcess(self.container, ended)
-        place = NodeInterface(address=self.address[0], namespace=f"/proc/{process.pid}/ns/net")
         await asyncio.to_thread(self._moved, place)
         return process
 
@@ -222,8 +235,7 @@ def _create_container(
         security_opt=["no-new-privileges"],
         read_only=True,
         log_config=LogConfig(type="none"),
-        network=network,
-        networking_config={network: client.api.create_endpoint_config(ipv4_address=address)},
+        **joining(client, network, address),
     )
 
 

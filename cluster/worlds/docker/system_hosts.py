@@ -24,11 +24,17 @@ from cluster.worlds.docker.cleanup import labels, remove_leftovers, remove_run
 from cluster.worlds.docker.command_output import output_of
 from cluster.worlds.docker.compose_host import ComposeHost
 from cluster.worlds.docker.daemon import connect, require_daemon_here, require_host, require_visible
-from cluster.worlds.docker.network import make_network
+from cluster.worlds.docker.network import (
+    bridge_of,
+    interface_of,
+    joining,
+    make_network,
+)
+from cluster.worlds.docker.stale_rules import remove_stale_rules
 from cluster.worlds.docker.system_host import ContainerHost, Place
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.guard import Guard
-from cluster.worlds.host.network import HostNetwork, NodeInterface
+from cluster.worlds.host.network import HostNetwork
 from cluster.worlds.host.power_disk.power_disk import NameRule, require_fuse
 from cluster.worlds.host.repair_journal import ChangeLog, changes_directory, repair
 from cluster.worlds.host.short_path import short_path
@@ -134,6 +140,7 @@ class ContainerHosts:
         require_daemon_here(client)
         repair(changes_directory())
         remove_leftovers(client)
+        remove_stale_rules()
         self._undo.callback(remove_run, client, self._run)
         network, addresses = make_network(client, self._run, self._nodes, internal=True)
         base = base_image(client, os.environ.get("REPRISE_BASE_IMAGE", ""), lambda _line: None)
@@ -154,17 +161,12 @@ class ContainerHosts:
         changes = ChangeLog(changes_directory(), self._run)
         self._undo.callback(changes.close)
         self._network = HostNetwork(
-            {
-                node: NodeInterface(
-                    address=addresses[node],
-                    namespace=f"/proc/{holder.attrs['State']['Pid']}/ns/net",
-                )
-                for node, holder in holders.items()
-            },
+            {node: interface_of(holder, addresses[node]) for node, holder in holders.items()},
             label=f"{crc32(self._run.encode()):08x}",
             namespace="",
             changes=changes,
             seed=self._seed,
+            bridge=bridge_of(network),
         )
         self._undo.callback(self._network.close)
         short = short_path(self._directory / "nodes", changes)
@@ -241,8 +243,7 @@ def _hold_address(
         user="65534:65534",
         cap_drop=["ALL"],
         dns=["127.0.0.1"],
-        network=network,
-        networking_config={network: client.api.create_endpoint_config(ipv4_address=address)},
+        **joining(client, network, address),
         **names,
     )
     container.start()

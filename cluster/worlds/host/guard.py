@@ -19,7 +19,7 @@ from functools import cache
 from cluster.worlds.host.power_disk.power_disk import remove_stale, unmount_stale
 from cluster.worlds.host.programs import module_path
 from cluster.worlds.host.repair_journal import changes_directory, repair
-from cluster.worlds.local.cleanup import end_leftovers, lists_directory
+from cluster.worlds.local.cleanup import end_leftovers, runtime_directory
 
 _SETTLE_S = 0.2
 """Time for the kernel to end the children of the process."""
@@ -60,7 +60,7 @@ def main() -> None:
     """Wait for the end of the process, and undo its changes."""
     sys.stdin.buffer.read()
     time.sleep(_SETTLE_S)
-    end_leftovers(lists_directory())
+    end_leftovers(runtime_directory())
     repair(changes_directory())
     unmount_stale()
     remove_stale()

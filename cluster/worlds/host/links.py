@@ -44,6 +44,12 @@ class Matrix(msgspec.Struct, frozen=True, kw_only=True):
     cut: tuple[Link, ...] = ()
     shut: tuple[str, ...] = ()
     loss: dict[Link, float] = {}
+    mac_addresses: tuple[str, ...] = ()
+    """If given, only frames from or to these are dropped.
+
+    A table sees all bridges of its host, and another network may have the same IPv4 addresses. Not
+    every kernel can match the name of a bridge.
+    """
 
     def is_empty(self) -> bool:
         """Return whether nothing is dropped, and so nothing counted."""
@@ -92,6 +98,8 @@ def render(matrix: Matrix, table: str, family: Family) -> str:
         "ip daddr != @nodes ip saddr @shut drop",
         "ip saddr != @nodes ip daddr @shut drop",
     ]
+    if own := ", ".join(matrix.mac_addresses):
+        rules.insert(0, f"ether saddr != {{ {own} }} ether daddr != {{ {own} }} return")
     chains = [
         _chain("judge", rules),
         *[

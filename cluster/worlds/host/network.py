@@ -38,12 +38,15 @@ class NodeInterface(msgspec.Struct, frozen=True, kw_only=True):
     address: str
     namespace: str
     device: str = "eth0"
+    mac_address: str = ""
+    """Needed where the run shares the network namespace of its bridge with others."""
 
 
 class HostNetwork:
     """The network of one run.
 
-    `namespace` is the network namespace of the nodes' bridge (``""``: our own).
+    `namespace` is the network namespace of the nodes' bridge (``""``: our own). Where others have
+    bridges there too, `bridge` is its name.
     """
 
     def __init__(
@@ -54,6 +57,7 @@ class HostNetwork:
         namespace: str,
         changes: ChangeLog,
         seed: int,
+        bridge: str = "",
     ) -> None:
         """`label` (at most 20 letters and digits) makes the names of the run's rules unique."""
         self._nodes = dict(nodes)
@@ -61,7 +65,7 @@ class HostNetwork:
         self._namespace = namespace
         self._table = LinksTable(f"reprise_{label}", LocalRunner(namespace))
         self._table_change = self._table.change(namespace)
-        self._queue = PacketQueue(label, namespace, changes, seed=seed)
+        self._queue = PacketQueue(label, namespace, changes, seed=seed, bridge=bridge)
         self._netem = has_netem(LocalRunner())
         self._cut: tuple[Link, ...] = ()
         self._shut: tuple[str, ...] = ()
@@ -92,7 +96,9 @@ class HostNetwork:
 
         A restarted container has a new network namespace.
         """
-        self._nodes[node] = place
+        before, self._nodes[node] = self._nodes[node], place
+        if place.mac_address != before.mac_address:
+            self._apply_table()
         self._shaped.pop(node, None)
         if self._faults:
             self._apply_rates()
@@ -144,6 +150,9 @@ class HostNetwork:
                 cut=self._cut,
                 shut=self._shut,
                 loss={link: fault.loss for link, fault in self._faults.items() if only_loss(fault)},
+                mac_addresses=tuple(
+                    place.mac_address for place in self._nodes.values() if place.mac_address
+                ),
             )
         )
 

@@ -39,9 +39,20 @@ class PacketQueue:
     """
 
     def __init__(
-        self, label: str, namespace: str, changes: ChangeLog, *, seed: int, hook: Hook = "FORWARD"
+        self,
+        label: str,
+        namespace: str,
+        changes: ChangeLog,
+        *,
+        seed: int,
+        hook: Hook = "FORWARD",
+        bridge: str = "",
     ) -> None:
-        """`label` (at most 20 letters and digits) names the chain; `seed` decides all fates."""
+        """`label` (at most 20 letters and digits) names the chain; `seed` decides all fates.
+
+        With `bridge`, packets of other bridges are left alone.
+        """
+        self._only = ["-i", bridge] if bridge else []
         self._hook = hook
         self._chain = f"REPRISE-{label}"
         self._here = LocalRunner(namespace)
@@ -119,7 +130,9 @@ class PacketQueue:
         self._send_order(self._order)
         self._changes.open(self._change)
         self._here(["iptables-restore", "--noflush"], render_rules(self._chain, self._number, {}))
-        self._here(["iptables", "-w", "-t", "mangle", "-I", self._hook, "-j", self._chain])
+        self._here(
+            ["iptables", "-w", "-t", "mangle", "-I", self._hook, *self._only, "-j", self._chain]
+        )
 
     def _send_order(self, order: Order) -> Counts:
         daemon = self._daemon

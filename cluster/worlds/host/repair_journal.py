@@ -8,20 +8,23 @@ of change add a row to `_UNDO`.
 
 from __future__ import annotations
 
+import fcntl
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import msgspec
 
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.programs import LocalRunner
-from cluster.worlds.local.cleanup import lists_directory, start_ticks
+from cluster.worlds.local.cleanup import runtime_directory, start_ticks
 
 ROOT_QDISC = "7e57:"
 """The handle of every root queue that we add to a device; queues with other handles are
 left alone.
 """
+_OF_A_NETWORK = ("iptables-chain", "nft-table", "queue")
 
 
 class Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -42,6 +45,8 @@ class _Run(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     pid: int
     started: int
     changes: list[Change]
+    network: int = 0
+    """The run's own network namespace; 0 in the journals of earlier releases."""
 
 
 class ChangeLog:
@@ -87,7 +92,7 @@ class ChangeLog:
         self._path.unlink(missing_ok=True)
 
     def _write(self) -> None:
-        run = _Run(os.getpid(), start_ticks(os.getpid()), self._changes)
+        run = _Run(os.getpid(), start_ticks(os.getpid()), self._changes, _own_network())
         temporary = self._path.with_suffix(".tmp")
         temporary.write_bytes(msgspec.json.format(msgspec.json.encode(run)))
         temporary.rename(self._path)
@@ -95,7 +100,7 @@ class ChangeLog:
 
 def changes_directory() -> Path:
     """Return the folder of this user's journals; make it if it is missing."""
-    directory = lists_directory() / "changes"
+    directory = runtime_directory() / "changes"
     directory.mkdir(mode=0o700, exist_ok=True)
     return directory
 
@@ -106,23 +111,48 @@ def repair(directory: Path) -> list[str]:
     Raises WorldFailed if a file cannot be read or a change cannot be undone: it could distort later
     runs.
     """
+    with repairing(directory):
+        return [line for path in sorted(directory.glob("*.json")) for line in _repair_run(path)]
+
+
+@contextmanager
+def repairing(directory: Path) -> Iterator[None]:
+    """Lock the journals in `directory`: runs that start together must not undo a change twice."""
+    descriptor = os.open(directory, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        fcntl.flock(descriptor, fcntl.LOCK_UN)  # a fork may have a copy of the descriptor
+        os.close(descriptor)
+
+
+def _repair_run(path: Path) -> list[str]:
+    try:
+        run = msgspec.json.decode(path.read_bytes(), type=_Run)
+    except FileNotFoundError:
+        return []
+    except msgspec.DecodeError as error:
+        raise WorldFailed(
+            f"{path} is not a valid list of changes ({error}); look at it and remove it"
+        ) from error
+    if run.started == start_ticks(run.pid) != 0:
+        return []
+    changed_network = any(one.kind in _OF_A_NETWORK and not one.namespace for one in run.changes)
+    if changed_network and run.network not in (0, _own_network()):
+        return []  # a device of the same name here is another device
     undone = []
-    for path in sorted(directory.glob("*.json")):
-        try:
-            run = msgspec.json.decode(path.read_bytes(), type=_Run)
-        except FileNotFoundError:
-            continue
-        except msgspec.DecodeError as error:
-            raise WorldFailed(
-                f"{path} is not a valid list of changes ({error}); look at it and remove it"
-            ) from error
-        if run.started == start_ticks(run.pid) != 0:
-            continue
-        for change in reversed(run.changes):
+    for change in reversed(run.changes):
+        # Such a namespace goes with its container, and a live run may have the process id by now.
+        if not change.namespace.startswith("/proc/"):
             undo(change)
             undone.append(f"{change.kind} {change.name}: left by process {run.pid}, undone")
-        path.unlink(missing_ok=True)
+    path.unlink(missing_ok=True)
     return undone
+
+
+def _own_network() -> int:
+    return Path("/proc/thread-self/ns/net").stat().st_ino
 
 
 def undo(change: Change) -> None:

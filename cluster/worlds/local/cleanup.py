@@ -1,4 +1,4 @@
-"""Finds and kills processes that a killed run has left.
+"""Finds and kills processes that a killed run has left, and says where runs keep such records.
 
 Nodes ask the kernel to end them with their harness, so normally nothing is left. In addition each
 run lists its processes in a file, and a world that starts first looks for lists whose harness has
@@ -10,7 +10,9 @@ from __future__ import annotations
 
 import os
 import signal
+import stat
 import tempfile
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -33,8 +35,49 @@ class _ProcessFile(msgspec.Struct, frozen=True):
     processes: list[_Process]
 
 
+def runtime_directory() -> Path:
+    """Return the directory in which this user's runs record what they must undo; create it.
+
+    It does not depend on TMPDIR, which differs between CI jobs and is removed with them. Each
+    process namespace has its own: a live run of another one would look dead.
+    """
+    namespace = Path("/proc/self/ns/pid").stat().st_ino
+    directory = _runtime_parent() / f"pids-{namespace}"
+    directory.mkdir(mode=0o700, exist_ok=True)
+    return directory
+
+
+def _runtime_parent() -> Path:
+    if given := os.environ.get("REPRISE_RUNTIME_DIR"):
+        if not _make_private(Path(given)):
+            raise WorldFailed(
+                f"REPRISE_RUNTIME_DIR is {given}; set it to a directory that only you can write to"
+            )
+        return Path(given).absolute()
+    # Only root can write to /run. It is shared even by services that have a /tmp of their own.
+    for parent in ("/run", "/tmp"):  # noqa: S108 - owner and mode are checked
+        directory = Path(parent, f"reprise-{outer_user()}-runs")
+        if _make_private(directory):
+            return directory
+    return lists_directory()
+
+
+def _make_private(directory: Path) -> bool:
+    """Create `directory` if it is missing; return whether this user alone can write to it."""
+    try:
+        directory.mkdir(mode=0o700, exist_ok=True)
+        found = directory.lstat()
+    except OSError:
+        return False
+    is_shared = found.st_mode & (stat.S_IWGRP | stat.S_IWOTH)
+    return found.st_uid == os.getuid() and not is_shared and os.access(directory, os.W_OK)
+
+
 def lists_directory() -> Path:
-    """Return the directory of this user's process lists; create it if missing."""
+    """Return this user's directory in TMPDIR; create it if missing.
+
+    It holds built libraries, and the process lists and journals of earlier releases.
+    """
     directory = Path(tempfile.gettempdir()) / f"reprise-{outer_user()}"
     directory.mkdir(mode=0o700, exist_ok=True)
     if directory.stat().st_uid != os.getuid():
@@ -60,10 +103,10 @@ def start_ticks(pid: int) -> int:
     A zombie does not run.
     """
     try:
-        stat = Path(f"/proc/{pid}/stat").read_text(errors="replace")  # it has the program's name
+        status = Path(f"/proc/{pid}/stat").read_text(errors="replace")  # with the program's name
     except (FileNotFoundError, ProcessLookupError):
         return 0
-    fields = stat.rpartition(")")[2].split()
+    fields = status.rpartition(")")[2].split()
     return 0 if fields[0] in "ZX" else int(fields[19])
 
 
@@ -111,8 +154,9 @@ def end_leftovers(directory: Path) -> list[int]:
             continue
         for process in found.processes:
             if _is_running(process) and _has_argument(process):
-                os.kill(process.pid, signal.SIGKILL)
-                killed.append(process.pid)
+                with suppress(ProcessLookupError):  # another run was faster
+                    os.kill(process.pid, signal.SIGKILL)
+                    killed.append(process.pid)
         path.unlink(missing_ok=True)
     return killed
 

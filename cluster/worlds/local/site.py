@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from cluster.reference.node.process_config import Address, ProcessConfig
-from cluster.worlds.local.cleanup import ProcessList, end_leftovers, lists_directory
+from cluster.worlds.local.cleanup import ProcessList, end_leftovers, runtime_directory
 from cluster.worlds.local.ports import HOST, HeldPorts
 from cluster.worlds.local.process import NodeProcess
 from cluster.worlds.process.disks import NodeDisk
@@ -36,7 +36,7 @@ class LocalSite:
         self._hosts: dict[str, _LocalHost] = {}
 
     async def open(self, cluster: str, folders: Mapping[str, Path]) -> Mapping[str, Host]:
-        lists = lists_directory()
+        lists = runtime_directory()
         end_leftovers(lists)
         self._ports = HeldPorts(tuple(folders), self._listen)
         self._list = ProcessList(lists, cluster)

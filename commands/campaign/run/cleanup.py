@@ -12,9 +12,10 @@ from contextlib import closing
 
 from cluster.worlds.docker.cleanup import remove_leftovers
 from cluster.worlds.docker.daemon import connect
+from cluster.worlds.docker.stale_rules import remove_stale_rules
 from cluster.worlds.host.power_disk.power_disk import remove_stale, unmount_stale
-from cluster.worlds.host.repair_journal import changes_directory, repair
-from cluster.worlds.local.cleanup import end_leftovers, lists_directory
+from cluster.worlds.host.repair_journal import repair
+from cluster.worlds.local.cleanup import end_leftovers, lists_directory, runtime_directory
 
 
 def clean_up_killed_runs(*, containers: bool) -> list[str]:
@@ -23,15 +24,18 @@ def clean_up_killed_runs(*, containers: bool) -> list[str]:
     Raises WorldFailed if something cannot be removed, and WorldMissing if Docker does not answer.
     """
     removed = []
+    for directory in (runtime_directory(), lists_directory()):
+        removed += [
+            f"process {pid}: left by a killed run, ended" for pid in end_leftovers(directory)
+        ]
+        if (directory / "changes").is_dir():
+            removed += repair(directory / "changes")
     if containers:
         with closing(connect()) as client:
             removed += [
                 f"{name}: left by a killed run, removed" for name in remove_leftovers(client)
             ]
-    removed += [
-        f"process {pid}: left by a killed run, ended" for pid in end_leftovers(lists_directory())
-    ]
-    removed += repair(changes_directory())
+        removed += remove_stale_rules()
     removed += [f"mount {place}: left by a killed run, unmounted" for place in unmount_stale()]
     removed += [f"folder {place}: left by a killed run, removed" for place in remove_stale()]
     return removed

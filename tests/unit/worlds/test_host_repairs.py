@@ -103,3 +103,23 @@ def test_a_list_that_cannot_be_read_is_reported(tmp_path: Path) -> None:
 
     with pytest.raises(WorldFailed, match="look at it and remove it"):
         repair(tmp_path)
+
+
+def test_a_namespace_that_is_known_by_a_process_id_is_not_entered(tmp_path: Path) -> None:
+    """The id of a dead run's container may now be that of a live one."""
+    ChangeLog(tmp_path, "run").open(Change("queue", "none0", f"/proc/{os.getpid()}/ns/net"))
+    orphan(tmp_path)
+
+    assert repair(tmp_path) == []
+    assert not (tmp_path / "run.json").exists()
+
+
+def test_rules_of_another_network_namespace_stay_recorded(tmp_path: Path) -> None:
+    """Only a run in that namespace can undo them."""
+    ChangeLog(tmp_path, "run").open(Change("queue", "none0"))
+    orphan(tmp_path)
+    journal = tmp_path / "run.json"
+    journal.write_text(journal.read_text().replace('"network": ', '"network": 9'))
+
+    assert repair(tmp_path) == []
+    assert journal.exists()

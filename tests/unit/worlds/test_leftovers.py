@@ -118,3 +118,32 @@ def test_a_zombie_and_a_missing_process_have_no_start_time(sleeper):
     assert start_ticks(sleeper.pid) == 0
     sleeper.wait()
     assert start_ticks(sleeper.pid) == 0
+
+
+def test_records_are_found_without_the_tmpdir_of_their_run(tmp_path, monkeypatch):
+    """Jobs with different temporary folders share one folder of records."""
+    monkeypatch.delenv("REPRISE_RUNTIME_DIR", raising=False)
+    first = cleanup.runtime_directory()
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    monkeypatch.setattr(cleanup.tempfile, "tempdir", None)
+
+    assert lists_directory().parent == tmp_path
+    assert cleanup.runtime_directory() == first
+
+
+def test_a_folder_of_records_that_others_can_write_to_is_refused(tmp_path, monkeypatch):
+    """Records decide what root removes."""
+    tmp_path.chmod(0o777)
+    monkeypatch.setenv("REPRISE_RUNTIME_DIR", str(tmp_path))
+
+    with pytest.raises(WorldFailed, match="only you can write"):
+        cleanup.runtime_directory()
+
+
+def test_a_run_in_another_process_namespace_has_records_of_its_own(require):
+    """It cannot see our processes, and would take our runs for dead."""
+    require("namespaces", "starts a process in a namespace of its own")
+    code = f"import {cleanup.__name__} as c; print(c.runtime_directory())"
+    words = ["unshare", "--pid", "--fork", "--mount-proc", sys.executable, "-c", code]
+
+    assert subprocess.check_output(words, text=True).strip() != str(cleanup.runtime_directory())

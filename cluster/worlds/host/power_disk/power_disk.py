@@ -56,7 +56,7 @@ from cluster.worlds.host.power_disk.messages import (
 )
 from cluster.worlds.host.power_disk.socket_name import short_name
 from cluster.worlds.host.programs import module_path
-from cluster.worlds.local.cleanup import lists_directory, start_ticks
+from cluster.worlds.local.cleanup import runtime_directory, start_ticks
 from cluster.worlds.world import DiskCrash
 
 NameRule = Literal["ext4", "posix"]
@@ -123,17 +123,26 @@ def unmount_stale() -> list[str]:
             continue
         mount = re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), left.split(" ")[4])
         _, pid, started = label.split(":")
-        if start_ticks(int(pid)) != int(started):
+        # The id of a live daemon in another process namespace looks dead, but it answers.
+        if start_ticks(int(pid)) != int(started) and not _answers(mount):
             with suppress(WorldFailed):
                 _unmount(mount)
                 stale.append(mount)
     return stale
 
 
+def _answers(mount: str) -> bool:
+    try:
+        os.statvfs(mount)  # unlike stat, never cached
+    except OSError:
+        return False
+    return True
+
+
 def remove_stale() -> list[str]:
     """Remove the private folders of disks whose harness is dead; return them."""
     stale = []
-    for folder in sorted(lists_directory().glob(f"{_FOLDER_PREFIX}*.*-*")):
+    for folder in sorted(runtime_directory().glob(f"{_FOLDER_PREFIX}*.*-*")):
         pid, _, started = folder.name.removeprefix(_FOLDER_PREFIX).partition("-")[0].partition(".")
         if start_ticks(int(pid)) != int(started):
             shutil.rmtree(folder, ignore_errors=True)
@@ -183,7 +192,7 @@ class PowerDisk:
             raise WorldFailed(f"{self.mount} is already a mount point; choose another folder")
         self.mount.mkdir(parents=True, exist_ok=True)
         prefix = f"{_FOLDER_PREFIX}{os.getpid()}.{start_ticks(os.getpid())}-"
-        self._private = Path(tempfile.mkdtemp(prefix=prefix, dir=lists_directory()))
+        self._private = Path(tempfile.mkdtemp(prefix=prefix, dir=runtime_directory()))
         with (self._private / "errors").open("wb") as errors:
             self._process = subprocess.Popen(
                 self._command(self._private),
