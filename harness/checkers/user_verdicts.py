@@ -8,7 +8,7 @@ import inspect
 import math
 from collections.abc import Collection, Iterable, Mapping
 from collections.abc import Set as AbstractSet
-from typing import Any, Final
+from typing import Any, Final, TypedDict
 
 import msgspec
 
@@ -18,11 +18,15 @@ from harness.checkers.finding import Finding
 from harness.history.operation import Operation
 
 _DEPTH_MAX: Final = 12
+_Step = TypedDict("_Step", {"from": str, "to": str, "type": str})
+"""An edge in a cycle of transactions."""
 _TYPES: Final[Mapping[str, Any]] = {
     **inspect.get_annotations(Finding),
     # Pages have a form for these further fields of our own checkers.
     **dict.fromkeys(("times", "rows_differing", "contradicts"), int),
-    **dict.fromkeys(("steps", "cycles", "rows"), list[dict[str, Any]]),
+    "steps": list[_Step],
+    "cycles": list[list[_Step]],
+    "rows": None,  # only replicas of the reference cluster have these
     **dict.fromkeys(("unsynced", "zeros"), list[str]),
 }
 
@@ -67,6 +71,9 @@ def _finding(given: Any, checker: str, nodes: Collection[str]) -> Finding:
 def _fits(name: str, value: Any) -> bool:
     try:
         msgspec.convert(value, _TYPES.get(name, Any))
+        for one in value if name == "operations" else ():
+            if isinstance(one, dict):
+                msgspec.convert({"f": "", **one}, Operation)
     except msgspec.ValidationError:
         return False
     return True
@@ -74,7 +81,7 @@ def _fits(name: str, value: Any) -> bool:
 
 def _plain(value: Any, depth: int = 0) -> Any:
     """Return `value` in the types of JSON; what has no such form becomes a text."""
-    if hasattr(value, "tolist"):  # the numbers and arrays of NumPy
+    if hasattr(type(value), "tolist"):  # the numbers and arrays of NumPy
         value = value.tolist()
     if isinstance(value, float):
         return float(value) if math.isfinite(value) else str(value)

@@ -48,7 +48,7 @@ def _foreign_reads(history: Sequence[Operation]) -> Iterator[tuple[str, str]]:
     for one in history:
         workload, f = workload_of(one.f), plain_name(one.f)
         if one.type == "invoke" and workload:
-            written = [*_texts(one.value)]
+            written = [*_texts(_written(workload, f, one.value))]
             if (workload, f) == ("counter", "add"):
                 count += one.value
                 written.append(str(count))
@@ -62,6 +62,16 @@ def _foreign_reads(history: Sequence[Operation]) -> Iterator[tuple[str, str]]:
                 # Zero is what lost data reads as, whoever else has written it.
                 if value != "0" and workload not in writers[value]:
                     yield from ((workload, writer) for writer in sorted(writers[value]))
+
+
+def _written(workload: str, f: str, value: Any) -> Any:
+    """Return an invocation's value without what it only repeats from an earlier answer."""
+    if f == "cas":
+        key, (_old, new) = value
+        return [key, new]
+    if workload == "lock":
+        return value[1] if f == "write" else None
+    return None if f == "watch" else value
 
 
 def _read(workload: str, value: Any) -> Any:

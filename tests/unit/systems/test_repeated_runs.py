@@ -396,3 +396,22 @@ def test_a_wrong_listed_operation_of_a_system_is_refused(step: dict, says: str) 
 
     with pytest.raises(UserMistake, match=says):
         check_system(scenario)
+
+
+def test_repeats_that_fail_in_another_way_are_named_and_kept(failed_run, monkeypatch) -> None:
+    """They neither reproduce the failure nor pass."""
+    panic = {"checker": "log", "invariant": "L1", "what": "panic", "message": "panic: nil map"}
+    found = results(fails=True) | {"checkers": {"log": {"valid": False, "evidence": [panic]}}}
+
+    def execute(scenario, *_):
+        return Finished(scenario=scenario, results=found, history=[], trace=[], draws={})
+
+    monkeypatch.setattr(repeats, "execute_system", execute)
+    failure = recorded_failure(failed_run, known())
+
+    summary = repeat_failure(failure, times=3, progress=lambda _runs, _failed: None)
+
+    assert (summary["again"], Path(summary["run"]).name) == (False, "failed-otherwise")
+    assert RunFolder(Path(summary["other_run"])).read_results().valid is False
+    assert "3 failed in another way" in repeats.describe_repeats(summary)
+    assert "panic: nil map" in repeats.describe_repeats(summary)
