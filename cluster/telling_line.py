@@ -84,12 +84,11 @@ _TROUBLE = _any_of(
 )
 
 
-def telling_line(output: str, *, only_errors: bool = False) -> str:
+def telling_line(output: str) -> str:
     """Return the line that tells the error, from the last `output` of a program that has failed.
 
     The line is verbatim, but for colours. A message that stands in two lines is joined. Pass the
-    output of one start only; for none, the result is ``""``. If no line reads like an error, it is
-    the last one, or with `only_errors` none: that suits a program that still runs.
+    output of one start only; for none, the result is ``""``.
     """
     rows = [plain_text(row[:_LINE_MAX]).rstrip() for row in output.splitlines()[-_LINES_MAX:]]
     rows = [row for row in rows if row]
@@ -97,8 +96,6 @@ def telling_line(output: str, *, only_errors: bool = False) -> str:
     if crash := _first_of_last_crashes(lines):
         return crash
     near = [line for line in lines if line.weight > _Weight.FAREWELL][-_NEAR_LINES:] or lines
-    if only_errors:
-        near = [line for line in near if line.weight >= _Weight.ERROR]
     return max(reversed(near), key=lambda line: line.weight).text if near else ""
 
 

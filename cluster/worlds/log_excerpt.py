@@ -13,7 +13,7 @@ from pathlib import Path
 
 WINDOW_BYTES = 4 << 20
 """How much of the end of a log is looked at."""
-_FIRST_BYTES, _END_BYTES = 4096, 1 << 18
+_FIRST_BYTES = 4096
 _WHOLE_LINES = 30
 _FIRST_LINES, _LAST_LINES = 3, 10
 _LINES_BEFORE_FRAMES, _FRAME_LINES = 5, 4
@@ -35,15 +35,6 @@ def quoted_log(log: Path, start: int = 0) -> str:
     """Return a sentence with the `log_excerpt`, for the end of a message."""
     excerpt = log_excerpt(log, start)
     return f"Its log ends:\n{excerpt}" if excerpt else "Its log is empty."
-
-
-def log_end(log: Path, start: int = 0) -> str:
-    """Return enough of the end of a log file to hold a crash report, at most from byte `start`."""
-    if not log.exists():
-        return ""
-    with log.open("rb") as file:
-        file.seek(max(start, file.seek(0, io.SEEK_END) - _END_BYTES))
-        return file.read(_END_BYTES).decode(errors="replace")
 
 
 def log_excerpt(log: Path, start: int = 0) -> str:

@@ -84,7 +84,10 @@ class Stories:
             failures=reduced.failures,
             lines=self._lines(self._blamed(state)),
             entry=f"{kind}: {self._in_short(state)}",
-            rough_entries=self._rough_entry(reduced.rough_state or state),
+            rough_entries={
+                self._in_short(one): self._lines(self._blamed(one))
+                for one in (state, *reduced.rough_states)
+            },
             before_first_output=reduced.before_first_output,
             minimal=reduced.minimal,
             needs_zeros=needs_zeros(self._disk, state),
@@ -217,9 +220,6 @@ class Stories:
 
     def _lines(self, indexes: Sequence[int]) -> list[str]:
         return [*dict.fromkeys(filter(None, (self.line("", one).named_line for one in indexes)))]
-
-    def _rough_entry(self, state: CrashState) -> dict[str, list[str]]:
-        return {self._in_short(state): self._lines(self._blamed(state))}
 
     def _in_short(self, state: CrashState) -> str:
         """Return a crash in words that stay the same if lines move, or the load gets longer."""

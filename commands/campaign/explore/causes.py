@@ -37,8 +37,9 @@ class Reduced(msgspec.Struct, kw_only=True):
     """Whether time ran out, so that failures were counted for it by their message alone."""
     mended_at: int = 0
     """If it needs no loss: the first later point that does not fail so; 0: none is known."""
-    rough_state: CrashState | None = None
-    """What `state` is reduced to if messages do not matter."""
+    first_failure: CrashState | None = None
+    rough_states: tuple[CrashState, ...] = ()
+    """What that and `state` are reduced to if messages do not matter."""
 
 
 def find_causes(
@@ -60,7 +61,8 @@ def find_causes(
     causes = [cause for finder in finders.values() for cause in finder.merged_causes()]
     rough = _Finder(checked, points, kind_of, go_on, None)
     for cause in causes:
-        cause.rough_state = rough.reduced(cause.state).state
+        states = (cause.first_failure or cause.state, cause.state)
+        cause.rough_states = tuple(rough.reduced(state).state for state in states)
     return sorted(causes, key=lambda cause: cause.before_first_output)
 
 
@@ -95,6 +97,7 @@ class _Finder:
         guess = None if self._go_on() else next(iter(self._causes.values()), None)
         cause = guess or self.reduced(state)
         cause.guessed |= not self._go_on()
+        cause.first_failure = cause.first_failure or state
         cause.failures += 1
         cause.before_first_output &= state.point <= self._first_output
 

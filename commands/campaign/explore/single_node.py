@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from cluster.systems.system import Node, System
-from cluster.telling_line import telling_line, without_particulars
+from cluster.telling_line import is_error, without_particulars
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.host.crash_images.image_files import write_image
 from cluster.worlds.host.crash_images.losses import Image
@@ -21,8 +21,8 @@ from cluster.worlds.host.recording.operations import Recording
 from cluster.worlds.host.recording.outside import OutsideRecorder, with_outputs
 from cluster.worlds.host.recording.stacks import python_environment
 from cluster.worlds.isolated.host import IsolatedHost
-from cluster.worlds.log_excerpt import log_end, log_excerpt
-from cluster.worlds.process.node import log_tail
+from cluster.worlds.log_excerpt import log_excerpt
+from cluster.worlds.process.node import error_in, log_tail
 from cluster.worlds.system.calls import CallThread, call
 from cluster.worlds.system.client_programs import open_client
 from cluster.worlds.system.programs import command_of, find_program
@@ -137,8 +137,8 @@ class SingleNode:
         return Symptom(words, message, log=log_tail(self._host.log, self._log_start))
 
     def _telling_line(self) -> str:
-        output = log_end(self._host.log, self._log_start)
-        return telling_line(output, only_errors=self._host.is_running)
+        line = error_in(self._host.log, self._log_start)
+        return line if is_error(line) or not self._host.is_running else ""
 
     async def _work(self, tracebacks: Path) -> tuple[float, int]:
         """Do what is recorded; return how long the first start took, and when it was over."""

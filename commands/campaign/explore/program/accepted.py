@@ -88,6 +88,17 @@ def complete_entries(causes: Sequence[CrashCause]) -> None:
         }
 
 
+def one_for_each_entry(causes: Sequence[CrashCause]) -> list[CrashCause]:
+    """Merge a cause that was met before the first output into the same one after it."""
+    merged: dict[str, CrashCause] = {}
+    for cause in sorted(causes, key=lambda one: one.before_first_output):
+        if (kept := merged.setdefault(cause.entry, cause)) is not cause:
+            kept.failures += cause.failures
+            kept.rough_entries |= cause.rough_entries
+            kept.found_after_s = min(kept.found_after_s, cause.found_after_s)
+    return [*merged.values()]
+
+
 def _numbering(
     entries: Iterable[tuple[str, list[str], str]],
 ) -> Callable[[str, list[str], str], str]:

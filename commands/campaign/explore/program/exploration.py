@@ -34,7 +34,11 @@ from commands.campaign.explore.crash_states import (
     in_turns,
     torn_writes,
 )
-from commands.campaign.explore.program.accepted import Accepted, complete_entries
+from commands.campaign.explore.program.accepted import (
+    Accepted,
+    complete_entries,
+    one_for_each_entry,
+)
 from commands.campaign.explore.program.first_run import TRACED, FirstRun
 from commands.campaign.explore.program.steps import Steps, words_for
 from commands.campaign.explore.program.trials import Trial, Trials
@@ -435,6 +439,7 @@ class Explorer:
     def _store_causes(self, first: FirstRun) -> None:
         request, result = self._request, self._result
         complete_entries(self._causes)
+        self._causes = one_for_each_entry(self._causes)
         if request.accepted and not result.interrupted:
             result.stale = request.accepted.mark(self._causes, complete=not result.unknown)
             if request.accepted.has_rough_entries:
