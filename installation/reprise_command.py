@@ -1,8 +1,8 @@
 """The installed command ``reprise``, and the search path of its packages.
 
 An installation keeps the six packages below ``reprise/packages``, so that other distributions may
-hold packages of the same names (PyPI has a `cluster`). ``reprise.pth`` puts that folder at the end
-of the path.
+hold packages of the same names (PyPI has a `cluster`). `reprise_imports` says how other
+programs find them.
 """
 
 from __future__ import annotations
@@ -11,10 +11,9 @@ import sys
 from importlib import import_module
 from pathlib import Path
 
-__all__ = ["import_packages", "main"]
+from reprise_imports import FOLDER, PACKAGES, name_taken, share_namespaces
 
-PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
-FOLDER = Path(__file__).with_name("reprise") / "packages"
+__all__ = ["import_packages", "main"]
 
 
 def import_packages() -> None:
@@ -22,24 +21,21 @@ def import_packages() -> None:
     are in use.
     """
     for name in PACKAGES:
-        other = sys.modules.get(name)
-        place = Path((getattr(other, "__path__", None) or [FOLDER / name])[0])
-        if place != FOLDER / name:
-            raise ImportError(
-                f"reprise needs its own package {name!r}, but this process has imported {place}; "
-                "use separate processes"
-            )
-    sys.path.insert(0, str(FOLDER))
+        file = getattr(sys.modules.get(name), "__file__", None)
+        if file and not Path(file).resolve().is_relative_to(Path(FOLDER).resolve()):
+            raise name_taken(name, file)
+    sys.path.insert(0, FOLDER)
     try:
+        share_namespaces()
         for name in PACKAGES:
             import_module(name)
     finally:
-        sys.path.remove(str(FOLDER))
+        sys.path.remove(FOLDER)
 
 
 def main() -> int:
     """Run the command line with its own packages first on the path."""
-    sys.path.insert(0, str(FOLDER))
+    sys.path.insert(0, FOLDER)
     from commands.cli.__main__ import main as command_line  # noqa: PLC0415 - found only now
 
     return command_line()

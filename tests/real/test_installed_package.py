@@ -9,7 +9,7 @@ import subprocess
 import sys
 import sysconfig
 import venv
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
@@ -18,6 +18,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(__file__).parents[2]
 PIP = [sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet"]
+NAMES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
 BOTH = """
 import cluster
 assert cluster.STRANGER
@@ -192,6 +193,88 @@ def test_two_packages_named_cluster_in_one_process_are_explained(installation: P
 
     assert "this process has imported" in output
     assert "use separate processes" in output
+
+
+@pytest.fixture
+def python(installation: Path) -> Iterator[Path]:
+    """The Python of the installation, without the other package `cluster`."""
+    [stranger] = installation.glob("venv/lib/*/site-packages/cluster")
+    aside = stranger.rename(installation / "aside")
+    yield installation / "venv" / "bin" / "python"
+    aside.rename(stranger)
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Path:
+    """A project with a folder of each of our names, none with ``__init__.py``."""
+    for name in NAMES:
+        (tmp_path / name / "store").mkdir(parents=True)
+        (tmp_path / name / "monthly.py").write_text("TOTAL = 7\n")
+    return tmp_path
+
+
+THEIRS = "; ".join(f"import {name}.monthly; assert {name}.monthly.TOTAL == 7" for name in NAMES)
+OLD = "from harness.store import Store; import cluster.raft.core, reports.page"
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        f"{THEIRS}; assert len(commands.__path__) == 1 and commands.__file__ is None",
+        f"{THEIRS}; import reprise; {THEIRS}",
+        f"import reprise; {THEIRS}",
+        f"{OLD}; {THEIRS}",
+        "import cluster.raft.core",
+    ],
+    ids=["alone", "before reprise", "after reprise", "after old imports", "a moved package"],
+)
+def test_folders_without_init_stay_importable(python: Path, project: Path, code: str) -> None:
+    """A program that does not ask for Reprise sees nothing of it; one that does gets both."""
+    run(python, "-c", code, folder=project)
+
+
+def test_old_imports_work_beside_folders_of_data(python: Path, tmp_path: Path) -> None:
+    """They need no ``import reprise`` before them."""
+    for name in ("reports/results", "cluster"):
+        (tmp_path / name).mkdir(parents=True)
+
+    run(python, "-c", f"{OLD}; import reprise", folder=tmp_path)
+
+
+def test_a_package_later_on_the_path_is_not_hidden(python: Path, project: Path) -> None:
+    """That is where a project is that was installed for editing."""
+    (project / "reports" / "__init__.py").touch()
+
+    run(python, "-P", "-c", f"import sys; sys.path.append('.'); {THEIRS}", folder=project)
+
+
+def test_a_module_with_the_name_of_one_of_ours_is_the_projects(python: Path, project: Path) -> None:
+    """Reprise then refuses to be imported, and names the file."""
+    (project / "reports" / "page.py").write_text("STRANGER = True\n")
+    output = run(python, "-c", BOTH.replace("cluster", "reports.page"), folder=project)
+
+    assert f"has imported {project}/reports/page.py" in output
+
+
+def test_a_simulated_node_imports_its_own_folders(python: Path, project: Path) -> None:
+    """So does its system's file, in a run that a test starts with the fixture."""
+    run(python.with_name("reprise"), "new", "system", "mydb", folder=project)
+    for file in project.glob("*.py"):
+        file.write_text(file.read_text().replace("\nimport ", f"\n{THEIRS}\nimport ", 1))
+        assert THEIRS in file.read_text()
+    call = "chaos.run('register', system='./mydb.py', world='sim', nemesis=[], time_limit_s=1)"
+    (project / "test_it.py").write_text(f"{THEIRS}\ndef test_it(chaos): assert {call}\n")
+
+    assert "1 passed" in run(python, "-m", "pytest", "-W", "error", folder=project)
+
+
+def test_a_type_checker_sees_our_types_and_the_projects(python: Path, project: Path) -> None:
+    """It runs no import hook, and finds the packages by the path alone."""
+    code = "from cluster.node_names import service_of; from reports.monthly import TOTAL; "
+    code += "reveal_type((service_of('n1'), TOTAL))"
+    output = run(python, "-m", "mypy", "-c", code, folder=project)
+
+    assert "tuple[str, int]" in output.replace("builtins.", "")
 
 
 def test_removing_it_leaves_the_other_package(installation: Path) -> None:
