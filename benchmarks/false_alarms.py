@@ -18,7 +18,8 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from commands.campaign.search.many_seeds import SearchMode, search
+from commands.campaign.search.many_seeds import search
+from commands.campaign.search.planner import SearchMode
 from commands.cli.scenarios import USUAL
 from harness.scenario import Scenario
 from workloads.catalogue import ON_REFERENCE
@@ -39,7 +40,7 @@ def measure(workload: str, first: int, seeds: int, jobs: int) -> dict[str, Any]:
         keep=lambda _attempt: "",
         mode=SearchMode(profiles=True, self_check=0.0),
     )
-    verdicts = [brief.valid for brief in found.briefs]
+    verdicts = [record.valid for record in found.records]
     return {
         "workload": workload,
         "seeds": len(verdicts),
@@ -47,7 +48,7 @@ def measure(workload: str, first: int, seeds: int, jobs: int) -> dict[str, Any]:
         "unknown": verdicts.count("unknown"),
         "cpu_ms": round(1000 * found.cpu_s / len(verdicts), 1),
         "wall_s": round(time.monotonic() - began_s, 1),
-        "not_valid": [(brief.seed, brief.cause) for brief in found.briefs if brief.cause],
+        "not_valid": [(record.seed, record.cause) for record in found.records if record.cause],
     }
 
 

@@ -30,7 +30,8 @@ from typing import Any
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from commands.campaign.search.dask_pool import LOCAL, dask_pool
-from commands.campaign.search.many_seeds import SearchMode, search
+from commands.campaign.search.many_seeds import search
+from commands.campaign.search.planner import SearchMode
 from harness.scenario import Scenario
 
 SCENARIO = Scenario(workload="registry", time_limit_s=6.0)

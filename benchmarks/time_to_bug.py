@@ -2,18 +2,18 @@
 
     python benchmarks/time_to_bug.py PART... [--beside CHECKOUT [--kept FILE]]
 
-bugs     CPU seconds until `search --world sim --jobs 1` ends with a failure: three searches for
-         each of `BUGS`, and the geometric mean of all
-calls    CPU microseconds of a TCP round trip, and of an append with sync
-memory   the supervisor's memory after a short and a ten times longer run of each
+bugs       CPU seconds until `search --world sim --jobs 1` ends with a failure: three searches for
+           each of `BUGS`, and the geometric mean of all
+announced  CPU seconds until it first prints that failure, in the same searches of shipped systems
+calls      CPU microseconds of a TCP round trip, and of an append with sync
+memory     the supervisor's memory after a short and a ten times longer run of each
 
 The rule was fixed before the simulator was tuned. All processes of a search count, from the start
 of the command to its page. A search that has used `CAP_S` is ended, and counts as that much. Tune
 with other seeds (--shift) and other bugs (--only takes any of `black_box.py`).
 
-A second figure, which is not that of the rule, ends when the failure has been run twice and is
-stored. It leaves out the page, and the further runs that name the losses which matter. A third
-is the share of the supervisors. They are looked at every `LOOK_S`, so it is a little too low.
+A second figure of `bugs`, which is not that of the rule, ends when the failure is announced. A
+third is the share of the supervisors. They are looked at every `LOOK_S`, so it is a little too low.
 
 With --kept, the searches of the other checkout are written to that file, and not made again if
 they are there. Their figures are then from another time, so keep the machine equally busy.
@@ -27,6 +27,7 @@ import json
 import os
 import re
 import resource
+import select
 import shlex
 import signal
 import subprocess
@@ -61,6 +62,8 @@ BUGS = {
 """Known weaknesses of shipped systems, and every sixth bug that is not in the black-box score."""
 SEARCHES, CAP_S = 3, 40.0
 LOOK_S = 0.1
+ANNOUNCEMENT = re.compile(rb"^(seed \d+ is invalid:|INVALID)", re.MULTILINE)
+"""A checkout that prints no line of its own announces a failure in its headline."""
 FIRST_SEED, SEED_STEP = 100_000, 1009
 
 CALLS = ROOT / "benchmarks/call_costs"
@@ -96,8 +99,8 @@ class Cost(NamedTuple):
 
     code: int | None
     cpu_s: float
-    stored_s: float
-    """Until it had stored a failure."""
+    announced_s: float
+    """Until it had printed a failure."""
     supervisors_s: float
 
     @property
@@ -106,22 +109,31 @@ class Cost(NamedTuple):
         return min(self.cpu_s, CAP_S) if self.code == 1 else CAP_S
 
 
-def reprise(checkout: Path, words: str) -> Cost:
-    """Run a command in simulation."""
+def reprise(checkout: Path, words: str, *, to_end: bool = True) -> Cost:
+    """Run a command in simulation, `to_end` or until it announces a failure."""
     supervising: dict[int, float] = {}
-    stored_s = CAP_S
+    announced_s = CAP_S
     before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
     with tempfile.TemporaryDirectory() as folder:
         command = [checkout / ".venv/bin/python", "-P", checkout / "commands/cli/__main__.py"]
-        command += [*shlex.split(words), "--world", "sim", "--quiet", "--store", f"{folder}/store"]
+        command += [*shlex.split(words), "--world", "sim", "--store", f"{folder}/store"]
         variables = {**os.environ, "TMPDIR": folder}
-        process = subprocess.Popen(command, cwd=checkout, env=variables, stdout=subprocess.DEVNULL)
-        while process.poll() is None and sum((used := descendants()).values()) < CAP_S:
+        process = subprocess.Popen(
+            command, cwd=checkout, env=variables, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
+        )
+        assert process.stdout is not None
+        printed = b""
+        while sum((used := descendants()).values()) < CAP_S:
             supervising |= supervisors(used)
-            if stored_s == CAP_S and has_failure(Path(folder, "store")):
-                stored_s = sum(used.values())
-            with suppress(subprocess.TimeoutExpired):
-                process.wait(LOOK_S)
+            if announced_s == CAP_S and ANNOUNCEMENT.search(printed):
+                announced_s = sum(used.values())
+                if not to_end:
+                    break
+            is_ready = select.select([process.stdout], [], [], LOOK_S)[0]
+            printed += (more := os.read(process.stdout.fileno(), 1 << 16) if is_ready else b"")
+            if not more and process.poll() is not None:
+                break
+        process.stdout.close()
         code = process.returncode
         while left := descendants():
             for pid in left:
@@ -130,20 +142,18 @@ def reprise(checkout: Path, words: str) -> Cost:
             os.wait()
         process.poll()
     cpu_s = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
-    return Cost(code, cpu_s, stored_s, sum(supervising.values()))
+    return Cost(code, cpu_s, announced_s, sum(supervising.values()))
 
 
-def has_failure(store: Path) -> bool:
-    """Return whether a run in a store is invalid."""
-    return any(
-        json.loads(one.read_text())["valid"] is False for one in store.glob("*/*/results.json")
-    )
+def seed_of(bug: str, number: int) -> int:
+    """Return the first seed of a bug's search with this number."""
+    return FIRST_SEED + SEED_STEP * ([*BUGS, bug].index(bug) * SEARCHES + number)
 
 
-def search(checkout: Path, bug: str, seed: int) -> Cost:
+def search(checkout: Path, bug: str, seed: int, *, to_end: bool = True) -> Cost:
     """Search for a bug."""
     words = BUGS.get(bug, BLACK_BOX + bug)
-    cost = reprise(checkout, f"search {words} --seed {seed} --jobs 1 --budget 1h")
+    cost = reprise(checkout, f"search {words} --seed {seed} --jobs 1 --budget 1h", to_end=to_end)
     if cost.code not in (1, None):
         print(f"{checkout}: {bug}, seed {seed}: exit code {cost.code}", flush=True)
     return cost
@@ -158,13 +168,13 @@ def bugs(given: argparse.Namespace) -> None:
     costs: list[Cost] = []
     for number in range(SEARCHES):
         for bug in given.only.split(",") if given.only else BUGS:
-            seed = FIRST_SEED + SEED_STEP * ([*BUGS, bug].index(bug) * SEARCHES + number)
+            seed = seed_of(bug, number)
             name = f"{bug} {seed + given.shift}"
             for checkout in given.checkouts:
                 if checkout == ROOT:
                     costs.append(cost := search(ROOT, bug, seed + given.shift))
                     seconds["this checkout"].append(cost.to_bug_s)
-                    seconds["until stored"].append(min(cost.to_bug_s, cost.stored_s))
+                    seconds["until announced"].append(min(cost.to_bug_s, cost.announced_s))
                     continue
                 if name not in kept:
                     kept[name] = search(checkout, bug, seed + given.shift).to_bug_s
@@ -178,6 +188,24 @@ def bugs(given: argparse.Namespace) -> None:
         if costs:
             share = sum(one.supervisors_s for one in costs) / sum(one.cpu_s for one in costs)
             print(f"the supervisors' share in this checkout: {share:.0%}", flush=True)
+
+
+def announced(given: argparse.Namespace) -> None:
+    """Search with the checkouts in turns, and end each search when it has printed a failure."""
+    shipped = [bug for bug, words in BUGS.items() if not words.startswith(BLACK_BOX)]
+    seconds: dict[Path, list[float]] = {checkout: [] for checkout in given.checkouts}
+    for number in range(given.rounds):
+        for bug in given.only.split(",") if given.only else shipped:
+            seed = seed_of(bug, number) + given.shift
+            for checkout, row in seconds.items():
+                row.append(search(checkout, bug, seed, to_end=False).announced_s)
+            print(f"{bug:18} {seed}", *(f"{row[-1]:5.1f}" for row in seconds.values()), flush=True)
+    for checkout, row in seconds.items():
+        missed = f"{row.count(CAP_S)} of {len(row)} at the cap"
+        print(f"{checkout}: {geometric_mean(row):.1f} CPU s until announced, {missed}")
+    if len(seconds) == 2:
+        ours, theirs = map(geometric_mean, seconds.values())
+        print(f"this checkout needs {ours / theirs:.2f} of the other's time")
 
 
 def built(folder: str) -> str:
@@ -226,7 +254,7 @@ def memory(_given: argparse.Namespace) -> None:
 
 def main() -> None:
     """Run the parts that are named."""
-    parts = {part.__name__: part for part in (bugs, calls, memory)}
+    parts = {part.__name__: part for part in (bugs, announced, calls, memory)}
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("parts", nargs="+", choices=parts)
     parser.add_argument("--beside", type=Path, help="another checkout, with its .venv")
@@ -234,6 +262,7 @@ def main() -> None:
     parser.add_argument("--not-this", action="store_true", help="measure only that checkout")
     parser.add_argument("--only", default="", help="bugs, separated by commas")
     parser.add_argument("--shift", type=int, default=0, help="added to every seed")
+    parser.add_argument("--rounds", type=int, default=2, help="searches for each bug in announced")
     given = parser.parse_args()
     given.checkouts = [ROOT] * (not given.not_this)
     given.checkouts += [given.beside.resolve()] if given.beside else []

@@ -180,6 +180,10 @@ class Summary(RunResult):
     """Of a valid search that ended before each of its kinds of fault had struck: the ``missing``
     kinds, and a ``budget`` that should do.
     """
+    confirmed: bool = False
+    """Of a simulated failure: whether it was run again, and was the same."""
+    error: str = ""
+    """What went wrong in a search that had already found something."""
     losses_that_matter: str = ""
     """Of a simulated system that failed after a power loss: which lost changes that needs."""
     passed: Summary | None = None
@@ -189,7 +193,7 @@ class Summary(RunResult):
     ``unknown``, ``not_started`` and ``cut_off``.
     """
     set_aside: list[dict[str, Any]] = []
-    """The runs beside the `seeds`, in groups; see `commands.campaign.search.accounts.SetAside`."""
+    """The runs beside the `seeds`, in groups; see `commands.campaign.search.accounts.RunGroup`."""
     cut_off: int = 0
     """As in `runs`."""
     wall_s: float = 0.0

@@ -14,6 +14,7 @@ _WHY: Final = {
     "replaced": "unknown ({cause}), and tried again",
     "late": "{outcome}, but ahead of the seed at which the search stopped",
     "not started": "not started: {what}",
+    "error": "ended by an error: {what}",
     "cut off": "cut off, with no violation until then",
     "unchecked": "cut off, with no time to check the history",
 }

@@ -28,13 +28,13 @@ from commands.campaign.nightly.search_progress import search_progress
 from commands.campaign.project.copies import choose_copy
 from commands.campaign.project.extensions import reload
 from commands.campaign.repeating.interface import Job
-from commands.campaign.run.guarantees import with_all_guarantees
 from commands.campaign.run.places import ignore
 from commands.campaign.run.process_note import inherited_note, writing_note
 from commands.campaign.run.worker_process import end_with_parent
 from commands.campaign.search.dask_pool import LOCAL
 from commands.campaign.search.job import run_seeds
-from commands.campaign.search.many_seeds import PLAIN, SearchMode, SearchState
+from commands.campaign.search.many_seeds import SearchState
+from commands.campaign.search.planner import SearchMode
 from commands.campaign.subjects.catalogue import subject_of, subject_of_run
 from commands.campaign.subjects.single_run import prepare, run_seed
 from commands.cli.isolation import ensure_isolation
@@ -192,7 +192,7 @@ def _run_scenario(
     prepare(scenario, click.echo)
     if step.kind == "run":
         return run_seed(scenario, Store(store), start_time_now())
-    with search_progress(folder) as (briefs, spent_s, remember):
+    with search_progress(folder) as (records, spent_s, remember):
         summary = run_seeds(
             scenario,
             Store(store),
@@ -202,11 +202,15 @@ def _run_scenario(
             jobs=0,
             stop_at_first=not step.keep_going,
             progress=ignore,
-            mode=PLAIN if step.chosen is None else SearchMode(profiles=True, chosen=step.chosen),
-            memory=SearchState(briefs, spent_s + time.time() - began_s, remember),
+            mode=SearchMode(
+                profiles=step.chosen is not None,
+                chosen=step.chosen or frozenset(),
+                needs_all_guarantees=True,
+            ),
+            memory=SearchState(records, spent_s + time.time() - began_s, remember),
             scheduler=scheduler,
             say=click.echo,
         )
     for line in [*cause_lines(summary.causes), *account_lines(summary)]:
         click.echo(line)
-    return with_all_guarantees(scenario, summary)
+    return summary

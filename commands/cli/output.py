@@ -40,6 +40,9 @@ VERDICT_WORDS: Final = {valid: verdict_word(valid).upper() for valid in (True, F
 
 FINDINGS_SHOWN = 3
 CAUSES_SHOWN = 10
+"""Further causes are shown only if they have a kept run."""
+PAGES_MAX = 40
+"""For further runs of a search, `reprise report` writes the page."""
 WIDTH = 100
 
 
@@ -51,10 +54,10 @@ def finish(
 
     summary = Summary.of(summary)
     # A page for a run that was cut off is not worth more time after the budget.
-    aside = [group for group in summary.set_aside if group["outcome"] != "cut_off"]
-    for run in dict.fromkeys([summary.run, *(one["run"] for one in [*summary.causes, *aside])]):
-        if run:
-            write_report(open_run(Path(run)))
+    others = [group for group in summary.set_aside if group["outcome"] != "cut_off"]
+    runs = [summary.run, *(one["run"] for one in [*summary.causes, *others])]
+    for run in [*dict.fromkeys(filter(None, runs))][:PAGES_MAX]:
+        write_report(open_run(Path(run)))
     if not quiet:
         print_summary(summary, verbose=verbose, all_runs=all_runs)
 
@@ -98,7 +101,8 @@ def print_summary(
         lines += _wrapped("  zeros:     ", zeros_phrase([*dict.fromkeys(files)]))
     lines += _sharing_hint(summary)
     if len(summary.causes) > (summary.valid is False):
-        lines += cause_lines(summary.causes, summary.run if summary.valid == UNKNOWN else "")
+        lines += cause_lines(summary.causes, summary.run)
+    lines += _wrapped("  error:     ", summary.error)
     if summary.valid is not True:
         lines.append(f"  reproduce: {as_called(summary.command)}")
     if summary.valid is False and shlex.split(summary.command)[1:2] == ["replay"]:
@@ -288,8 +292,8 @@ def _departures(summary: Summary) -> list[str]:
 
 
 def cause_lines(groups: Sequence[Mapping[str, Any]], shown_run: str = "") -> list[str]:
-    """Return a line for each of the frequent causes of a search, and the reason below one that is
-    unknown, unless that of `shown_run`.
+    """Return a line for each cause of a search. Below it stand its run, unless that is
+    `shown_run`, and the reason of one that is unknown.
 
     However many seeds are invalid, the causes of those that are unknown are shown too.
     """
@@ -297,7 +301,7 @@ def cause_lines(groups: Sequence[Mapping[str, Any]], shown_run: str = "") -> lis
     shown: Counter[bool] = Counter()
     for group in groups:
         is_unknown = group["cause"].endswith(": unknown")
-        if shown[is_unknown] < CAUSES_SHOWN:
+        if group["run"] or shown[is_unknown] < CAUSES_SHOWN:
             shown[is_unknown] += 1
             cause = named_cause(group["cause"])
             what = f"not valid: {cause}"
@@ -307,6 +311,8 @@ def cause_lines(groups: Sequence[Mapping[str, Any]], shown_run: str = "") -> lis
             if is_unknown and group["run"] and group["run"] != shown_run:
                 evidence = open_run(Path(group["run"])).read_results().evidence
                 lines += [f"  {'':>8}    {summary_of(found)}" for found in evidence[:1]]
+            if group["run"] not in ("", shown_run):
+                lines.append(f"  {'':>8}    kept: {group['run']}")
     if more := len(groups) - shown.total():
         lines.append(f"  {'':>8}  and {counted(more, 'more cause')}")
     return lines

@@ -38,7 +38,7 @@ from harness.scenario import Scenario
 from harness.store import Store, open_run
 
 if TYPE_CHECKING:
-    from commands.campaign.search.many_seeds import SearchMode
+    from commands.campaign.search.planner import SearchMode
     from commands.campaign.systems.supported_workloads import Probe
 
 USUAL_SEEDS = 1000
@@ -184,7 +184,7 @@ def _is_given(option: str) -> bool:
 def _mode(
     request: Request, workloads: tuple[str, ...], check_percent: float, *, steered: bool, wide: bool
 ) -> SearchMode:
-    from commands.campaign.search.many_seeds import SearchMode
+    from commands.campaign.search.planner import SearchMode
 
     return SearchMode(
         steered=steered,
@@ -197,9 +197,12 @@ def _mode(
 
 
 def _conclude(summary: Summary, request: Request) -> int:
+    from commands.campaign.run.interrupts import deferring_interrupts
+
     if summary.run:
         quiet = request.json and request.quiet
-        finish(summary, quiet=quiet, verbose=request.verbose, all_runs=True)
+        with deferring_interrupts():  # the search is over, and its result must not be lost now
+            finish(summary, quiet=quiet, verbose=request.verbose, all_runs=True)
     elif not summary.runs["not_started"]:
         lines = ["the budget ended before any seed; give a larger one", *account_lines(summary)]
         print_notice("\n".join(lines))

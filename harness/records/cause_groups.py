@@ -15,7 +15,7 @@ from harness.checkers.checker import verdict_word
 from harness.records.failure_cause import causes_of, main_cause
 from harness.run_result import RunResult
 
-CAUSES_KEPT_MAX = 20
+CAUSES_KEPT_MAX = 200
 """How many causes of each verdict get a run folder; for further causes only the seeds
 are reported.
 """

@@ -13,7 +13,7 @@ from cluster.worlds.tape import Tape
 from commands.campaign.run.plan import make_plan
 from commands.campaign.run.simulation import simulate, simulate_plan
 from commands.campaign.search.bug_score import scenario_of
-from commands.campaign.search.many_seeds import MIXED, fresh_attempt
+from commands.campaign.search.planner import MIXED, fresh_attempt
 from commands.cli.scenarios import USUAL
 from harness.scenario import Scenario
 

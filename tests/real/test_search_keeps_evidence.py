@@ -6,6 +6,8 @@ Programs that must be waited for are in benchmarks/proofs/test_stuck_programs.py
 from __future__ import annotations
 
 import json
+import os
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -43,16 +45,14 @@ def test_a_panic_in_the_trial_of_joint_workloads_is_a_finding(tmp_path, world):
     assert "share keys" not in text
 
 
-def test_workloads_that_fail_only_together_pass_and_their_trial_is_kept(tmp_path):
-    """The result names it, also where nothing else is printed."""
+def test_workloads_that_fail_only_together_are_a_failure(tmp_path):
+    """Nothing shows that they share data, and their own seeds would pass."""
     words = f"-o bug=loses-on-mix --seeds 2 --world sim --nemesis none --quiet {SHORT}"
 
     code, found, _ = search(tmp_path, words)
 
-    [trial] = [group for group in found["set_aside"] if group["outcome"] == "invalid"]
-    assert code == 0
-    assert "Check whether these workloads share keys" in trial["what"]
-    assert json.loads(Path(trial["run"], "results.json").read_text())["valid"] is False
+    assert (code, found["workload"], found["confirmed"]) == (1, "register+set", True)
+    assert json.loads(Path(found["run"], "results.json").read_text())["valid"] is False
 
 
 @pytest.mark.parametrize("where", ["--world local", "--world sim", "--scheduler local"])
@@ -87,3 +87,23 @@ def test_a_seed_in_real_time_ends_once_its_history_is_invalid(tmp_path, faults):
     assert (code, "budget" in found["checkers"]) == (1, False)
     assert found["duration_ns"] < 300 * 10**9
     assert found["checkers"]["rejoin"]["valid"] is True
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
+def test_a_failure_that_was_announced_survives_a_signal(tmp_path, number):
+    """The signal goes to the whole group, as from `timeout`, while the failure is confirmed."""
+    words = f"register+set -o bug=loses-on-mix --world sim --nemesis none {SHORT} --jobs 1"
+    command = [sys.executable, "-P", "-m", "commands.cli", "search", *words.split(), "--seed", "0"]
+    command += ["--keep-going", "--budget", "1h", "--system", ELUSIVE / "system.py"]
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
+
+    with subprocess.Popen([*command, "--store", tmp_path], start_new_session=True, **pipes) as one:
+        try:
+            line = next(line for line in one.stderr if " is invalid: " in line)
+        finally:
+            os.killpg(one.pid, number)
+        text, _ = one.communicate()
+
+    assert json.loads(Path(line.split()[-1], "results.json").read_text())["valid"] is False
+    if number == signal.SIGTERM:
+        assert (one.returncode, text.split()[0]) == (130, "INVALID")

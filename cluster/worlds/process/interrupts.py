@@ -41,7 +41,7 @@ class Interrupts:
         before = {
             number: signal.signal(number, self._handle)
             for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-            if is_main and _acts_like_ctrl_c(signal.getsignal(number))
+            if is_main and acts_like_ctrl_c(signal.getsignal(number))
         }
         try:
             yield
@@ -81,6 +81,6 @@ class Interrupts:
                 signal.pthread_kill(thread, number)
 
 
-def _acts_like_ctrl_c(handler: Any) -> bool:
+def acts_like_ctrl_c(handler: Any) -> bool:
     """The command line marks its handler of SIGTERM and SIGHUP."""
     return handler is signal.default_int_handler or hasattr(handler, "acts_like_ctrl_c")

@@ -19,9 +19,9 @@ from cluster.reference.old_fields import OldFields
 from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.cross_world.similarity import main_events, similarity_of
 from commands.campaign.project.copies import ProgramCopy, choose_copy
+from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.run.places import Say
 from commands.campaign.search.attempt import Attempt, finish
-from commands.campaign.shrink.descent import OutOfTime
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.single_run import prepare, run_seed
 from harness.errors import RunStuck, UserMistake

@@ -9,12 +9,12 @@ from typing import Any
 
 import msgspec
 
-from commands.campaign.search.run_brief import RunBrief
+from commands.campaign.search.run_record import RunRecord
 from harness.records.night_folder import whole_lines
 
 
 class _FinishedSeed(msgspec.Struct, frozen=True):
-    brief: RunBrief
+    record: RunRecord = msgspec.field(name="brief")
     spent_s: float
 
 
@@ -22,7 +22,7 @@ _finished_seeds: msgspec.json.Decoder[_FinishedSeed] = msgspec.json.Decoder(_Fin
 
 
 @contextmanager
-def search_progress(step: Path) -> Iterator[tuple[list[RunBrief], float, Any]]:
+def search_progress(step: Path) -> Iterator[tuple[list[RunRecord], float, Any]]:
     """Yield the seeds that earlier processes of a search finished, the seconds they took, and a
     function that records another.
 
@@ -30,10 +30,10 @@ def search_progress(step: Path) -> Iterator[tuple[list[RunBrief], float, Any]]:
     """
     files = sorted(step.glob("seeds-*.jsonl"))
     done = [line for file in files for line in _finished_seeds.decode_lines(whole_lines(file))]
-    briefs = [seed.brief for seed in done]
+    records = [seed.record for seed in done]
     with (step / f"seeds-{len(files):06}.jsonl").open("xb", buffering=0) as file:
 
-        def remember(brief: RunBrief, spent_s: float) -> None:
-            file.write(msgspec.json.encode(_FinishedSeed(brief, spent_s)) + b"\n")
+        def remember(record: RunRecord, spent_s: float) -> None:
+            file.write(msgspec.json.encode(_FinishedSeed(record, spent_s)) + b"\n")
 
-        yield briefs, done[-1].spent_s if done else 0.0, remember
+        yield records, done[-1].spent_s if done else 0.0, remember

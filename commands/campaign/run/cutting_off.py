@@ -9,6 +9,8 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from contextvars import ContextVar
+from ctypes import c_bool
 from math import inf
 from typing import Final, TypeVar
 
@@ -24,37 +26,44 @@ LOOK_S: Final = 0.05
 
 AnyPlan = TypeVar("AnyPlan", bound=Planned)
 
+STOP_FLAG: Final[ContextVar[c_bool | None]] = ContextVar("stop_flag", default=None)
+"""In a worker: the flag that its executor sets when it needs no more results."""
 
-class CutOff(Exception):
-    """Ends a run whose time is up; its history so far is judged."""
+
+class OutOfTime(Exception):
+    """The time is up, or the result is no longer needed. A run that `is_cut` catches this, and has
+    its history so far judged; any other work is given up.
+    """
 
 
 class _Cut(msgspec.Struct):
     end_s: float
     is_first: bool
     times: StageTimes
+    stop_flag: c_bool | None
 
 
 _cuts: list[_Cut] = []
-_is_asked: list[bool] = []
+
+
+def give_up_at(end_s: float = inf) -> None:
+    """Raise OutOfTime from `end_s` (`time.time`) on, or if the executor has stopped this call."""
+    if time.time() >= end_s or STOP_FLAG.get():
+        raise OutOfTime
 
 
 @contextmanager
-def cutting_off(end_s: float, *, is_first: bool) -> Iterator[None]:
-    """Cut off the run in the block at `end_s` (`time.time`), or at `cut_now`. `is_first` says
-    whether it is the first run of its search.
+def cutting_off(end_s: float, *, is_first: bool, when_stopped: bool = False) -> Iterator[None]:
+    """Cut off the run in the block at `end_s` (`time.time`), and perhaps `when_stopped` by the
+    executor. `is_first` says whether it is the first run of its search.
     """
-    _cuts.append(cut := _Cut(end_s, is_first, StageTimes()))
+    cut = _Cut(end_s, is_first, StageTimes(), STOP_FLAG.get() if when_stopped else None)
+    _cuts.append(cut)
     try:
         with listening(cut.times.add):
             yield
     finally:
         _cuts.pop()
-
-
-def cut_now() -> None:
-    """Cut off the run of this process, also if it has not begun. A signal handler may call this."""
-    _is_asked.append(True)
 
 
 def may_be_cut() -> bool:
@@ -66,7 +75,7 @@ def cut_time_s() -> float:
     """Return when (`time.time`) the run of this process is cut off; infinite for never."""
     if not _cuts:
         return inf
-    return 0.0 if _is_asked else _cuts[-1].end_s
+    return 0.0 if _cuts[-1].stop_flag else _cuts[-1].end_s
 
 
 def is_cut() -> bool:

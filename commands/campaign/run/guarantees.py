@@ -14,7 +14,7 @@ import msgspec
 from cluster.worlds.tape import Tape
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.plan import ALWAYS, EXACT, make_plan
-from harness.run_result import RunResult, Summary
+from harness.run_result import RunResult
 from harness.scenario import Scenario
 
 _WORKLOAD: Final = "registry"
@@ -71,18 +71,14 @@ def not_exercised(results: RunResult) -> list[str]:
     return [words for fact, words in GUARANTEES.items() if not results.facts.get(fact)]
 
 
-def with_all_guarantees(scenario: Scenario, search: Summary) -> Summary:
-    """Return the totals of a search, as unknown if no seed exercised one of the guarantees.
+def needed_guarantees(scenario: Scenario) -> dict[str, str]:
+    """Return those of `GUARANTEES` that a long search of `scenario` must exercise.
 
     A scenario that chooses another poison has left the rollbacks out on purpose.
     """
-    gaps = not_exercised(search)
+    if scenario.workload != _WORKLOAD:
+        return {}
+    needed = dict(GUARANTEES)
     if scenario.options.get("poison", EARNING["poison"]) != EARNING["poison"]:
-        gaps = [gap for gap in gaps if gap != GUARANTEES["rollbacks_halted"]]
-    if not gaps:
-        return search
-    what = (
-        f"not exercised by any seed: {', '.join(gaps)}; "
-        f"give the search more time, or the nemesis {ALWAYS}"
-    )
-    return search.replace(valid="unknown", evidence=[{"checker": "stimuli", "what": what}])
+        del needed["rollbacks_halted"]
+    return needed

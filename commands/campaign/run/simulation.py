@@ -15,7 +15,7 @@ from cluster.trace import Event
 from cluster.worlds.sim.livelock import Livelock
 from cluster.worlds.sim.world import SimWorld
 from cluster.worlds.tape import Tape
-from commands.campaign.run.cutting_off import CutOff, for_safety, is_cut
+from commands.campaign.run.cutting_off import OutOfTime, for_safety, is_cut
 from commands.campaign.run.outcome import Finished, final_state, judge_run
 from commands.campaign.run.plan import Plan, make_plan
 from commands.campaign.run.stages import report_simulated
@@ -77,7 +77,7 @@ def simulate_plan(
     def report() -> None:
         report_simulated(world.now_ns(), plan.scenario.time_limit_s)
         if is_cut():
-            raise CutOff
+            raise OutOfTime
         if interrupt is not None:
             interrupt()
 
@@ -108,7 +108,9 @@ def simulate_plan(
             plan.test, checkers=(LivelockFound(livelock.at_ns, str(livelock)),), stimuli={}
         )
         plan = msgspec.structs.replace(plan, test=test)
-    except CutOff:
+    except OutOfTime:
+        if not is_cut():  # `interrupt` has given the run up
+            raise
         plan = for_safety(plan)
     return judge_run(
         plan=plan,

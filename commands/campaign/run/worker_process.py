@@ -1,121 +1,131 @@
-"""Pools of worker processes that leave Ctrl-C to their parent and end with it."""
+"""A process that makes calls for `commands.campaign.run.executor`, and ends with its parent.
+
+A `ProcessPoolExecutor` does not do: when one of its workers dies, the results of all others are
+lost, and it cannot kill a single worker that hangs.
+"""
 
 from __future__ import annotations
 
 import multiprocessing
 import os
+import pickle
 import signal
+import sys
 import threading
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import Future, ProcessPoolExecutor, wait
-from contextlib import contextmanager
+import time
+import traceback
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from ctypes import c_bool
-from types import FrameType, MappingProxyType
-from typing import Any, Protocol, TypeVar
+from multiprocessing.connection import Connection
+from typing import Any, Final
 
 from commands.campaign.project.extensions import registered_files, reload
+from commands.campaign.run.cutting_off import STOP_FLAG
+from commands.campaign.run.interrupts import deferring_interrupts
+from commands.campaign.run.process_note import ProcessNote, writing_note
+from harness.errors import HarnessError, RunFailed
 
-Returned = TypeVar("Returned")
-_STOP_S = 1.0
-_stop: list[c_bool] = []
-"""In a worker: the flag that it shares with its parent, if it has one."""
-
-
-class Workers(Protocol):
-    """What a search needs of its workers, on this machine or on others
-    (`commands.campaign.search.dask_pool`).
-    """
-
-    @property
-    def jobs(self) -> int:
-        """How many calls can be carried out at the same time; this may change."""
-
-    def submit(
-        self, function: Callable[..., Returned], /, *arguments: object, **named: object
-    ) -> Future[Returned]:
-        """Have a worker call `function`."""
-
-    def shutdown(self, *, wait: bool = True, cancel_futures: bool = False) -> None:
-        """Stop working."""
+_CLEANUP_S: Final = 20.0
+"""How long a run whose parent is gone may take to undo its faults."""
+_EXIT_S: Final = 0.25
 
 
-def worker_pool(jobs: int, stop: c_bool | None = None) -> ProcessPoolExecutor:
-    """Return a pool of `jobs` processes, see `initialise_worker`. They see the shared
-    flag `stop`.
-    """
-    context, given = multiprocessing.get_context("forkserver"), (*registered_files(), stop)
-    return ProcessPoolExecutor(jobs, context, initialise_worker, given)
+class WorkerDied(RunFailed):
+    """A worker process ended in the middle of a call."""
+
+    exit_code = 0
 
 
-def end_pool(pool: ProcessPoolExecutor, calls: Sequence[Future[Any]]) -> None:
-    """End the workers, whose flag is set; kill them if one of `calls` does not look at it.
+class WorkerProcess:
+    """The parent's side of a worker, which makes one call at a time."""
 
-    Calls that have not begun see the flag too. If they were cancelled, Python 3.11 would print a
-    traceback at the death of a worker.
-    """
-    if wait(calls, _STOP_S).not_done:
-        for process in [*pool._processes.values()]:  # noqa: SLF001 - public from Python 3.14 on
-            process.kill()
-    pool.shutdown(wait=True, cancel_futures=True)
+    def __init__(self, stop_flag: c_bool, preload: Sequence[str]) -> None:
+        context = multiprocessing.get_context("forkserver")
+        context.set_forkserver_preload([*preload])
+        self.connection, theirs = context.Pipe()
+        self.note = ProcessNote()
+        # The fork server may be older than the user's files and this environment.
+        given = (theirs, stop_flag, registered_files(), dict(os.environ), self.note.path)
+        self._process = context.Process(target=_serve, args=given)
+        with theirs:
+            self._process.start()
 
+    def send(self, call: Callable[[], Any]) -> None:
+        """Start `call`."""
+        with suppress(ConnectionError):  # `receive` reports that the worker is dead
+            self.connection.send(call)
 
-def is_stopped() -> bool:
-    """Return whether this is a worker whose parent needs no more results."""
-    return any(_stop)
-
-
-def initialise_worker(
-    workloads: Sequence[str] = (),
-    nemeses: Sequence[str] = (),
-    files: Mapping[str, str] = MappingProxyType({}),
-    stop: c_bool | None = None,
-) -> None:
-    """Ignore interrupts, exit when the parent does, and load the workloads and nemeses in these
-    files.
-
-    Ctrl-C reaches the whole foreground group, but the parent ends the workers. A parent that was
-    killed cannot, and the workers would wait for ever: they share the pipe of their tasks, so none
-    sees it closed.
-    """
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
-    _stop[:] = [] if stop is None else [stop]
-    end_with_parent()
-    reload(workloads, nemeses, files)
-
-
-@contextmanager
-def noted_interrupts(*, wanted: bool) -> Iterator[list[int]]:
-    """Yield a list of the signals that raise KeyboardInterrupt meanwhile. Python drops that
-    exception if it falls into a finalizer, so a long loop must also look here.
-    """
-    noted: list[int] = []
-
-    def note(number: int, frame: FrameType | None) -> None:
+    def receive(self) -> tuple[Any, BaseException | None]:
+        """Wait for the call, and return its value and its error."""
         try:
-            before[signal.Signals(number)](number, frame)
-        except KeyboardInterrupt:
-            noted.append(number)
-            raise
+            value, error = self.connection.recv()
+        except (EOFError, OSError):
+            self._process.join(_EXIT_S)
+            value, error = None, WorkerDied("a worker process died")
+            error.exit_code = self._process.exitcode or 0
+        return value, error
 
-    numbers = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-    wanted = wanted and threading.current_thread() is threading.main_thread()
-    before = {one: own for one in numbers if wanted and callable(own := signal.getsignal(one))}
+    def kill(self) -> None:
+        """End the process. Its note can still be read."""
+        # `Process.kill` does nothing once a signal to our group has ended the fork server: all
+        # its children then seem to have exited with 255.
+        if self._process.pid and self._process.exitcode in (None, 255):
+            with suppress(ProcessLookupError):
+                os.kill(self._process.pid, signal.SIGKILL)
+        self._process.join()
+        self.connection.close()
+
+
+def _serve(
+    connection: Connection, stop_flag: c_bool, files: Any, environment: dict[str, str], note: str
+) -> None:
+    # Ctrl-C and `timeout` signal a whole group, but the parent decides how runs end.
+    os.setpgid(0, 0)
+    os.environ.clear()
+    os.environ.update(environment)
+    STOP_FLAG.set(stop_flag)
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, signal.default_int_handler)
+    end_with_parent(cleanup_s=_CLEANUP_S)
+    with deferring_interrupts(), writing_note(note), suppress(EOFError, OSError, KeyboardInterrupt):
+        while request := connection.recv_bytes():
+            try:
+                if files:
+                    reload(*files)
+                    files = None
+                reply = pickle.dumps((pickle.loads(request)(), None))  # noqa: S301 - from the parent
+            except BaseException as error:  # noqa: BLE001 - the parent handles it
+                reply = _pickled_error(error)
+            if sys.stdout:
+                with suppress(OSError):
+                    sys.stdout.flush()  # what a client has printed would be lost with the process
+            connection.send_bytes(reply)
+    os._exit(0)  # Python would wait for the threads of a client
+
+
+def _pickled_error(error: BaseException) -> bytes:
+    if not isinstance(error, HarnessError):  # a defect, whose traceback pickle would leave out
+        error.add_note("".join(traceback.format_exception(error)))
     try:
-        for number in before:
-            signal.signal(number, note)
-        yield noted
-    finally:
-        for number, own in before.items():
-            signal.signal(number, own)
+        reply = pickle.dumps((None, error))
+        pickle.loads(reply)  # noqa: S301 - made here
+    except Exception:  # noqa: BLE001 - the exception of a user may hold anything
+        return pickle.dumps((None, RunFailed(f"{type(error).__name__}: {error}")))
+    return reply
 
 
-def end_with_parent() -> None:
-    """Let this process exit when its parent does, even if that was killed."""
-    threading.Thread(target=_exit_after_parent, daemon=True).start()
+def end_with_parent(cleanup_s: float = 0.0) -> None:
+    """Let this process exit when its parent does, even if that was killed. With `cleanup_s` it is
+    interrupted first, and has so long to end by itself.
+    """
 
+    def watch() -> None:
+        if (parent := multiprocessing.parent_process()) is not None:
+            parent.join()
+            if cleanup_s:
+                os.kill(os.getpid(), signal.SIGINT)
+                time.sleep(cleanup_s)
+            os._exit(1)
 
-def _exit_after_parent() -> None:
-    parent = multiprocessing.parent_process()
-    if parent is not None:
-        parent.join()
-        os._exit(1)
+    threading.Thread(target=watch, daemon=True).start()

@@ -1,7 +1,7 @@
 """Account for every run that a search began. Pure.
 
-Each seed has one run that gives it its verdict. All other runs are *set aside*: they are counted by
-their outcome, and the first of each kind that was not valid is kept.
+Each seed has one run that gives it its verdict. The other runs are counted in groups, by their
+state and their causes.
 """
 
 from __future__ import annotations
@@ -12,20 +12,28 @@ from typing import Any, Final
 
 import msgspec
 
-from commands.campaign.search.run_brief import CUT_OFF, NOT_STARTED, UNCHECKED, Aside, RunBrief
+from commands.campaign.search.run_record import (
+    CUT_OFF,
+    NOT_STARTED,
+    TRIAL,
+    UNCHECKED,
+    RunRecord,
+    State,
+)
 from harness.checkers.checker import verdict_word
 from harness.checkers.run import cut_off
+from harness.records.cause_groups import Group, grouped
 
 OUTCOMES: Final = ("valid", "invalid", "unknown", "not_started", "cut_off")
 _WITHOUT_VERDICT: Final = {CUT_OFF: "cut_off", UNCHECKED: "cut_off", NOT_STARTED: "not_started"}
 
 
-class SetAside(msgspec.Struct, frozen=True):
-    """Runs that were set aside for one reason, `why`, and have one `outcome` and `cause`; with the
+class RunGroup(msgspec.Struct, frozen=True):
+    """Other runs that have one state, `why`, and one `outcome` and `cause`; with the
     seed and the folder of the first that was kept, and what it says.
     """
 
-    why: Aside
+    why: State
     outcome: str
     cause: str
     runs: int
@@ -34,45 +42,61 @@ class SetAside(msgspec.Struct, frozen=True):
     what: str
 
 
-def outcome_of(brief: RunBrief) -> str:
+def outcome_of(record: RunRecord) -> str:
     """Return one of `OUTCOMES`."""
-    return _WITHOUT_VERDICT.get(brief.aside) or verdict_word(brief.valid)
+    return _WITHOUT_VERDICT.get(record.state) or verdict_word(record.valid)
 
 
-def accounts_of(seeds: Sequence[RunBrief], aside: Sequence[RunBrief]) -> dict[str, Any]:
+def accounts_of(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> dict[str, Any]:
     """Return the fields of a `harness.run_result.Summary` that account for these runs."""
-    counts = Counter(map(outcome_of, [*seeds, *aside]))
+    counts = Counter(map(outcome_of, [*seeds, *others]))
     return {
         "runs": {"begun": counts.total(), **{outcome: counts[outcome] for outcome in OUTCOMES}},
-        "set_aside": msgspec.to_builtins(_groups(aside)),
+        "set_aside": msgspec.to_builtins(_groups(others)),
         "cut_off": counts["cut_off"],
     }
 
 
-def kind_of(brief: RunBrief) -> tuple[str, ...]:
-    """Return what runs that are set aside must share to be one group."""
-    return brief.aside, outcome_of(brief), brief.cause, brief.what if brief.is_trial else ""
+def causes_in(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> list[Group]:
+    """Return every cause of every seed, and of the findings among the other runs."""
+    of_seeds = _by_cause(seeds)
+    known = {group.cause for group in of_seeds}
+    # A late run adds to no count, which would then depend on the number of workers.
+    late = _by_cause(record for record in others if record.is_finding)
+    return [*of_seeds, *(group for group in late if group.cause not in known)]
 
 
-def _groups(briefs: Iterable[RunBrief]) -> list[SetAside]:
+def _by_cause(records: Iterable[RunRecord]) -> list[Group]:
+    return grouped(
+        msgspec.structs.replace(one, cause=cause) for one in records for cause in one.causes
+    )
+
+
+def group_of(record: RunRecord) -> tuple[str, ...]:
+    """Return what runs besides the seeds must share to be one group."""
+    what = record.what if record.state == TRIAL else ""
+    return record.state, outcome_of(record), what, *record.causes
+
+
+def _groups(records: Iterable[RunRecord]) -> list[RunGroup]:
     """Return the groups of these runs, in the order in which they came."""
-    groups: dict[tuple[str, ...], list[RunBrief]] = {}
-    for brief in briefs:
-        groups.setdefault(kind_of(brief), []).append(brief)
+    groups: dict[tuple[str, ...], list[RunRecord]] = {}
+    for record in records:
+        groups.setdefault(group_of(record), []).append(record)
     found = []
     for runs in groups.values():
-        one = next((brief for brief in runs if brief.run), runs[0])
+        one = next((record for record in runs if record.run), runs[0])
         found.append(
-            SetAside(one.aside, outcome_of(one), one.cause, len(runs), one.seed, one.run, one.what)
+            RunGroup(one.state, outcome_of(one), one.cause, len(runs), one.seed, one.run, one.what)
         )
     return found
 
 
-def is_stuck(brief: RunBrief, others: Iterable[RunBrief]) -> bool:
+def is_stuck(record: RunRecord, others: Iterable[RunRecord]) -> bool:
     """Return whether a run had waited too long when it was cut off. One that was still in its first
     start is compared with the slowest start of the `others`.
     """
-    if not brief.waited_s:
+    if not record.waited_s:
         return False
-    start_s = brief.first_start_s or max((one.first_start_s for one in others), default=0.0)
-    return bool(start_s) and cut_off.is_stuck(brief.waited_s, start_s)
+    start_s = record.first_start_s or max((one.first_start_s for one in others), default=0.0)
+    return bool(start_s) and cut_off.is_stuck(record.waited_s, start_s)

@@ -30,6 +30,7 @@ class Attempt(msgspec.Struct, frozen=True):
     like: int = -1
     recorded: dict[str, list[int]] = {}
     may_be_longer: bool = False
+    is_second_try: bool = False
 
     @property
     def is_trial(self) -> bool:
@@ -42,8 +43,10 @@ class Attempt(msgspec.Struct, frozen=True):
         return self.number <= 0
 
     def longer(self) -> Attempt:
-        """Return the attempt that replaces this one if it proved nothing."""
-        return msgspec.structs.replace(self, scenario=plan_second_run(self.scenario))
+        """Return a second try with more time."""
+        return msgspec.structs.replace(
+            self, scenario=plan_second_run(self.scenario), is_second_try=True
+        )
 
 
 def finish(attempt: Attempt, interrupt: Callable[[], None] | None = None) -> Finished:

@@ -6,14 +6,25 @@ may go on for a part of it, then undo their faults and are judged, and the rest 
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from math import inf
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
+
+from harness.checkers.run.episode_facts import LAST_EPISODE
+from harness.generator import SECOND_NS
+from harness.scenario import Scenario
 
 FIRST_RUN_S: Final = 30.0
 """How long the first run of a search may last, however short the budget is."""
 _SLACK_SHARE, _SLACK_MIN_S = 0.1, 5.0
 _OF_RUNS, _OF_CLEANUP = 0.1, 0.7
 _CLEANUP_MAX_S = 20.0
+BESIDES_LOAD_S: Final = 6.0
+"""How much longer than its load a run in real time takes, until that was measured."""
+WINDING_DOWN: Final = 2.0
+"""A run with episodes gets so many times `besides_load_s` to end: the episode that is under way
+still undoes its faults, and a run that is cut off cannot pass.
+"""
 
 
 class Budget(NamedTuple):
@@ -53,3 +64,22 @@ def budget_from(now_s: float, budget_s: float | None, spent_s: float = 0.0) -> B
 def slack_of(budget_s: float) -> float:
     """Return by how much a budget may be exceeded."""
     return max(_SLACK_MIN_S, _SLACK_SHARE * budget_s)
+
+
+def besides_load_s(ran: Scenario, facts: Mapping[str, Any], took_s: float) -> float:
+    """Return how much time a run like one that `took_s` needs besides its load.
+
+    The load lasts until the time limit, or until the last episode begins if that is later. A run
+    that must end sooner has fewer episodes, but still a last one.
+    """
+    return took_s - max(ran.time_limit_s, float(facts.get(LAST_EPISODE, 0)) / SECOND_NS)
+
+
+def left_for_load_s(left_s: float, measured_s: Sequence[float]) -> float:
+    """Return how long a load may last if its run must be over in `left_s`, and earlier runs have
+    needed `measured_s` besides their loads.
+    """
+    # Some runs wait long for a node, and the others must not be shortened for that.
+    usual_s = sorted(measured_s)[len(measured_s) // 4] if measured_s else BESIDES_LOAD_S
+    # A short load has no time to give away.
+    return round(max(left_s - WINDING_DOWN * usual_s, min(left_s - usual_s, usual_s)), 1)

@@ -11,9 +11,8 @@ from __future__ import annotations
 
 import statistics
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from concurrent.futures import as_completed
-from concurrent.futures.process import BrokenProcessPool
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import closing
 from functools import partial
 from types import MappingProxyType
 from typing import Any
@@ -22,11 +21,10 @@ import msgspec
 
 from cluster.reference.bugs.bug import Bug, BugScenario
 from cluster.reference.bugs.catalogue import get
-from commands.campaign.run.worker_process import Workers, worker_pool
+from commands.campaign.run.cutting_off import OutOfTime
+from commands.campaign.run.executor import Workers, executor_for
 from commands.campaign.search.attempt import Attempt, finish
-from commands.campaign.search.many_seeds import MIXED, fresh_attempt
-from commands.campaign.search.parallel_runs import OutOfTime
-from harness.errors import RunFailed
+from commands.campaign.search.planner import MIXED, fresh_attempt
 from harness.scenario import Scenario
 
 BLIND_SEEDS = 200
@@ -148,34 +146,16 @@ def score(
     is called with each result. A `blind` score uses `search_blind`, with runs of this size.
     """
     wanted = [bug.id for bug in bugs if bug.scenario is not None]
-    scores: dict[str, BugScore] = {}
-    search = search_bug if blind is None else partial(search_blind, size=blind)
-    for found in _results(wanted, budget_s, jobs, search, workers):
-        scores[found.id] = found
-        progress(found)
-    return _sum([scores[bug_id] for bug_id in wanted])
+    scores = []
+    with closing(executor_for(jobs, workers, preload=[__name__])) as executor:
+        for found in executor.map(partial(_score_of, budget_s=budget_s, blind=blind), wanted):
+            scores.append(found)
+            progress(found)
+    return _sum(scores)
 
 
-def _results(
-    wanted: Sequence[str],
-    budget_s: float | None,
-    jobs: int,
-    search: Callable[[str, float | None], BugScore],
-    workers: Workers | None,
-) -> Iterator[BugScore]:
-    """Yield results as they arrive. Raises RunFailed if a worker dies."""
-    if jobs == 1 and workers is None:
-        yield from (search(bug_id, budget_s) for bug_id in wanted)
-        return
-    pool = workers or worker_pool(jobs)
-    try:
-        searches = [pool.submit(search, bug_id, budget_s) for bug_id in wanted]
-        for future in as_completed(searches):
-            yield future.result()
-    except BrokenProcessPool as error:
-        raise RunFailed("a worker process died during the search for a bug") from error
-    finally:
-        pool.shutdown(wait=True, cancel_futures=True)
+def _score_of(bug_id: str, budget_s: float | None, blind: Mapping[str, Any] | None) -> BugScore:
+    return search_bug(bug_id, budget_s) if blind is None else search_blind(bug_id, budget_s, blind)
 
 
 def _sum(scores: list[BugScore]) -> Score:

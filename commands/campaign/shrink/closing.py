@@ -11,8 +11,8 @@ from collections.abc import Sequence
 import msgspec
 
 from commands.campaign.run.plan import CLOSING
+from commands.campaign.shrink.candidates import fails_alike, verdict_without_bug
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
-from commands.campaign.shrink.trials import fails_alike, verdict_without_bug
 from harness.records.failure_cause import Cause
 
 LENGTHS = (0, 8, 64)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sized
 from typing import Literal, TypeVar
 
+from commands.campaign.run.cutting_off import OutOfTime
 from harness.errors import UserMistake
 
 Failing = TypeVar("Failing")
@@ -18,10 +19,6 @@ Ended = Literal["complete", "late", "interrupted"]
 """How shrinking ended: nothing more can be left out, the budget is used up, or the user interrupted
 it.
 """
-
-
-class OutOfTime(Exception):
-    """The budget is used up; the best result so far counts."""
 
 
 class CannotShrink(UserMistake):

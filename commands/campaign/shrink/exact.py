@@ -2,8 +2,8 @@
 by replays.
 
 The run is written down exactly (`recorded_schedule`), reduced as long as it fails alike
-(`minimiser`, `trials`), given an end (`closing`), repeated up to `REPLAYS` times, and compared with
-the closest passing run. An interrupted job continues at the next call.
+(`minimiser`, `candidates`), given an end (`closing`), repeated up to `REPLAYS` times,
+and compared with the closest passing run. An interrupted job continues at the next call.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from typing import Any
 from commands.campaign.run.outcome import Finished
 from commands.campaign.run.replay import failure_of, recorded_plan
 from commands.campaign.run.simulation import simulate
+from commands.campaign.shrink.candidates import Candidates, needs_bug
 from commands.campaign.shrink.closest_passing_run import find_closest_passing_run
 from commands.campaign.shrink.closing import closed
 from commands.campaign.shrink.descent import CannotShrink, how_it_ends
@@ -26,7 +27,6 @@ from commands.campaign.shrink.minimiser import minimise
 from commands.campaign.shrink.passes import with_seeds
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of, schedule_of
 from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
-from commands.campaign.shrink.trials import Trials, needs_bug
 from harness.records.failure_cause import Cause
 from harness.records.shrunk import Shrunk
 from harness.scenario import Known, load_scenario
@@ -71,7 +71,7 @@ def shrink(
     def over(share: float) -> bool:
         return time.monotonic() - began_s >= share * budget_s
 
-    trials = Trials(
+    candidates = Candidates(
         cause,
         answers,
         jobs=jobs,
@@ -80,8 +80,8 @@ def shrink(
         progress=lambda tried: progress(tried, size_words(found[-1].size if found else size)),
     )
     found: list[RecordedSchedule] = []
-    with closing(answers), closing(trials):
-        ended = how_it_ends(partial(_reduce, schedule, clue, trials, found.append), found)
+    with closing(answers), closing(candidates):
+        ended = how_it_ends(partial(_reduce, schedule, clue, candidates, found.append), found)
     schedule = closed([schedule, *found], cause, seeded=seeded)
     finished = simulate(scenario_of(schedule))
     interrupted = ended == "interrupted"
@@ -106,13 +106,13 @@ def shrink(
 def _reduce(
     schedule: RecordedSchedule,
     clue: Clue,
-    trials: Trials,
+    candidates: Candidates,
     found: Callable[[RecordedSchedule], None],
 ) -> None:
     """Reduce `schedule`; call `found` with every schedule that fails alike. Raises CannotShrink if
     there is none.
     """
-    failing = trials.first(with_seeds(schedule, FIRST_SEEDS))
+    failing = candidates.first(with_seeds(schedule, FIRST_SEEDS))
     if failing is None:
         raise CannotShrink(
             "with its schedule written down, "
@@ -121,9 +121,9 @@ def _reduce(
             "reprise replay shows it again"
         )
     found(failing)
-    if guess := trials.first(guesses(failing, clue)):
+    if guess := candidates.first(guesses(failing, clue)):
         found(failing := guess)
-    minimise(failing, trials.first, found)
+    minimise(failing, candidates.first, found)
 
 
 def _replays(finished: Finished, over: Callable[[], bool]) -> tuple[int, int]:

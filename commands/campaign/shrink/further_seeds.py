@@ -9,13 +9,15 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Callable, Generator
-from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from functools import partial
 from typing import Literal
 
 import msgspec
 
+from commands.campaign.run.cutting_off import OutOfTime, give_up_at
+from commands.campaign.run.executor import Threads
 from commands.campaign.run.outcome import Finished
-from commands.campaign.shrink.descent import OutOfTime
 from commands.campaign.systems.simulation import simulate_system
 from harness.errors import RunFailed, RunStuck
 from harness.records.failure_cause import Cause, fails_for
@@ -41,21 +43,11 @@ def further_seeds(
 
     No run goes on after `end_s` of the monotonic clock, or after the iterator is closed.
     """
-
-    def interrupt() -> None:
-        if time.monotonic() >= end_s:
-            raise OutOfTime
-
+    interrupt = partial(give_up_at, time.time() + end_s - time.monotonic())
     seeded = [msgspec.structs.replace(scenario, seed=seed) for seed in seeds]
-    pool = ThreadPoolExecutor(jobs)
-    try:
-        outcomes = pool.map(lambda one: _outcome(one, cause, interrupt), seeded)
+    with closing(Threads(jobs)) as executor, suppress(OutOfTime):
+        outcomes = executor.map(partial(_outcome, cause=cause, interrupt=interrupt), seeded)
         yield from zip(seeded, outcomes, strict=True)
-    except OutOfTime:
-        return
-    finally:
-        end_s = 0
-        pool.shutdown(cancel_futures=True)
 
 
 def _outcome(scenario: Scenario, cause: Cause, interrupt: Callable[[], None]) -> Outcome:

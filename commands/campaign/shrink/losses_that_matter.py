@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
 from cluster.trace import Event, WorkLost, ZerosLeft
 from cluster.worlds.host.power_disk.backing import Losable
-from commands.campaign.run.worker_process import is_stopped
-from commands.campaign.shrink.descent import OutOfTime
+from commands.campaign.run.cutting_off import OutOfTime, give_up_at
 from commands.campaign.systems.simulation import simulate_system
 from harness.checkers.run.circumstances import UNSYNCED
 from harness.errors import HarnessError
@@ -46,11 +46,7 @@ def losses_that_matter(scenario: Scenario, run: RunFolder, until: float) -> str:
     has_zeros = any(isinstance(event, ZerosLeft) for event in trace)
     if cause is None or not (may_explain or has_zeros):
         return ""
-    end_s = min(until, time.time() + TIME_MAX_S)
-
-    def interrupt() -> None:
-        if time.time() > end_s or is_stopped():
-            raise OutOfTime
+    interrupt = partial(give_up_at, min(until, time.time() + TIME_MAX_S))
 
     def rerun(losable: Sequence[Losable]) -> Sequence[Event] | None:
         interrupt()

@@ -11,7 +11,6 @@ from __future__ import annotations
 import shutil
 import time
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from functools import partial
 from itertools import islice
@@ -20,8 +19,10 @@ from typing import Any, TypeVar
 import msgspec
 
 from commands.campaign.project.systems import load_system
+from commands.campaign.run.cutting_off import give_up_at
+from commands.campaign.run.executor import Threads
 from commands.campaign.run.outcome import Finished
-from commands.campaign.shrink.descent import CannotShrink, OutOfTime, how_it_ends
+from commands.campaign.shrink.descent import CannotShrink, how_it_ends
 from commands.campaign.shrink.exact import size_words
 from commands.campaign.shrink.first_guesses import (
     clue_of,
@@ -65,7 +66,7 @@ AT_ONCE_MAX = 4
 Candidate = TypeVar("Candidate", bound=Scenario | RecordedSchedule)
 
 
-class _Trials:
+class _Candidates:
     """Runs candidates, each at most once. `best` has the last run that was taken."""
 
     def __init__(
@@ -74,15 +75,15 @@ class _Trials:
         self.known: set[str] = set()
         self.best: list[Finished] = []
         self.size = _size(failure.scenario, failure.run.read_history().operations)
-        self.end_s = end_s
+        self._interrupt = partial(give_up_at, end_s)
         self._cause, self._jobs, self._progress = failure.cause, jobs, progress
-        self._pool = ThreadPoolExecutor(jobs)
+        self._executor = Threads(jobs)
 
     def first(self, candidates: Iterable[Candidate]) -> Candidate | None:
         """Return the first candidate that fails alike. Raises OutOfTime."""
         new = filter(self._is_new, candidates)
         while batch := [*islice(new, min(self._jobs, AT_ONCE_MAX))]:
-            runs = [*self._pool.map(self._run, batch)]
+            runs = [*self._executor.map(self._run, batch)]
             self._progress(len(self.known), size_words(self.size))
             for candidate, run in zip(batch, runs, strict=True):
                 if run is not None:
@@ -93,8 +94,7 @@ class _Trials:
 
     def close(self) -> None:
         """End the runs that are being made."""
-        self.end_s = 0
-        self._pool.shutdown()
+        self._executor.close()
 
     def _is_new(self, candidate: Candidate) -> bool:
         before = len(self.known)
@@ -108,10 +108,6 @@ class _Trials:
         except (RunFailed, RunStuck, UserMistake):
             return None
         return finished if fails_for(self._cause, finished.results, finished.history) else None
-
-    def _interrupt(self) -> None:
-        if time.monotonic() >= self.end_s:
-            raise OutOfTime
 
 
 def shrink_simulated(
@@ -129,10 +125,10 @@ def shrink_simulated(
     CannotShrink.
     """
     began_s = time.monotonic()
-    trials = _Trials(failure, jobs, began_s + (1 - RATE_SHARE) * budget_s, progress)
-    best, before = trials.best, trials.size
-    with closing(trials):
-        ended = how_it_ends(partial(_reduce, failure, starts, trials), best)
+    candidates = _Candidates(failure, jobs, time.time() + (1 - RATE_SHARE) * budget_s, progress)
+    best, before = candidates.best, candidates.size
+    with closing(candidates):
+        ended = how_it_ends(partial(_reduce, failure, starts, candidates), best)
     folder = ShrunkFolder(failure.run)
     shutil.rmtree(folder.run.path / "nodes", ignore_errors=True)
     runs = [simulate_system(best[-1].scenario, folder=folder.run)]
@@ -149,7 +145,7 @@ def shrink_simulated(
         before=before,
         after=_size(runs[0].scenario, runs[0].history),
         complete=ended == "complete",
-        tried=len(trials.known),
+        tried=len(candidates.known),
         wall_s=round(time.monotonic() - began_s, 1),
         replays=len(runs),
         identical=sum(run.results.fingerprint == best[-1].results.fingerprint for run in runs),
@@ -160,7 +156,7 @@ def shrink_simulated(
     return {**summary_of(shrunk, folder), **measured, "interrupted": ended == "interrupted"}
 
 
-def _reduce(failure: Failure, starts: list[Scenario], trials: _Trials) -> None:
+def _reduce(failure: Failure, starts: list[Scenario], candidates: _Candidates) -> None:
     """Try ever smaller versions of `failure`. Raises CannotShrink if not even its run fails."""
     kind = load_system(failure.scenario.system)
     sizes = [*kind.sizes, kind.nodes]
@@ -168,9 +164,9 @@ def _reduce(failure: Failure, starts: list[Scenario], trials: _Trials) -> None:
     first_clue = clue_of(failure.cause, failure.run.read_results(), history)
 
     def guesses() -> Iterator[RecordedSchedule]:
-        if not trials.best:
+        if not candidates.best:
             return guesses_of_system(failure.scenario, history, first_clue)
-        [run] = trials.best
+        [run] = candidates.best
         scenario = written_down(run.scenario, run.results.plan, run.history, run.trace)
         clue = clue_of(failure.cause, run.results, run.history)
         return guesses_of_system(scenario, run.history, clue)
@@ -181,22 +177,22 @@ def _reduce(failure: Failure, starts: list[Scenario], trials: _Trials) -> None:
                 outlines.add(_outline(new))
                 yield new
 
-    trials.first(starts[1:])
-    trials.known.clear()  # the last guess is the earlier result itself
-    while (schedule := trials.first(guessed := [*guesses()])) is None:
-        if not trials.best:
+    candidates.first(starts[1:])
+    candidates.known.clear()  # the last guess is the earlier result itself
+    while (schedule := candidates.first(guessed := [*guesses()])) is None:
+        if not candidates.best:
             cut = cut_scenario(failure.scenario, first_clue)
-            if not trials.first([*_with_seeds([cut, failure.scenario]), starts[0]]):
+            if not candidates.first([*_with_seeds([cut, failure.scenario]), starts[0]]):
                 raise CannotShrink(
                     "the run does not fail alike any more; reprise replay says what differs"
                 )
-        elif not trials.first(_with_seeds([*smaller_scenarios(trials.best[0].scenario)])):
+        elif not candidates.first(_with_seeds([*smaller_scenarios(candidates.best[0].scenario)])):
             return
     outlines = {*map(_outline, guessed[: guessed.index(schedule)])}
     passes: list[Pass | Sweep] = [better_guesses, FAULTS, STEPS, fewer_keys]
     passes += [partial(fewer_nodes, sizes=sizes), shorter_values, plainer_faults]
     for seeds in SEEDS:
-        schedule = repeat_passes(schedule, passes, trials.first, seeds)
+        schedule = repeat_passes(schedule, passes, candidates.first, seeds)
 
 
 def _outline(guess: RecordedSchedule) -> str:

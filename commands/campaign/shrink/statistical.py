@@ -19,7 +19,8 @@ from typing import Any
 import msgspec
 
 from cluster.command_name import CALLED
-from commands.campaign.shrink.descent import OutOfTime, descend
+from commands.campaign.run.cutting_off import OutOfTime
+from commands.campaign.shrink.descent import descend
 from commands.campaign.shrink.first_guesses import clue_of, cut_scenario
 from commands.campaign.shrink.regression_test import write_test
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios

@@ -8,6 +8,7 @@ from threading import Timer
 from cluster.worlds.ssh.addresses import SshAccess
 from commands.campaign.extras import fetch_compiler
 from commands.campaign.run.evidence import keeping_evidence
+from commands.campaign.run.interrupts import interruptible
 from commands.campaign.run.places import Say, ignore, prepare_place
 from commands.campaign.run.stages import LAST_EPISODES, LOAD, RECOVERY, report_stage
 from commands.campaign.run.storing import store_finished
@@ -56,6 +57,8 @@ def run_seed(
 
     try:
         with store.new_run(name, start_time, begin) as folder, keeping_evidence(folder):
-            return store_finished(subject.execute(scenario, folder, reach), folder, reach)
+            with interruptible():
+                finished = subject.execute(scenario, folder, reach)
+            return store_finished(finished, folder, reach)
     finally:
         after_load.cancel()

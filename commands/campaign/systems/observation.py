@@ -15,7 +15,7 @@ from cluster.worlds.errors import SystemMistake
 from cluster.worlds.system.programs import noted_commands
 from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
-from commands.campaign.run.cutting_off import LOOK_S, CutOff, is_cut, may_be_cut
+from commands.campaign.run.cutting_off import LOOK_S, OutOfTime, is_cut, may_be_cut
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.plan import SystemPlan, plan_system
 from harness.checkers.run.cut_off import Wait
@@ -109,7 +109,7 @@ def observe(
         try:
             world = make_world()
             world.run(main())
-        except CutOff:
+        except OutOfTime:
             is_cut_off = True
         except SystemMistake as mistake:
             folder.began = False  # a system that is refused has no run
@@ -160,7 +160,7 @@ def _end_early_if_it_fails(plan: SystemPlan, world: SystemWorld, journal: Journa
 async def _watch_the_time(world: SystemWorld) -> None:
     while not is_cut():  # noqa: ASYNC110 - a signal handler or another thread may ask for the cut
         await asyncio.sleep(LOOK_S)
-    world.end_early(CutOff())
+    world.end_early(OutOfTime())
 
 
 def _wait_of(world: SystemWorld) -> Wait | None:

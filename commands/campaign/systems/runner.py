@@ -33,7 +33,7 @@ from cluster.worlds.lockstep.world import SimulatedWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.project.extensions import add_project, installed_in, reload
 from commands.campaign.project.systems import load_system
-from commands.campaign.run.cutting_off import CutOff
+from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.observation import Observed, observe
 from commands.campaign.systems.plan import SystemPlan, system_with_options
@@ -112,7 +112,7 @@ def _observe(task: Task) -> Observed:
 
     def cut_off(*_: object) -> None:
         with suppress(RuntimeError):  # the run has not begun, or is over
-            asyncio.get_running_loop().call_soon_threadsafe(world.end_early, CutOff())
+            asyncio.get_running_loop().call_soon_threadsafe(world.end_early, OutOfTime())
 
     signal.signal(CUT_SIGNAL, cut_off)
     tape = Tape(scenario.seed, task.recorded)

@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from math import inf
 from pathlib import Path
 
@@ -17,6 +18,7 @@ from cluster.systems.system import System
 from cluster.worlds.errors import SystemMistake
 from cluster.worlds.system.world import SystemWorld
 from commands.campaign.project.systems import load_system, with_options
+from commands.campaign.run.cutting_off import OutOfTime, give_up_at
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.places import make_hosts
 from commands.campaign.run.stages import StageTimes, listening
@@ -96,7 +98,7 @@ def _probed(scenario: Scenario, system: System, probe: Probe) -> frozenset[str]:
     ):
         try:
             methods = ask(store_scenario(scenario, folder), system, folder, probe.until)
-        except _TimeUp:
+        except OutOfTime:
             folder.begin()
             late = store_unfinished(scenario, folder, times.words(time.time()))
         else:
@@ -105,20 +107,12 @@ def _probed(scenario: Scenario, system: System, probe: Probe) -> frozenset[str]:
     raise ProbeTooSlow(late)
 
 
-class _TimeUp(Exception):
-    pass
-
-
 def _in_simulation(
     scenario: Scenario, _system: System, folder: RunFolder, until: float
 ) -> frozenset[str]:
     from commands.campaign.systems.simulation import client_methods  # noqa: PLC0415 - needs Linux
 
-    def interrupt() -> None:
-        if time.time() > until:
-            raise _TimeUp
-
-    return client_methods(scenario, folder, interrupt)
+    return client_methods(scenario, folder, partial(give_up_at, until))
 
 
 def _in_real_time(
@@ -134,7 +128,7 @@ def _in_real_time(
                 methods.update(await world.client_methods())
         except TimeoutError:
             if limit.expired():
-                raise _TimeUp from None
+                raise OutOfTime from None
             raise
         finally:
             await world.down()

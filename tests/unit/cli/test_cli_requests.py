@@ -10,7 +10,7 @@ import click
 import pytest
 
 from commands.campaign.search import job
-from commands.campaign.search.many_seeds import SearchMode
+from commands.campaign.search.planner import SearchMode
 from commands.cli import main
 from commands.cli.options import Request, known, output_options, request_from, scenario_options
 from commands.cli.parameter_types import LIST, unknown_name

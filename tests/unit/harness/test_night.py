@@ -10,7 +10,7 @@ import pytest
 
 from commands.campaign.nightly.search_progress import search_progress
 from commands.campaign.repeating.interface import Conclusion
-from commands.campaign.search.many_seeds import RunBrief
+from commands.campaign.search.run_record import RunRecord
 from commands.campaign.shrink.descent import CannotShrink
 from commands.cli import nightly, nightly_entry
 from harness.checkers.checker import Valid
@@ -166,7 +166,7 @@ def test_a_search_remembers_its_seeds_over_processes(tmp_path: Path) -> None:
         with search_progress(tmp_path) as (briefs, spent_s, remember):
             assert [brief.seed for brief in briefs] == list(range(7, seed))
             assert spent_s == float(seed - 7)
-            remember(RunBrief(seed, True, "f", {}, 0.1), float(seed - 6))
+            remember(RunRecord(seed, True, "f", {}, 0.1), float(seed - 6))
         with max(tmp_path.glob("seeds-*")).open("ab") as file:
             file.write(b'{"brief":[9')
 

@@ -17,15 +17,10 @@ from commands.campaign.run.simulation import simulate
 from commands.campaign.search import budget
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.job import run_seeds
-from commands.campaign.search.many_seeds import (
-    PLAIN,
-    RunBrief,
-    Search,
-    SearchMode,
-    SearchState,
-    search,
-    verdict_of,
-)
+from commands.campaign.search.many_seeds import Search, SearchState, search
+from commands.campaign.search.planner import PLAIN, SearchMode
+from commands.campaign.search.run_record import RunRecord
+from commands.campaign.search.verdict import Demands, judge_search, sum_facts
 from commands.cli.options import known
 from harness.records.coverage_files import read_coverage
 from harness.run_result import RunResult
@@ -51,9 +46,9 @@ def searched(scenario: Scenario, mode: SearchMode, **fields: Any) -> Search:
     return search(scenario, mode=mode, progress=lambda _done, _failed: None, **{**given, **fields})
 
 
-def without_cost(briefs: list[RunBrief]) -> list[RunBrief]:
+def without_cost(records: list[RunRecord]) -> list[RunRecord]:
     """What they came to, but for how long it took."""
-    return [msgspec.structs.replace(brief, cpu_s=0.0) for brief in briefs]
+    return [msgspec.structs.replace(record, cpu_s=0.0) for record in records]
 
 
 @pytest.mark.slow
@@ -61,9 +56,9 @@ def test_how_many_processes_carry_it_out_changes_nothing() -> None:
     """A steered search of one process and one of three try the same, in the same order."""
     one, three = (searched(SHORT, STEERED, jobs=jobs) for jobs in (1, 3))
 
-    assert without_cost(one.briefs) == without_cost(three.briefs)
+    assert without_cost(one.records) == without_cost(three.records)
     assert one.cells == three.cells
-    assert {brief.how for brief in one.briefs} == {"fresh", "again", "altered"}
+    assert {record.how for record in one.records} == {"fresh", "again", "altered"}
 
 
 @pytest.mark.slow
@@ -71,10 +66,10 @@ def test_a_plain_search_runs_the_seeds_of_the_scenario() -> None:
     """Nothing is drawn that the scenario says, and nothing is learnt."""
     found = searched(SHORT, PLAIN, seeds=3)
 
-    assert [brief.seed for brief in found.briefs] == [40, 41, 42]
-    for brief in found.briefs:
-        again = simulate(msgspec.structs.replace(SHORT, seed=brief.seed))
-        assert again.results["fingerprint"] == brief.fingerprint
+    assert [record.seed for record in found.records] == [40, 41, 42]
+    for record in found.records:
+        again = simulate(msgspec.structs.replace(SHORT, seed=record.seed))
+        assert again.results["fingerprint"] == record.fingerprint
 
 
 @pytest.mark.slow
@@ -92,8 +87,9 @@ def test_one_run_of_each_cause_is_kept_and_can_be_replayed(tmp_path: Path) -> No
     )
 
     causes = summary["causes"]
+    counts = [group["runs"] for group in causes]  # a run counts for each of its causes
     assert summary["valid"] is False
-    assert sum(group["runs"] for group in causes) == len(summary["seeds_not_valid"])
+    assert max(counts) <= len(summary["seeds_not_valid"]) <= sum(counts)
     assert (
         len({group["cause"] for group in causes}) == len(causes) < len(summary["seeds_not_valid"])
     )
@@ -111,7 +107,7 @@ def test_a_search_goes_on_where_it_was_ended() -> None:
     """Numbers go on, cells that were reached are not opened again, and causes that were kept are
     not kept again.
     """
-    reported: list[RunBrief] = []
+    reported: list[RunRecord] = []
     kept: list[int] = []
 
     def keep(attempt: Attempt) -> str:
@@ -119,32 +115,62 @@ def test_a_search_goes_on_where_it_was_ended() -> None:
         return "kept"
 
     def half(seeds: int) -> Search:
-        memory = SearchState(tuple(reported), 0.0, lambda brief, _spent_s: reported.append(brief))
+        memory = SearchState(tuple(reported), 0.0, lambda record, _spent_s: reported.append(record))
         return searched(BROKEN, STEERED, seeds=seeds, memory=memory, keep=keep)
 
     half(15)
-    written = msgspec.json.decode(msgspec.json.encode(reported), type=list[RunBrief])
+    written = msgspec.json.decode(msgspec.json.encode(reported), type=list[RunRecord])
     assert written == reported
 
     found = half(30)
 
-    assert [brief.seed for brief in found.briefs] == list(range(40, 70))
-    opened = [cell for brief in found.briefs for cell in brief.opened]
+    assert [record.seed for record in found.records] == list(range(40, 70))
+    opened = [cell for record in found.records for cell in record.opened]
     assert len(opened) == len(set(opened)) == len(found.cells)
-    assert len(kept) == len(found.causes)
+    assert [40 + number for number in kept] == sorted({group.seed for group in found.causes})
 
 
 @pytest.mark.slow
 def test_a_search_stops_at_a_failure_and_not_at_a_seed_that_proved_nothing() -> None:
     """The next seed may show something; a search in which no seed did is unknown."""
     stopped = searched(BROKEN, STEERED, stop_at_first=True)
-    assert [brief.valid for brief in stopped.briefs].index(False) == len(stopped.briefs) - 1
+    assert [record.valid for record in stopped.records].index(False) == len(stopped.records) - 1
 
     idle = msgspec.structs.replace(SHORT, stimuli={"kills": 10_000})
     for mode in (PLAIN, STEERED):
         unknown = searched(idle, mode, seeds=4, stop_at_first=True)
-        assert (len(unknown.briefs), unknown.valid) == (4, "unknown")
+        assert (len(unknown.records), unknown.valid) == (4, "unknown")
         assert all(group.cause.endswith("stimuli: unknown") for group in unknown.causes)
+
+
+def verdict_of(verdicts: list[Any], **demands: Any) -> Any:
+    records = [RunRecord(0, valid, "", {"reads": 1}, 0.0) for valid in verdicts]
+    return judge_search(records, Demands(**demands), 1.0).valid
+
+
+@pytest.mark.parametrize(
+    ("demands", "valid"),
+    [
+        ({"facts": {"reads": 2}, "guarantees": {"reads": "reading"}}, True),
+        ({"facts": {"reads": 3}}, "unknown"),
+        ({"guarantees": {"writes": "writing"}}, "unknown"),
+        ({"kinds_of_fault": ["kill"]}, "unknown"),
+        ({"untested_workloads": ["set"]}, "unknown"),
+    ],
+)
+def test_valid_seeds_pass_only_if_they_meet_the_demands_together(demands, valid) -> None:
+    """A failure needs none of them, and no seeds at all are no pass."""
+    assert verdict_of([True, True], **demands) == valid
+    assert (verdict_of([False], **demands), verdict_of([])) == (False, "unknown")
+
+
+def test_facts_of_any_shape_can_be_summed() -> None:
+    """A user's checker may return another kind of value in each run."""
+    total: dict[str, Any] = {}
+    for value in (None, {"a": 1, "b": None}, "text", 2, [1], {"a": {"b": 3}}, 0.5, True):
+        sum_facts(total, {"mine": value})
+
+    assert total == {"mine": 7}
 
 
 def test_one_seed_in_a_hundred_may_prove_nothing() -> None:
@@ -162,11 +188,11 @@ LONG = msgspec.structs.replace(SHORT, nodes=5, time_limit_s=3000.0, rate=100.0)
 def test_the_budget_ends_a_run_that_lasts_too_long() -> None:
     """The search returns with the runs that were over."""
     first = searched(SHORT, PLAIN, seeds=1)
-    memory = SearchState(first.briefs, 0.0, lambda _brief, _spent_s: None)
+    memory = SearchState(first.records, 0.0, lambda _brief, _spent_s: None)
 
     found = searched(LONG, PLAIN, seeds=None, budget_s=0.1, memory=memory)
 
-    assert found.briefs == first.briefs
+    assert found.records == first.records
 
 
 @pytest.mark.slow
@@ -210,7 +236,7 @@ def test_an_interrupt_that_python_drops_still_ends_the_search():
     finally:
         signal.signal(signal.SIGINT, before)
 
-    assert (found.interrupted, len(found.briefs)) == (True, 1)
+    assert (found.interrupted, len(found.records)) == (True, 1)
 
 
 def cut_off_after(looks: int, scenario: Scenario, monkeypatch) -> RunResult:

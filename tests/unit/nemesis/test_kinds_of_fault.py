@@ -14,7 +14,7 @@ from cluster.trace import Event, Fault
 from cluster.worlds.host.power_disk.device import Device, DeviceFault
 from cluster.worlds.system.node import started
 from cluster.worlds.tape import Stream
-from commands.campaign.search.many_seeds import MIXED, fresh_attempt
+from commands.campaign.search.planner import MIXED, fresh_attempt
 from commands.campaign.systems.faults import episode_scope, faults_left_out, system_faults
 from commands.campaign.systems.went_through import left_out
 from harness.checkers.checker import Run

@@ -17,7 +17,7 @@ from cluster.systems.redis import Redis
 from cluster.systems.services import further_nodes
 from cluster.worlds.tape import Stream
 from commands.campaign.search.joint_workloads import WorkloadTurns, joined
-from commands.campaign.search.many_seeds import SearchMode, fresh_attempt
+from commands.campaign.search.planner import SearchMode, fresh_attempt
 from commands.campaign.seeds.seed_plan import Place, in_turns, plan_seed
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from commands.campaign.subjects.catalogue import subject_of

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 import re
 from pathlib import Path
 from types import SimpleNamespace
@@ -11,16 +10,16 @@ from typing import Any
 import msgspec
 import pytest
 
-from commands.campaign.search import job, real_time_runs
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.budget import budget_from
-from commands.campaign.search.many_seeds import SearchMode, SearchState
-from commands.campaign.search.real_time_runs import besides_load_s, left_for_load_s
-from commands.campaign.search.run_brief import AttemptResult, RunBrief, unchecked
-from commands.campaign.search.seed_hosts import idle_share
+from commands.campaign.run.executor import idle_share
+from commands.campaign.search import job
+from commands.campaign.search.budget import besides_load_s, budget_from, left_for_load_s
+from commands.campaign.search.many_seeds import SearchState
+from commands.campaign.search.planner import SearchMode
+from commands.campaign.search.run_record import RunRecord
 from commands.cli import main
 from commands.cli.output import cause_lines, print_summary
 from harness.checkers.run.episode_facts import EpisodeFacts
+from harness.checkers.run.shared_data import DISTURBED
 from harness.errors import RunFailed
 from harness.history.operation import NEMESIS, Operation
 from harness.run_result import Summary
@@ -29,6 +28,7 @@ from harness.store import Store
 
 SCENARIO = Scenario(workload="set", system="redis", world="local", seed=5)
 ALL_FAULTS = {"kills": 1, "power_losses": 1, "faults": {"pause": 1, "cut": 1}}
+SHARED = {"valid": False, "facts": {DISTURBED: ["register", "set"]}}
 CALM = {"valid": True, "facts": {"faults": {"heal": 1}}}
 
 
@@ -105,8 +105,8 @@ def test_an_interrupted_search_continues_with_the_next_seed(found: Any) -> None:
     """What was found before the interruption counts, and a search that was over is
     not continued.
     """
-    seeds: list[RunBrief] = []
-    memory = SearchState(seeds, 3.0, lambda brief, _: seeds.append(brief))
+    seeds: list[RunRecord] = []
+    memory = SearchState(seeds, 3.0, lambda record, _: seeds.append(record))
     how = {"stop_at_first": False, "memory": memory, "seeds": None}
     summary, kept = found("unknown", "unknown", True, "Ctrl-C", **how)
     assert (summary["interrupted"], summary["seeds"], kept) == (True, 2, [5, 5, 6])
@@ -162,7 +162,7 @@ def test_the_runs_of_a_search_add_up(found: Any, capsys) -> None:
 )
 def test_a_run_that_is_cut_off_is_harmless_unless_it_was_stuck_or_wrong(found, last, valid) -> None:
     """One is enough among two hundred valid seeds."""
-    earlier = [RunBrief(5 + number, True, "", {}, 0.0, run="gone") for number in range(200)]
+    earlier = [RunRecord(5 + number, True, "", {}, 0.0, run="gone") for number in range(200)]
     memory = SearchState(earlier, 0.0, lambda *_: None)
 
     summary, _ = found(True, last, seeds=202, memory=memory)
@@ -258,7 +258,7 @@ def test_a_search_is_unknown_beyond_one_seed_in_a_hundred(
     unknown.
     """
     earlier = [
-        RunBrief(5 + number, True, "", {}, 0.0, run=str(tmp_path / "gone"))
+        RunRecord(5 + number, True, "", {}, 0.0, run=str(tmp_path / "gone"))
         for number in range(passed - 1)
     ]
     memory = SearchState(earlier, 0.0, lambda *_: None)
@@ -269,6 +269,7 @@ def test_a_search_is_unknown_beyond_one_seed_in_a_hundred(
     assert [line.strip() for line in cause_lines(summary["causes"])] == [
         f"1  unknown (set); first seed {passed + 4}",
         "no read",
+        f"kept: {summary.causes[0]['run']}",
     ]
 
 
@@ -284,20 +285,20 @@ def test_many_failures_do_not_hide_the_causes_of_unknown_seeds() -> None:
 
 def test_seeds_that_were_cut_off_are_not_run_after_an_interruption(found: Any) -> None:
     """The search continues behind the last seed that has a verdict."""
-    seeds: list[RunBrief] = []
-    memory = SearchState(seeds, 0.0, lambda brief, _: seeds.append(brief))
+    seeds: list[RunRecord] = []
+    memory = SearchState(seeds, 0.0, lambda record, _: seeds.append(record))
 
     found(True, cut_off(), True, "Ctrl-C", memory=memory, seeds=None)
     found(True, "Ctrl-C", memory=memory, seeds=None)
 
-    assert [brief.seed for brief in seeds if not brief.aside] == [5, 7, 8]
+    assert [record.seed for record in seeds if not record.state] == [5, 7, 8]
 
 
 def test_a_search_that_is_interrupted_while_it_deletes_a_run_shows_the_next(
     found: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A run that passed is deleted only after the next one is recorded, also for a night."""
-    seeds: list[RunBrief] = []
+    seeds: list[RunRecord] = []
 
     def interrupted(path: str, **_: Any) -> None:
         Path(path, "scenario.toml").unlink()
@@ -310,58 +311,6 @@ def test_a_search_that_is_interrupted_while_it_deletes_a_run_shows_the_next(
         )
 
     assert (summary["interrupted"], summary["seed"], seeds[-1].run) == (True, 6, summary["run"])
-
-
-def timed_results(monkeypatch, tmp_path, attempts, endings, budget_s):
-    """Return what a runner yields and what comes late, and when it has ended. Its hosts have these
-    `endings`, one at each look, and a run that never ends; each look at the clock takes a second.
-    """
-    clock, endings, started = itertools.count(100.0), iter(endings), []
-    hosts = SimpleNamespace(running=1, has_room=lambda: True, ended=lambda: next(endings, []))
-    hosts.start = lambda _work, attempt, _until: started.append(attempt.number)
-    hosts.close = lambda _: [unchecked(attempts[0])]
-    monkeypatch.setattr(real_time_runs, "seed_hosts", lambda *_: hosts)
-    monkeypatch.setattr(real_time_runs, "time", SimpleNamespace(time=lambda: next(clock)))
-    runner = real_time_runs.RealTimeRuns(job.run_seed, Store(tmp_path))
-    left = iter(attempts)
-
-    results = [*runner.results(lambda _: next(left, None), 0, budget_from(100.0, budget_s), None)]
-    return SimpleNamespace(results=results, late=runner.late, end_s=next(clock), started=started)
-
-
-def test_runs_that_outlast_the_budget_are_cut_off_and_counted(tmp_path, monkeypatch) -> None:
-    """A run that hangs must not pass in silence. The first run of the search has ended before."""
-    ran = timed_results(monkeypatch, tmp_path, [Attempt(1, SCENARIO)], [], 100.0)
-
-    assert (ran.results, [one.brief.aside for one in ran.late]) == ([], ["unchecked"])
-    assert 200 < ran.end_s < 210
-
-
-@pytest.mark.parametrize(("aside", "end_s"), [("", 120), ("cut off", 130)])
-def test_a_long_first_seed_is_cut_off_like_any_other_once_another_is_over(
-    tmp_path, monkeypatch, aside, end_s
-) -> None:
-    """Until then it has more time. A seed that was cut off is not over."""
-    short = msgspec.structs.replace(SCENARIO, time_limit_s=1.0)
-    attempts = [Attempt(0, short), Attempt(1, short)]
-    second = AttemptResult(attempts[1], RunBrief(6, True, "", {}, 0.0, aside=aside), [], {})
-
-    ran = timed_results(monkeypatch, tmp_path, attempts, [[], [second]], 20.0)
-
-    assert (ran.results, [one.attempt.number for one in ran.late]) == ([second], [0])
-    assert end_s < ran.end_s < end_s + 5
-
-
-@pytest.mark.parametrize(("looks", "started"), [(0, [1, 1]), (60, [1])])
-def test_no_seed_runs_again_after_the_budget(tmp_path, monkeypatch, looks, started) -> None:
-    """A night would otherwise have to end the search by force."""
-    attempt = Attempt(1, SCENARIO)
-    unknown = AttemptResult(attempt, RunBrief(6, "unknown", "", {}, 0.0), [], {})
-
-    ran = timed_results(monkeypatch, tmp_path, [attempt], [*[[]] * looks, [unknown]], 100.0)
-
-    assert ran.started == started
-    assert unknown in [*ran.results, *ran.late]
 
 
 def test_an_unknown_search_says_what_its_other_seeds_showed(found: Any, capsys) -> None:
@@ -407,7 +356,7 @@ def test_a_seed_at_full_speed_does_not_make_up_for_them(found) -> None:
 
 @pytest.mark.parametrize(
     ("runs", "valid"),
-    [((False, True), "unknown"), ((False, True, True), True), (("unknown", True, True), True)],
+    [((SHARED, True), "unknown"), ((SHARED, True, True), True), (("unknown", True, True), True)],
 )
 def test_workloads_that_were_invalid_in_a_trial_must_pass_alone(found, runs, valid) -> None:
     """A trial that proved nothing is made once more."""

@@ -9,21 +9,19 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Generator, Iterable
-from concurrent.futures import ProcessPoolExecutor
-from concurrent.futures.process import BrokenProcessPool
 from contextlib import closing
 from functools import partial
 from itertools import islice
 
 import msgspec
 
+from commands.campaign.run.cutting_off import OutOfTime, give_up_at
+from commands.campaign.run.executor import Inline, executor_for
 from commands.campaign.run.simulation import simulate
-from commands.campaign.run.worker_process import worker_pool
-from commands.campaign.shrink.descent import OutOfTime
 from commands.campaign.shrink.known_answers import KnownResults
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
 from harness.checkers.checker import Valid
-from harness.errors import RunFailed, RunStuck, UserMistake
+from harness.errors import RunStuck, UserMistake
 from harness.records.failure_cause import Cause, fails_for
 from harness.scenario import Scenario
 
@@ -44,7 +42,7 @@ def fails_alike(scenario: Scenario, cause: Cause) -> bool:
     end.
     """
     try:
-        finished = simulate(scenario)
+        finished = simulate(scenario, interrupt=give_up_at)
     except (UserMistake, RunStuck):
         return False
     return fails_for(cause, finished.results, finished.history)
@@ -67,7 +65,7 @@ def needs_bug(scenario: Scenario, cause: Cause | None = None) -> bool:  # noqa: 
     return bool(scenario.bug or scenario.compat) and verdict_without_bug(scenario) is not False
 
 
-class Trials:
+class Candidates:
     """Runs candidates and remembers their results.
 
     `over` says whether the budget is used up; `progress(tried)` is called after each run. With
@@ -91,7 +89,7 @@ class Trials:
         self._bugs_own = bugs_own
         self._over = over
         self._progress = progress
-        self._pool: ProcessPoolExecutor | None = None
+        self._processes = executor_for(jobs, preload=[__name__])
         self._run_s = self._spent_s = 0.0
         self.tried = 0
         """Number of runs made by this job; results known from an earlier one do not count."""
@@ -115,23 +113,15 @@ class Trials:
 
     def close(self) -> None:
         """Stop the workers."""
-        if self._pool is not None:
-            self._pool.shutdown(wait=True, cancel_futures=True)
-            self._pool = None
+        self._processes.close()
 
     def _pool_pays(self) -> bool:
         return self._jobs > 1 and self._run_s >= POOL_PAYS_S and self._spent_s >= POOL_AFTER_S
 
     def _results(self, scenarios: list[Scenario]) -> Generator[tuple[bool, float]]:
         run = partial(_timed, cause=self._cause, bugs_own=self._bugs_own)
-        if len(scenarios) == 1:
-            yield run(scenarios[0])
-            return
-        self._pool = self._pool or worker_pool(self._jobs)
-        try:
-            yield from self._pool.map(run, scenarios)
-        except BrokenProcessPool as error:
-            raise RunFailed("a worker process died while it ran a candidate") from error
+        executor = Inline() if len(scenarios) == 1 else self._processes
+        return executor.map(run, scenarios)
 
     def _note(self, scenario: Scenario, *, alike: bool, took_s: float) -> None:
         self._answers.note(scenario, alike=alike)

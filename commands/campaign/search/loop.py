@@ -1,0 +1,308 @@
+"""The search loop: start what the planner plans, and give every result to the recorder.
+
+Two needs pull against each other. A failure must be known at once, whenever it arrives. But a
+simulated search must give the same result on one core and on a hundred, so its seeds must count in
+their order. A result is therefore *announced* when it arrives, and *recorded* when its turn comes.
+
+However the loop ends (seeds, budget, failure, interrupt or error), the same steps follow: stop the
+runs under way, record all that has arrived, and confirm the failures.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from typing import Final
+
+from commands.campaign.project.systems import is_python_file
+from commands.campaign.run.cutting_off import OutOfTime
+from commands.campaign.run.executor import STOP_S, Executor, Inline, Outcome
+from commands.campaign.run.interrupts import is_interrupted
+from commands.campaign.run.stages import CHECKERS
+from commands.campaign.run.worker_process import WorkerDied
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.budget import Budget, besides_load_s, left_for_load_s
+from commands.campaign.search.determinism_check import is_checked
+from commands.campaign.search.planner import Planner
+from commands.campaign.search.recorder import Recorder
+from commands.campaign.search.reruns import (
+    after_second_try,
+    can_confirm,
+    confirm,
+    losses_that_matter,
+    second_try,
+)
+from commands.campaign.search.run_record import (
+    COUNTED,
+    ERROR,
+    NOT_STARTED,
+    UNCHECKED,
+    AttemptResult,
+    RunRecord,
+    without_results,
+)
+from commands.campaign.search.runner import Order, Runner
+from commands.campaign.search.steering import LAG
+from commands.campaign.subjects.catalogue import subject_of
+from harness.scenario import NO_NEMESIS
+
+SLOW_SEED_S: Final = 10.0
+"""How long the later seeds of a simulated system wait for an earlier one to be recorded."""
+_REPLY_S: Final = 0.5
+"""How long a worker that gives up needs to say so."""
+_FIRST_CHECKED: Final = 20
+"""Which seed of a system is the first to be run twice. Its first would delay every finding."""
+
+
+class _Seed:
+    """A seed or trial that is planned and not yet recorded. `attempt` is its current try."""
+
+    def __init__(self, attempt: Attempt) -> None:
+        self.attempt = attempt
+        self.started_s: float | None = None
+        self.results: list[AttemptResult] = []
+        self.has_ended = False
+        self.is_last = False
+        """Whether the search stops once this is recorded."""
+
+
+class SearchLoop:
+    """One search. `run` raises nothing: it sets `interrupted` and `error`."""
+
+    def __init__(
+        self,
+        planner: Planner,
+        runner: Runner,
+        recorder: Recorder,
+        executor: Executor,
+        *,
+        budget: Budget,
+        stop_at_first: bool,
+    ) -> None:
+        self._planner, self._runner, self._recorder = planner, runner, recorder
+        self._executor, self._budget, self._stop_at_first = executor, budget, stop_at_first
+        self._is_simulated = planner.scenario.simulated
+        self._is_quick = self._is_simulated and subject_of(planner.scenario.system).quick_seeds
+        first = 1 if self._is_quick else min(planner.seeds or _FIRST_CHECKED, _FIRST_CHECKED)
+        self._is_checked = is_checked(planner.mode.self_check, first - 1)
+        self._pending: list[_Seed] = []
+        self._unconfirmed: deque[AttemptResult] = deque()
+        self._besides_load_s: list[float] = []
+        self._is_too_late = bool(recorder.seeds) and time.time() >= budget.end_s
+        self._must_stop = recorder.has_failure and stop_at_first
+        self._was_interrupted = False
+        self.error: BaseException | None = None
+        self.not_started: RunRecord | None = None
+        self.confirmations: dict[int, bool] = {}
+        """The number of a failure that was run again -> whether that run was the same."""
+        self.losses_that_matter = ""
+
+    @property
+    def interrupted(self) -> bool:
+        """Whether the user has ended the search."""
+        return self._was_interrupted or is_interrupted()
+
+    def run(self) -> None:
+        """Search, inside `deferring_interrupts`."""
+        with self._noting_errors():
+            self._run_seeds()
+        has_stopped = self._must_stop or self.interrupted
+        with self._noting_errors():
+            self._receive(self._executor.stop(self._stop_wait_s(has_stopped=has_stopped)))
+        # Runs with a verdict come first: those that were cut off are compared with them.
+        results = [result for seed in self._pending for result in seed.results]
+        for result in sorted(results, key=lambda one: one.record.state != COUNTED):
+            with self._noting_errors():
+                self._recorder.record(result, has_stopped=has_stopped)
+        if self._is_simulated and self._runner.store:
+            with self._noting_errors():
+                self._examine_failures()
+
+    @contextmanager
+    def _noting_errors(self) -> Iterator[None]:
+        try:
+            yield
+        except (Exception, KeyboardInterrupt) as error:  # noqa: BLE001 - findings come first
+            self._note(error)
+            self._must_stop = True
+
+    def _note(self, error: BaseException) -> None:
+        if isinstance(error, KeyboardInterrupt):
+            self._was_interrupted = True
+        elif not self.interrupted:  # the signal may have hit workers too
+            self.error = self.error or error
+
+    def _run_seeds(self) -> None:
+        while not (self._must_stop or self.interrupted):
+            self._start_runs()
+            # One at a time: a steered search plans its next attempt after each.
+            if seed := self._next_to_record():
+                while seed.results:
+                    self._recorder.record(seed.results.pop(0))
+                self._pending.remove(seed)
+                self._must_stop = seed.is_last
+            elif self._executor.running and time.time() <= self._deadline_s():
+                self._receive(self._executor.wait())
+            else:
+                return
+
+    def _start_runs(self) -> None:
+        executor = self._executor
+        while self._unconfirmed and not self._stop_at_first and executor.has_room():
+            self._start_confirmation(self._unconfirmed.popleft())
+        # The way to another machine takes as long as a quick seed, so these wait there.
+        queues = self._is_quick and executor.is_remote
+        position = 0
+        while position < len(self._pending) or self._plan_next():
+            seed = self._pending[position]
+            if seed.is_last:
+                return
+            if seed.started_s is None and (queues or executor.has_room()):
+                self._start(seed)
+            position += 1
+
+    def _plan_next(self) -> bool:
+        """Add a seed to the pending ones, and return whether that was possible."""
+        if self._planner.mode.steered:  # its attempts must not depend on the number of jobs
+            has_room = len(self._pending) < LAG
+        elif self._is_quick:
+            has_room = len(self._pending) < max(LAG, 2 * self._executor.jobs)
+        else:
+            has_room = self._executor.has_room()
+        if self._is_too_late or not has_room:
+            return False
+        left_s = self._budget.end_s - time.time()
+        if self._is_simulated:
+            attempt = self._planner.next_attempt()
+        else:
+            attempt = self._planner.next_attempt(left_for_load_s(left_s, self._besides_load_s))
+        if attempt is None:
+            return False
+        self._is_too_late = left_s <= 0 and not attempt.is_first
+        if not self._is_too_late:
+            self._pending.append(_Seed(attempt))
+        return not self._is_too_late
+
+    def _start(self, seed: _Seed) -> None:
+        budget, number = self._budget, seed.attempt.number
+        end_s = budget.end_of(number)
+        order = Order(
+            seed.attempt,
+            cut_s=end_s if self._is_simulated else max(end_s, budget.cut_s),
+            give_up_s=end_s + budget.cleanup_s - _REPLY_S,
+            is_checked=self._is_checked(number),
+            known_causes=frozenset(self._recorder.announced),
+        )
+        run = self._runner.run_remotely if self._executor.is_remote else self._runner.run
+        seed.started_s = time.time()
+        self._executor.start(seed, partial(run, order))
+
+    def _next_to_record(self) -> _Seed | None:
+        ended = next((seed for seed in self._pending if seed.has_ended), None)
+        if ended is None or ended is self._pending[0] or not self._is_simulated:
+            return ended
+        started_s = self._pending[0].started_s
+        is_slow = started_s is not None and time.time() - started_s >= SLOW_SEED_S
+        return ended if is_slow and not self._is_quick else None
+
+    def _deadline_s(self) -> float:
+        """Return when the runs under way are stopped."""
+        budget = self._budget
+        end_s = budget.end_of(min((seed.attempt.number for seed in self._pending), default=1))
+        if self._is_simulated:  # they cut themselves off, and a stop would leave them unchecked
+            return end_s + budget.cleanup_s
+        # The first run has extra time only so that the search has one seed to show.
+        return budget.cut_s if self._recorder.seeds else max(budget.cut_s, end_s)
+
+    def _stop_wait_s(self, *, has_stopped: bool) -> float:
+        if has_stopped:
+            return 0.0 if self._executor.is_remote else min(STOP_S, self._budget.cleanup_s)
+        return _REPLY_S if self._is_simulated else self._budget.cleanup_s
+
+    def _receive(self, outcomes: list[Outcome]) -> None:
+        for outcome in outcomes:
+            with self._noting_errors():
+                if isinstance(outcome.task, _Seed):
+                    self._receive_run(outcome.task, outcome)
+                else:
+                    self._receive_confirmation(outcome.task, outcome)
+
+    def _receive_run(self, seed: _Seed, outcome: Outcome) -> None:
+        seed.has_ended = True
+        result = outcome.value if outcome.error is None else self._result_of_error(outcome)
+        if result is None:  # it was too late to begin
+            return
+        result = self._runner.receive(result)
+        record, scenario = result.record, seed.attempt.scenario
+        seed.results = [*(after_second_try(first, result) for first in seed.results), result]
+        seed.is_last = record.state in (NOT_STARTED, ERROR) or (
+            record.is_failure and self._stop_at_first
+        )
+        if record.state == NOT_STARTED:
+            self.not_started = self.not_started or record
+        if self._recorder.is_new_failure(record):
+            seed.results[-1] = self._recorder.announce(result)
+            self._unconfirmed.append(seed.results[-1])
+        if not self._is_simulated and record.state == COUNTED and scenario.nemesis != [NO_NEMESIS]:
+            took_s = time.time() - (seed.started_s or 0.0)  # with the start of its process
+            self._besides_load_s.append(besides_load_s(scenario, record.facts, took_s))
+        budget = self._budget
+        end_s = budget.end_of(seed.attempt.number) if self._is_simulated else budget.end_s
+        if again := second_try(result, end_s - time.time()):
+            seed.attempt, seed.started_s, seed.has_ended = again, None, False
+
+    def _result_of_error(self, outcome: Outcome) -> AttemptResult:
+        attempt, error, note = outcome.task.attempt, outcome.error, outcome.note
+        assert error is not None
+        scenario = attempt.scenario
+        if isinstance(error, KeyboardInterrupt):
+            self._was_interrupted = True
+        if isinstance(error, OutOfTime) or self.interrupted:
+            if note and (folder := note.folder()):
+                return without_results(attempt, UNCHECKED, note.times(), str(folder.path))
+            step = f"a step that cannot be interrupted, such as {CHECKERS}" if note else ""
+            return without_results(attempt, UNCHECKED, step)
+        if isinstance(error, WorkerDied):
+            # In real time the user's client runs inside the worker, and is the likely reason.
+            if note and not self._is_simulated and is_python_file(scenario.system):
+                error = note.crash(scenario.system, error.exit_code)
+            else:
+                error = WorkerDied(f"{error} while it ran seed {scenario.seed}")
+        self._note(error)
+        return without_results(attempt, ERROR, str(error))
+
+    def _start_confirmation(self, failure: AttemptResult) -> None:
+        until_s = self._budget.cut_s
+        is_open = self._runner.store and failure.attempt.number not in self.confirmations
+        if is_open and can_confirm(failure, until_s - time.time()):
+            self._executor.start(failure, partial(confirm, failure, until_s))
+
+    def _receive_confirmation(self, failure: AttemptResult, outcome: Outcome) -> None:
+        if isinstance(outcome.error, OutOfTime):  # if it was only stopped, it gets another turn
+            self._unconfirmed.append(failure)
+        else:
+            self.confirmations[failure.attempt.number] = outcome.error is None
+            outcome.result()
+
+    def _examine_failures(self) -> None:
+        """Confirm the failures, and find the losses that the one to be shown needs."""
+        if self._executor.is_remote:
+            self._executor = Inline()
+        first = self._recorder.first_failure
+        for failure in filter(None, [first, *self._unconfirmed]):
+            if not (self.interrupted or self._executor.running):
+                self._start_confirmation(failure)
+                self._receive(self._wait_within_budget())
+        if first and self.confirmations.get(first.attempt.number) and not self._executor.running:
+            self._executor.start(None, partial(losses_that_matter, first, self._budget.cut_s))
+            for outcome in self._wait_within_budget():
+                self.losses_that_matter = outcome.result()
+
+    def _wait_within_budget(self) -> list[Outcome]:
+        while self._executor.running and not self.interrupted and time.time() < self._budget.cut_s:
+            if outcomes := self._executor.wait():
+                return outcomes
+        return []

@@ -1,0 +1,140 @@
+"""Decide what a search runs next. Pure.
+
+Run number n has the scenario's seed plus n. A *wide* search also draws the settings that nobody
+chose (`commands.campaign.seeds.swarm_config`); a *steered* one repeats and varies runs with rare
+situations (`commands.campaign.search.steering`), and its attempts depend on its first seed only.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from collections.abc import Set as AbstractSet
+from math import inf
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.reference.old_fields import OldFields
+from cluster.worlds.tape import Tape
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.joint_workloads import WorkloadTurns
+from commands.campaign.search.run_record import AttemptResult, RunRecord
+from commands.campaign.search.steering import Steering
+from commands.campaign.seeds.kinds_of_run import CRASH, FULL_SPEED, QUIET
+from commands.campaign.seeds.seed_plan import Place, plan_trial
+from commands.campaign.subjects.catalogue import subject_of
+from harness.records.coverage import Cell
+from harness.scenario import Scenario, workloads_in
+
+SELF_CHECK_SHARE = 0.01
+"""Fraction of the runs that are carried out twice."""
+
+
+class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True):
+    """How a search chooses and checks its runs.
+
+    `chosen` are the fields of the scenario that the user set; a `wide` search draws the others.
+    With `profiles` each seed draws one of `commands.campaign.seeds.profiles`, unless the scenario
+    names its faults. `self_check` is the fraction of runs that are carried out twice. Seeds take
+    turns at the `workloads`, if there are any, in place of the scenario's. For `is_long` see
+    `Place`.
+    """
+
+    steered: bool = False
+    wide: bool = False
+    profiles: bool = False
+    chosen: AbstractSet[str] = frozenset()
+    self_check: float = SELF_CHECK_SHARE
+    workloads: tuple[str, ...] = ()
+    is_long: bool = False
+    needs_all_guarantees: bool = False
+    """Whether a pass needs every guarantee of the workload to be exercised, as in a night."""
+    said = property(lambda self: self.chosen)  # its old name
+
+
+PLAIN = SearchMode()
+"""Run the scenario as it is, seed after seed."""
+
+MIXED = SearchMode(profiles=True)
+"""Let each seed draw a profile of faults."""
+
+
+def fresh_attempt(
+    scenario: Scenario, number: int, mode: SearchMode, left_s: float = inf
+) -> Attempt:
+    """Return run `number` of a search of `scenario` that is not steered."""
+    plan = replace(scenario, seed=scenario.seed + number)
+    if mode.wide or mode.profiles:
+        place = Place(number, left_s, mode.is_long)
+        plan = subject_of(plan.system).searching.plan_seed(plan, mode.chosen, place, wide=mode.wide)
+    return Attempt(number, plan, may_be_longer=mode.profiles and "time_limit_s" not in mode.chosen)
+
+
+class Planner:
+    """Plans up to `seeds` attempts, after the `earlier` seeds of a search that was interrupted."""
+
+    def __init__(
+        self, scenario: Scenario, seeds: int | None, mode: SearchMode, earlier: Sequence[RunRecord]
+    ) -> None:
+        self.scenario, self.mode, self.seeds = scenario, mode, seeds
+        # Seeds that were cut off leave gaps, and are not run again.
+        self._number = max([len(earlier), *(one.seed - scenario.seed + 1 for one in earlier)])
+        self.steering = Steering(Tape(scenario.seed + self._number).stream("steering"))
+        for number, record in enumerate(earlier):
+            self.steering.remember(number, record.opened)
+        self.passed: dict[str, dict[str, Any]] = {}
+        """Workload -> the checkers' verdicts on its newest run that passed."""
+        self._turns = WorkloadTurns(mode.workloads, scenario.system)
+        self._workloads: dict[int, str] = {}
+        self._trials: list[str] = []
+        self._had_all_workloads = bool(earlier)
+
+    def next_attempt(self, left_s: float = inf) -> Attempt | None:
+        """Return the next attempt, whose load may last `left_s`. None means that there is none
+        for now: the result of a trial may allow more.
+        """
+        if self.seeds is not None and self._number >= self.seeds:
+            return None
+        workload = self._turns.workload(self._number)
+        given = replace(self.scenario, workload=workload or self.scenario.workload)
+        fresh = fresh_attempt(given, self._number, self.mode, left_s)
+        if fresh.scenario.time_limit_s > left_s and not fresh.is_first:
+            return None
+        if fresh.scenario.workload == self._turns.untried:
+            if workload in self._trials:
+                return None
+            self._trials.append(workload)
+            return Attempt(-len(self._trials), plan_trial(given))
+        if workload:
+            self._workloads[self._number] = workload
+        self._number += 1
+        return self.steering.attempt(fresh) if self.mode.steered else fresh
+
+    def attempt_of(self, record: RunRecord) -> Attempt:
+        """Return the attempt of a fresh simulated seed, which an earlier process may have run."""
+        number = record.seed - self.scenario.seed
+        workload = self._workloads.get(number, self.scenario.workload)
+        attempt = fresh_attempt(replace(self.scenario, workload=workload), number, self.mode)
+        return attempt.longer() if record.longer else attempt
+
+    def learn_from_trial(self, trial: AttemptResult) -> Sequence[str]:
+        """Return the workloads that run alone from now on."""
+        return self._turns.learn(trial.record.valid, trial.checkers, self._number)
+
+    def learn_from_seed(self, result: AttemptResult) -> tuple[Cell, ...]:
+        """Return the cells that no earlier seed has covered."""
+        scenario, has_passed = result.attempt.scenario, result.record.valid is True
+        if has_passed:
+            self.passed[scenario.workload] = result.checkers
+        if scenario.kind not in (CRASH, FULL_SPEED, QUIET):  # these run only one of the workloads
+            self._had_all_workloads = True
+        plan = result.plan if has_passed else None
+        return tuple(self.steering.took(result.attempt, result.cells, plan))
+
+    def untested_workloads(self) -> list[str]:
+        """Return the workloads that still need a valid seed before the search may pass."""
+        needed = {*self._turns.suspects}
+        if not self._had_all_workloads:
+            needed.update(workloads_in(self._workloads.get(0, self.scenario.workload)))
+        return sorted(needed.difference(*map(workloads_in, self.passed)))

@@ -1,0 +1,192 @@
+"""Record the runs of a search, announce its failures, and decide which runs stay in the store.
+
+These stay: the first run of each cause, every run that was announced, one example of each group in
+`commands.campaign.search.accounts`, and a valid run to show. A seed in real time that did not pass
+stays too, because it may never come again.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from commands.campaign.run.guarantees import GUARANTEES
+from commands.campaign.run.places import Say
+from commands.campaign.search.accounts import group_of, is_stuck
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.planner import Planner
+from commands.campaign.search.run_record import (
+    COUNTED,
+    CUT_OFF,
+    LATE,
+    TRIAL,
+    UNCHECKED,
+    AttemptResult,
+    RunRecord,
+)
+from commands.campaign.search.runner import Runner
+from commands.campaign.search.verdict import fact_total
+from harness.checkers.checker import Valid
+from harness.checkers.invariant_names import named_cause
+from harness.records.cause_groups import CAUSES_KEPT_MAX
+
+
+class Recorder:
+    """`keep` stores a simulated run that its worker did not; `on_record` gets each new record."""
+
+    def __init__(
+        self,
+        planner: Planner,
+        runner: Runner,
+        earlier: Sequence[RunRecord],
+        *,
+        keep: Callable[[Attempt], str],
+        on_record: Callable[[RunRecord], None],
+        say: Say,
+    ) -> None:
+        self._planner, self._runner, self._keep = planner, runner, keep
+        self._on_record, self._say = on_record, say
+        self._is_simulated = planner.scenario.simulated
+        self.seeds: list[RunRecord] = []
+        self.others: list[RunRecord] = []
+        self.not_valid = 0
+        self.has_failure = False
+        self.first_failure: AttemptResult | None = None
+        """None also if an earlier process has found it."""
+        self.valid_example: RunRecord | None = None
+        self.announced = {cause for one in earlier if one.is_failure for cause in one.causes}
+        self._announced_runs: set[str] = set()
+        self._kept_causes: dict[tuple[Valid, bool], set[str]] = defaultdict(set)
+        self._kept_groups: set[tuple[str, ...]] = set()
+        self._valid_runs: dict[Path | None, str] = {}
+        for record in earlier:
+            self._add(record)
+
+    def is_new_failure(self, record: RunRecord) -> bool:
+        """Return whether a run has failed with a cause that was not yet announced."""
+        return record.is_failure and _has_new_cause(record, self.announced)
+
+    def announce(self, failure: AttemptResult) -> AttemptResult:
+        """Say where a failure is stored. It may have to wait for earlier seeds to be recorded."""
+        record, run = failure.record, self._stored(failure)
+        self.announced.update(record.causes)
+        self._announced_runs.add(run)
+        if self._runner.store:
+            self._runner.store.point_latest_at(Path(run))
+        causes = "; ".join(map(named_cause, record.causes))
+        self._say(f"seed {record.seed} is invalid: {causes}; kept: {run}")
+        return failure.with_record(run=run)
+
+    def record(self, result: AttemptResult, *, has_stopped: bool = False) -> None:
+        """Record any run. `has_stopped` says that the search has ended before its budget."""
+        result = self._in_final_state(result, has_stopped=has_stopped)
+        record = result.record
+        if result.attempt.is_trial and record.state in (COUNTED, TRIAL):
+            self._learn_from_trial(result)
+        if record.state == COUNTED:
+            record = replace(record, opened=self._planner.learn_from_seed(result))
+        else:
+            record = replace(record, facts={})
+        unneeded = ""
+        if not self._stays(record, has_stopped=has_stopped):
+            unneeded, record = record.run, replace(record, run="")
+        elif record.valid is not True:
+            record = replace(record, run=self._stored(result))
+        if record.is_failure and not self.has_failure:
+            self.first_failure = replace(result, record=record)
+        older_example = self._add(record)
+        self._on_record(record)
+        # Only now: a night that is killed must not remember a run that is gone.
+        self._runner.remove(unneeded or older_example)
+
+    def _in_final_state(self, result: AttemptResult, *, has_stopped: bool) -> AttemptResult:
+        record = result.record
+        if record.state in (CUT_OFF, UNCHECKED) and not has_stopped:
+            # Without a seed, a search could not show what its time was spent on.
+            is_only = result.attempt.is_first and not self.seeds
+            stuck = is_stuck(record, [*self.seeds, *self.others])
+            if is_only or stuck:
+                run = self._stored(result)
+                return result.with_record(state=COUNTED, run=run, blocks_pass=stuck)
+        # The seeds of a simulated search must not depend on how far its workers were ahead, unless
+        # one of them decides the verdict.
+        is_ahead = has_stopped and self._is_simulated and record.state == COUNTED
+        if is_ahead and (self.has_failure or not record.is_finding):
+            return result.with_record(state=LATE)
+        return result
+
+    def _learn_from_trial(self, trial: AttemptResult) -> None:
+        apart = self._planner.learn_from_trial(trial)
+        if apart and trial.record.state == TRIAL and not self.has_failure:
+            self._say(
+                f"seeds of their own for {', '.join(apart)}: a trial of "
+                f"{trial.attempt.scenario.workload} without faults did not pass; "
+                "they share keys or a table, or need more time"
+            )
+
+    def _stays(self, record: RunRecord, *, has_stopped: bool) -> bool:
+        if record.state == COUNTED and not self._is_simulated:
+            return True
+        if record.valid is True:
+            return record.state == COUNTED and self._is_better_example(record)
+        if record.state == COUNTED or record.is_finding:
+            is_announced = bool(record.run) and record.run in self._announced_runs
+            return is_announced or _has_new_cause(record, self._causes_like(record))
+        # A run that the search has stopped shows nothing, but one in real time cannot be repeated.
+        is_stopped = has_stopped and record.state in (CUT_OFF, UNCHECKED)
+        if is_stopped and (self._is_simulated or not self.seeds):
+            return False
+        groups = self._kept_groups
+        return group_of(record) not in groups and len(groups) < CAUSES_KEPT_MAX
+
+    def _stored(self, result: AttemptResult) -> str:
+        """Return the folder of a run, and store it if need be. An error names its logs itself."""
+        record = result.record
+        if record.state == UNCHECKED and self._runner.store:
+            return self._runner.store_unchecked(result)
+        # A run that was cut off has no fingerprint, and simulating it again might never end.
+        return record.run or (self._keep(result.attempt) if record.fingerprint else "")
+
+    def _add(self, record: RunRecord) -> str:
+        """Count `record`, and return the folder of the valid run whose place it takes, if any."""
+        self.has_failure = self.has_failure or record.is_failure
+        if record.state == COUNTED or record.is_finding:
+            self._causes_like(record).update(record.causes)
+        elif record.run:
+            self._kept_groups.add(group_of(record))
+        if record.state != COUNTED:
+            self.others.append(record)
+            return ""
+        self.seeds.append(record)
+        self.not_valid += record.valid is not True
+        if record.valid is not True or not self._is_better_example(record):
+            return ""
+        self.valid_example = record
+        # In real time each workload keeps one, and each has its own folder in the store.
+        key = None if self._is_simulated else Path(record.run).parent
+        older, self._valid_runs[key] = self._valid_runs.get(key, ""), record.run
+        return older
+
+    def _causes_like(self, record: RunRecord) -> set[str]:
+        # Many harmless causes must not use up the room of those that decide the verdict.
+        return self._kept_causes[record.valid, record.is_finding]
+
+    def _is_better_example(self, record: RunRecord) -> bool:
+        best = self.valid_example
+        return not self._is_simulated or best is None or _interest(record) > _interest(best)
+
+
+def _has_new_cause(record: RunRecord, known: set[str]) -> bool:
+    return not known.issuperset(record.causes) and len(known) < CAUSES_KEPT_MAX
+
+
+def _interest(record: RunRecord) -> tuple[int, ...]:
+    """Prefer a fresh run, which its seed alone repeats, and then one that has exercised much."""
+    return (
+        record.how == "fresh",
+        sum(bool(record.facts.get(fact)) for fact in GUARANTEES),
+        fact_total(record.facts.get("replayed_registrations")),
+    )

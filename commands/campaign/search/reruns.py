@@ -1,0 +1,65 @@
+"""The rule for running a seed again, in every world.
+
+A seed runs again at most once, and only if the time left is as long as its first run took:
+
+* A run in which too little happened gets a *second try*, which replaces it. No other run is ever
+  replaced: a bug that needs luck would pass the second time.
+* A simulated failure is *confirmed* after it was reported. That can add to it, never take it back.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from commands.campaign.run.cutting_off import give_up_at
+from commands.campaign.run.interrupts import interruptible
+from commands.campaign.search.attempt import Attempt, finish
+from commands.campaign.search.determinism_check import NotDeterministic
+from commands.campaign.search.run_record import COUNTED, REPLACED, TRIAL, AttemptResult
+from commands.campaign.subjects.catalogue import subject_of
+from harness.store import RunFolder
+
+
+def second_try(first: AttemptResult, left_s: float) -> Attempt | None:
+    """Return the attempt that may replace `first`, if there is one."""
+    attempt = first.attempt
+    if not first.needs_more_time or attempt.is_second_try or first.took_s > left_s:
+        return None
+    longer = attempt.longer()
+    if attempt.scenario.simulated:  # the same attempt would give the same run
+        return longer if attempt.may_be_longer else None
+    extra_s = longer.scenario.time_limit_s - attempt.scenario.time_limit_s
+    if attempt.may_be_longer and first.took_s + extra_s <= left_s:
+        return longer
+    return replace(attempt, is_second_try=True)  # the machine may have been busy
+
+
+def after_second_try(first: AttemptResult, second: AttemptResult) -> AttemptResult:
+    """Return `first`, which is replaced only if `second` has a verdict."""
+    return first.with_record(state=REPLACED) if second.record.state in (COUNTED, TRIAL) else first
+
+
+def can_confirm(failure: AttemptResult, left_s: float) -> bool:
+    """Return whether to run a failure again. One in real time, or cut off, has no fingerprint."""
+    return bool(failure.record.fingerprint) and failure.took_s <= left_s
+
+
+def confirm(failure: AttemptResult, until_s: float) -> None:
+    """Simulate a failure again. Raises NotDeterministic if that run differs, and OutOfTime."""
+    scenario, record = failure.attempt.scenario, failure.record
+    with interruptible():
+        again = finish(failure.attempt, partial(give_up_at, until_s))
+        if again.results.fingerprint != record.fingerprint:
+            call = subject_of(scenario.system).searching.first_different_call(scenario)
+            problem = f"seed {record.seed} is invalid, but its second run differs from {record.run}"
+            raise NotDeterministic(f"{problem}; {call}" if call else problem)
+
+
+def losses_that_matter(failure: AttemptResult, until_s: float) -> str:
+    """Return which losses a confirmed failure needs, see `Searching.losses_that_matter`."""
+    scenario, run = failure.attempt.scenario, RunFolder(Path(failure.record.run))
+    with interruptible():
+        return subject_of(scenario.system).searching.losses_that_matter(scenario, run, until_s)

@@ -1,0 +1,154 @@
+"""What a search remembers of a run, and the states in which a run can end. Pure.
+
+ARCHITECTURE.md explains the states. Their values are stored by nights and printed in JSON.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final, Literal
+
+import msgspec
+
+from cluster.reference.old_fields import OldFields
+from commands.campaign.search.attempt import Attempt, How
+from commands.campaign.search.joint_workloads import is_excused
+from harness.checkers.checker import Valid
+from harness.checkers.finding_order import summary
+from harness.checkers.run.cut_off import BUDGET, WAITED
+from harness.generator import SECOND_NS
+from harness.records.cause_groups import cause_texts
+from harness.records.coverage import Cell
+from harness.run_result import RunResult
+
+State = Literal["", "trial", "replaced", "late", "not started", "error", "cut off", "unchecked"]
+COUNTED: Final = ""
+"""It gives its seed a verdict. No run in another state does."""
+TRIAL: Final = "trial"
+"""It tried whether joint workloads share data, and shows nothing against the program."""
+REPLACED: Final = "replaced"
+"""Too little happened in it, and the second try of its seed has a verdict."""
+LATE: Final = "late"
+"""It was simulated ahead of the seed at which the search stopped."""
+NOT_STARTED: Final = "not started"
+ERROR: Final = "error"
+"""It raised an exception, or its worker died."""
+CUT_OFF: Final = "cut off"
+"""The search ended first; its history so far has no violation."""
+UNCHECKED: Final = "unchecked"
+"""The search ended first, and had no time to check its history."""
+
+_CUT_CAUSE: Final = f"{BUDGET}: unknown"
+
+
+class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What a search remembers of a run.
+
+    `cause` is empty if the run was valid, `run` (its folder) if it was not stored.
+    """
+
+    seed: int
+    valid: Valid
+    fingerprint: str
+    facts: dict[str, Any]
+    cpu_s: float
+    how: How = "fresh"
+    cause: str = ""
+    opened: tuple[Cell, ...] = ()
+    """Cells that no earlier run covered."""
+    run: str = ""
+    checked: bool = False
+    """Whether it was run twice to check determinism."""
+    longer: bool = False
+    """Whether it is a second try, see `Attempt.longer`."""
+    cpu_parts: dict[str, float] = {}
+    """See `Finished.cpu_parts`."""
+    state: State = msgspec.field(default=COUNTED, name="aside")
+    what: str = ""
+    """Of a run without results: why. Of a trial: what it tried and found."""
+    first_start_s: float = 0.0
+    waited_s: float = 0.0
+    """If it was cut off: see `harness.checkers.run.cut_off.WAITED`."""
+    further_causes: tuple[str, ...] = ()
+    blocks_pass: bool = False
+    """Whether it is unknown for a reason that no number of valid seeds makes up for."""
+
+    @property
+    def causes(self) -> tuple[str, ...]:
+        """All its causes, the main one first."""
+        return (self.cause, *self.further_causes) if self.cause else ()
+
+    @property
+    def is_failure(self) -> bool:
+        """Whether it makes its search invalid."""
+        return self.valid is False and self.state != TRIAL
+
+    @property
+    def is_finding(self) -> bool:
+        """Whether it alone keeps its search from passing."""
+        return self.is_failure or self.blocks_pass
+
+
+class AttemptResult(msgspec.Struct, metaclass=OldFields, frozen=True):
+    """The record of an attempt, with what the search needs only until it has planned the next."""
+
+    attempt: Attempt
+    record: RunRecord
+    cells: list[Cell]
+    plan: dict[str, list[int]]
+    checkers: dict[str, Any] = {}
+    needs_more_time: bool = False
+    took_s: float = 0.0
+    archive: bytes = b""
+    """The files of a run that is on its way from another machine."""
+    brief = property(lambda self: self.record)  # its old name
+
+    def with_record(self, **changes: Any) -> AttemptResult:
+        """Return a copy whose record has these `changes`."""
+        return msgspec.structs.replace(self, record=msgspec.structs.replace(self.record, **changes))
+
+
+def result_of(attempt: Attempt, results: RunResult, run: str = "") -> AttemptResult:
+    """Return the result of a run that was judged; `run` is its folder if it is stored."""
+    is_finding = results.valid is False or results.blocks_pass
+    state: State = COUNTED
+    if results.is_cut_off and not is_finding:
+        state = CUT_OFF
+    elif attempt.is_trial and (not is_finding or is_excused(results)):
+        state = TRIAL
+    causes = [_CUT_CAUSE] if state == CUT_OFF else cause_texts(results)
+    record = RunRecord(
+        seed=attempt.scenario.seed,
+        valid=results.valid,
+        fingerprint="" if results.is_cut_off else results.fingerprint,
+        facts=results.facts,
+        cpu_s=0.0,
+        how=attempt.how,
+        cause=causes[0] if causes else "",
+        further_causes=tuple(causes[1:]),
+        run=run,
+        longer=attempt.is_second_try,
+        state=state,
+        what=_trial_words(results) if state == TRIAL else "",
+        first_start_s=results.first_start_ns / SECOND_NS,
+        waited_s=results.facts.get(WAITED, 0.0) if results.is_cut_off else 0.0,
+        blocks_pass=results.blocks_pass and state == COUNTED,
+    )
+    needs_more_time = results.needs_more_time and not results.is_cut_off
+    return AttemptResult(attempt, record, [], {}, results.checkers, needs_more_time)
+
+
+def _trial_words(results: RunResult) -> str:
+    what = f"{results.workload} without faults"
+    if results.valid is True:
+        return what
+    what += "".join(f": {summary(one)}" for one in results.evidence[:1])
+    if is_excused(results):
+        what += ". These workloads share keys or a table: one has read what only another wrote"
+    return what
+
+
+def without_results(attempt: Attempt, state: State, what: str, run: str = "") -> AttemptResult:
+    """Return the result of a run that was never judged; the folder `run` has what it left."""
+    seed, cause = attempt.scenario.seed, _CUT_CAUSE if state == UNCHECKED else ""
+    record = RunRecord(seed, "unknown", "", {}, 0.0, cause=cause, run=run, state=state, what=what)
+    return AttemptResult(attempt, record, [], {})

@@ -1,0 +1,209 @@
+"""Run one attempt of a search, in whichever process the executor has chosen, and store it.
+
+The process that finds a failure writes it to the store before it tells anybody, so that even
+``kill -9`` cannot lose it. Runs of systems are all stored, because running one again is slow or
+gives another run; `commands.campaign.search.recorder` removes those that nobody needs.
+"""
+
+from __future__ import annotations
+
+import io
+import shutil
+import tarfile
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from math import inf
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.worlds.host.archives import unpack
+from commands.campaign.run.cutting_off import OutOfTime, cutting_off, give_up_at
+from commands.campaign.run.evidence import ERROR_FILE, keeping_evidence
+from commands.campaign.run.interrupts import interruptible
+from commands.campaign.run.outcome import Finished
+from commands.campaign.run.stages import StageTimes, listening
+from commands.campaign.run.storing import store_finished
+from commands.campaign.run.unfinished import store_unfinished
+from commands.campaign.search.attempt import Attempt, finish
+from commands.campaign.search.determinism_check import NotDeterministic, check_determinism
+from commands.campaign.search.run_record import (
+    NOT_STARTED,
+    UNCHECKED,
+    AttemptResult,
+    result_of,
+    without_results,
+)
+from commands.campaign.search.steering import PLAN_STREAMS
+from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.subjects.single_run import run_seed
+from harness.errors import RunFailed
+from harness.records.coverage import cells_of
+from harness.run_result import Summary
+from harness.scenario import Scenario
+from harness.store import RunFolder, Store
+
+_QUICK_S: Final = 1.0
+"""A run that takes less time is simulated again if it is wanted later."""
+
+
+class Order(msgspec.Struct, frozen=True):
+    """An attempt that is cut off at `cut_s`, and given up if it is not judged at `give_up_s`.
+
+    One that `is_checked` is simulated twice. The `known_causes` have a stored run already.
+    """
+
+    attempt: Attempt
+    cut_s: float = inf
+    give_up_s: float = inf
+    is_checked: bool = False
+    known_causes: frozenset[str] = frozenset()
+
+
+class Runner(msgspec.Struct, frozen=True):
+    """Runs attempts into `store`. Without a store it can only simulate."""
+
+    store: Store | None = None
+    start_time: str = ""
+    run_in_real_time: Callable[[Scenario, Store, str], Summary] = run_seed
+
+    def run(self, order: Order) -> AttemptResult | None:
+        """Return the result, or None if it is too late to begin. Raises NotDeterministic."""
+        attempt, began_s, times = order.attempt, time.time(), StageTimes()
+        if began_s >= order.cut_s and not attempt.is_first:
+            return None
+        run = self._simulate if attempt.scenario.simulated else self._run_in_real_time
+        try:
+            with listening(times.add):
+                return replace(run(order), took_s=time.time() - began_s)
+        except OutOfTime:
+            return without_results(attempt, UNCHECKED, times.words(time.time()))
+        except NotDeterministic:
+            raise
+        except RunFailed as failure:
+            return without_results(attempt, NOT_STARTED, str(failure))
+
+    def _run_in_real_time(self, order: Order) -> AttemptResult:
+        attempt = order.attempt
+        with cutting_off(order.cut_s, is_first=attempt.is_first, when_stopped=True):
+            found = self.run_in_real_time(attempt.scenario, self._store, self.start_time)
+        return result_of(attempt, found, found.run)
+
+    def _simulate(self, order: Order) -> AttemptResult:
+        attempt, began_cpu_s = order.attempt, time.process_time()
+        finished, result = self._simulate_once(order)
+        runs = [finished]
+        # A finding is reported first. The search runs a failure again afterwards.
+        if order.is_checked and not (result.record.is_finding or finished.results.is_cut_off):
+            with suppress(OutOfTime, KeyboardInterrupt), interruptible():
+                runs.append(check_determinism(attempt, finished, partial(give_up_at, order.cut_s)))
+        parts = {name: sum(run.cpu_parts[name] for run in runs) for name in finished.cpu_parts}
+        plan = {name: drawn for name, drawn in finished.draws.items() if name in PLAN_STREAMS}
+        return replace(result, cells=cells_of(finished.trace), plan=plan).with_record(
+            cpu_s=time.process_time() - began_cpu_s + sum(parts.values()),
+            cpu_parts=parts,
+            checked=len(runs) > 1,
+        )
+
+    def _simulate_once(self, order: Order) -> tuple[Finished, AttemptResult]:
+        attempt, scenario, began_s = order.attempt, order.attempt.scenario, time.monotonic()
+        subject, interrupt = subject_of(scenario.system), partial(give_up_at, order.give_up_s)
+        cut = cutting_off(order.cut_s, is_first=attempt.is_first)
+        if self.store and not subject.quick_seeds:
+            with self._new_run(scenario) as folder, keeping_evidence(folder):
+                with cut, interruptible():
+                    simulate = subject.searching.simulate_into
+                    finished = simulate(scenario, attempt.recorded, folder, interrupt)
+                run = store_finished(finished, folder).run
+            return finished, result_of(attempt, finished.results, run)
+        with cut, interruptible():
+            finished = finish(attempt, interrupt)
+        result = result_of(attempt, finished.results)
+        is_new = result.record.is_failure and not order.known_causes >= {*result.record.causes}
+        is_slow = time.monotonic() - began_s >= _QUICK_S
+        if self.store and (is_new or is_slow or finished.results.is_cut_off):
+            with self._new_run(scenario) as folder:
+                result = result.with_record(run=store_finished(finished, folder).run)
+        return finished, result
+
+    def run_remotely(self, order: Order) -> AttemptResult | None:
+        """Like `run` on another machine; the stored run travels in the result, see `receive`."""
+        if self.store is None:
+            return self.run(order)
+        store = Store(Path(tempfile.mkdtemp(prefix="reprise-")))
+        store.root.chmod(0o755)  # programs of other users have their disks in it
+        try:
+            result = replace(self, store=store).run(order)
+            if result is None or not result.record.run:
+                return result
+            archive = io.BytesIO()
+            with tarfile.open(fileobj=archive, mode="w:gz", compresslevel=1) as files:
+                files.add(result.record.run, ".")
+            store.remove(RunFolder(Path(result.record.run)))
+            return replace(result, archive=archive.getvalue())
+        finally:
+            # The logs of a start that failed stay here, where its message says they are.
+            if not any(store.root.glob(f"*/*/{ERROR_FILE}")):
+                shutil.rmtree(store.root, ignore_errors=True)
+
+    def receive(self, result: AttemptResult) -> AttemptResult:
+        """Store the run that has travelled in `result`, if one has."""
+        if not result.archive:
+            return result
+        with self._new_run(result.attempt.scenario) as folder:
+            with tarfile.open(fileobj=io.BytesIO(result.archive)) as files:
+                unpack(files, folder.path)
+            results = folder.read_results()
+            command = results.command.replace(result.record.run, str(folder.path))
+            folder.write_results(results.replace(command=command, started=folder.start_time))
+        return replace(result, archive=b"").with_record(run=str(folder.path))
+
+    def store_again(self, attempt: Attempt) -> str:
+        """Simulate an attempt that was not stored once more, and return its folder."""
+        with self._new_run(attempt.scenario) as folder:
+            simulate = subject_of(attempt.scenario.system).searching.simulate_into
+            return store_finished(simulate(attempt.scenario, attempt.recorded, folder), folder).run
+
+    def store_unchecked(self, result: AttemptResult) -> str:
+        """Give results to a run that was ended by force, and return its folder."""
+        attempt, record = result.attempt, result.record
+        name = subject_of(attempt.scenario.system).run_name(attempt.scenario)
+        folder = RunFolder(Path(record.run or self._store.new_folder(name, self.start_time)))
+        stored = store_unfinished(attempt.scenario, folder, record.what, is_first=attempt.is_first)
+        return stored.run
+
+    def remove(self, run: str) -> None:
+        """Remove a run from the store, if it is stored."""
+        if run and self.store:
+            self.store.remove(RunFolder(Path(run)))
+
+    @property
+    def _store(self) -> Store:
+        assert self.store is not None
+        return _StoreOfWholeRuns(self.store.root)
+
+    @contextmanager
+    def _new_run(self, scenario: Scenario) -> Iterator[RunFolder]:
+        name = subject_of(scenario.system).run_name(scenario)
+        with self._store.new_run(name, self.start_time) as folder:
+            yield folder
+
+
+class _StoreOfWholeRuns(Store):
+    """Keeps no run that was given up before its verdict."""
+
+    @contextmanager
+    def new_run(
+        self, test_name: str, start_time: str, on_begin: Callable[[], None] = lambda: None
+    ) -> Iterator[RunFolder]:
+        with super().new_run(test_name, start_time, on_begin) as folder:
+            try:
+                yield folder
+            except (KeyboardInterrupt, OutOfTime):
+                folder.began, folder.is_evidence = folder.results.exists(), False
+                raise

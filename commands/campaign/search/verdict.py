@@ -1,0 +1,120 @@
+"""The verdict of a search. Pure.
+
+`judge_search` alone makes it. What is printed, what is stored and the exit code all copy it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from math import ceil
+from typing import Any, Final
+
+import msgspec
+
+from commands.campaign.run.plan import ALWAYS
+from commands.campaign.search.accounts import is_stuck
+from commands.campaign.search.run_record import COUNTED, ERROR, NOT_STARTED, RunRecord
+from harness.checkers.checker import Valid
+from harness.checkers.run.crash_facts import KINDS_OF_FAULT, struck_kinds
+from harness.checkers.run.episode_facts import LAST_EPISODE
+
+UNKNOWN_SHARE_MAX: Final = 0.01
+"""Fraction of the seeds of a valid search that may prove nothing."""
+SEEDS_FOR_ALL_KINDS: Final = 13
+"""A search of a system has had each kind of run and of episode after about so many seeds."""
+_NOT_SUMMED: Final = ("latency_ns", "ok_fraction", LAST_EPISODE)
+
+
+class Demands(msgspec.Struct, frozen=True, kw_only=True):
+    """What a pass needs besides valid seeds."""
+
+    untested_workloads: Sequence[str] = ()
+    kinds_of_fault: Collection[str] = ()
+    """The nemeses that the seeds draw. At least one must have struck."""
+    facts: Mapping[str, int] = {}
+    """The smallest sum of each over all seeds."""
+    guarantees: Mapping[str, str] = {}
+    """Fact -> the guarantee that some seed must have exercised."""
+
+
+class SearchVerdict(msgspec.Struct, frozen=True):
+    """A search that is not valid has a `first` run to blame, or else `reasons`.
+
+    A valid one is `thin` if some kinds of fault have not struck, see `Summary.thin`.
+    """
+
+    valid: Valid
+    first: RunRecord | None = None
+    reasons: Sequence[str] = ()
+    thin: dict[str, Any] = {}
+
+
+def judge_search(records: Sequence[RunRecord], demands: Demands, wall_s: float) -> SearchVerdict:
+    """Return the verdict on all runs that a search has begun."""
+    if failure := next((one for one in records if one.is_failure), None):
+        return SearchVerdict(False, failure)
+    seeds = [one for one in records if one.state == COUNTED]
+    unknown = [one for one in seeds if one.valid == "unknown"]
+    blocking = [one for one in records if one.blocks_pass]
+    # Nights that an earlier release began do not mark their stuck runs.
+    blocking += [one for one in unknown if is_stuck(one, records)]
+    if blocking or len(unknown) > UNKNOWN_SHARE_MAX * len(seeds):
+        return SearchVerdict("unknown", (blocking or unknown)[0])
+    if lost := [one for one in records if one.state in (NOT_STARTED, ERROR)]:
+        return SearchVerdict("unknown", reasons=[f"seed {lost[0].seed} could not be run"])
+    if not seeds:
+        return SearchVerdict("unknown", reasons=["no seed has ended"])
+    # Enough for all kinds of fault at this pace, and at least twice as long.
+    budget = f"{ceil(wall_s * max(2, SEEDS_FOR_ALL_KINDS / len(seeds)) / 60)}m"
+    facts = summed_facts(seeds)
+    struck = struck_kinds(facts)
+    missing = [one for one in KINDS_OF_FAULT if one in demands.kinds_of_fault and one not in struck]
+    reasons = []
+    if workloads := ", ".join(demands.untested_workloads):
+        reasons.append(f"no seed of {workloads} has ended; search longer (--budget {budget})")
+    elif missing and not struck and not facts.get("crash_points_hit"):
+        reasons.append(f"no run with faults has ended; search longer (--budget {budget})")
+    reasons += [
+        f"too little happened for a pass: over all seeds ({len(seeds)}), {fact} must be at "
+        f"least {least}"
+        for fact, least in demands.facts.items()
+        if fact_total(facts.get(fact)) < least
+    ]
+    if gaps := [words for fact, words in demands.guarantees.items() if not facts.get(fact)]:
+        reasons.append(
+            f"not exercised by any seed: {', '.join(gaps)}; "
+            f"give the search more time, or the nemesis {ALWAYS}"
+        )
+    if reasons:
+        return SearchVerdict("unknown", reasons=reasons)
+    return SearchVerdict(True, thin={"missing": missing, "budget": budget} if missing else {})
+
+
+def summed_facts(records: Iterable[RunRecord]) -> dict[str, Any]:
+    """Return the sums of the facts of these runs."""
+    total: dict[str, Any] = {}
+    for record in records:
+        sum_facts(total, record.facts)
+    return total
+
+
+def sum_facts(total: dict[str, Any], facts: dict[str, Any]) -> None:
+    """Add the counts among `facts` to `total`, tables entry by entry.
+
+    A user's fact may be any JSON value, and another in each run. One that is a table in one run and
+    a count in another is summed as a count.
+    """
+    for name, value in facts.items():
+        if name in _NOT_SUMMED:
+            continue
+        if isinstance(value, dict) and isinstance(total.setdefault(name, {}), dict):
+            sum_facts(total[name], value)
+        elif isinstance(value, int | dict):
+            total[name] = fact_total(total.get(name)) + fact_total(value)
+
+
+def fact_total(value: Any) -> int:
+    """Return a fact as a number; a table counts as its sum."""
+    if isinstance(value, dict):
+        return sum(fact_total(entry) for entry in value.values())
+    return int(value) if isinstance(value, int) else 0

@@ -1,0 +1,358 @@
+"""A search loses nothing, whatever its runs find and whenever they end.
+
+Loop, recorder, verdict, store and output are the real ones. A script stands in for the runs, the
+workers and the clock.
+"""
+
+from __future__ import annotations
+
+import json
+import signal
+from contextlib import redirect_stdout
+from io import StringIO
+from math import inf
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from types import SimpleNamespace
+from typing import NamedTuple
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from commands.campaign.run.cutting_off import OutOfTime
+from commands.campaign.run.executor import Executor, Outcome
+from commands.campaign.run.worker_process import WorkerDied
+from commands.campaign.search import job, loop, many_seeds, runner
+from commands.campaign.search.determinism_check import NotDeterministic
+from commands.campaign.search.planner import SearchMode
+from commands.campaign.search.run_record import result_of
+from commands.cli import search as command
+from harness.checkers.run.shared_data import DISTURBED
+from harness.errors import RunFailed
+from harness.records.cause_groups import cause_texts
+from harness.run_result import RunResult
+from harness.scenario import Scenario
+from harness.store import Store, open_run
+
+OWN = str(Path(__file__).parents[2] / "support/elusive/system.py")
+SUBJECTS = {
+    "reference": {},
+    "simulated": {"system": "redis"},
+    "real": {"system": "redis", "world": "local"},
+    "joint": {"system": OWN, "world": "local"},
+    "joint simulated": {"system": OWN},
+}
+UNKNOWN_BY = {"idle": "stimuli", "blocked": "harness"}
+
+
+class Run(NamedTuple):
+    """A run `ends` as valid, idle, blocked, invalid, shared (invalid, with shared data shown),
+    not started, lost (with its worker) or differs (invalid, and its second run is another).
+    """
+
+    ends: str = "valid"
+    takes_s: float = 1.0
+    anomalies: tuple[str, ...] = ("lost",)
+    is_cut_off: bool = False
+
+    def results(self, scenario: Scenario) -> RunResult:
+        valid, checkers, evidence = True, {}, []
+        if self.is_cut_off:
+            valid, checkers["budget"] = "unknown", {"valid": "unknown", "evidence": []}
+        if self.ends in UNKNOWN_BY:
+            valid, checkers[UNKNOWN_BY[self.ends]] = "unknown", {"valid": "unknown", "evidence": []}
+        if self.ends in ("invalid", "shared", "differs"):
+            about = {"checker": "set", "workload": "set"}
+            evidence = [{**about, "invariant": one, "what": one} for one in self.anomalies]
+            valid, checkers["set"] = False, {"valid": False, "evidence": evidence}
+        facts = {"kills": 1, DISTURBED: ["set"] if self.ends == "shared" else []}
+        about = {"seed": scenario.seed, "fingerprint": self.ends if scenario.simulated else ""}
+        return RunResult.of(
+            {"valid": valid, "checkers": checkers, "evidence": evidence, "facts": facts, **about}
+        )
+
+
+class Script(Executor):
+    """Workers and clock for `runs`, in the order of their starts; further runs are valid."""
+
+    def __init__(self, runs, store: Store, jobs: int, interrupt_s: float) -> None:
+        super().__init__(jobs)
+        self._runs, self._interrupt_s, self.store = iter(runs), interrupt_s, store
+        self.now_s, self.begun, self.started, self.said, self.confirmed = 0.0, 0, [], [], []
+        self.judged, self.findings = {}, []
+        self.summary = self.error = None
+
+    def start(self, task, call) -> None:
+        is_run = isinstance(call.args[0], runner.Order)
+        self.started += [task.attempt.number] if is_run else []
+        run = next(self._runs, Run()) if is_run else Run("again", 0.5)
+        self.running[call] = (task, run, self.now_s)
+
+    def wait(self):
+        self.require_announcements()
+        self.now_s += 1
+        if self.now_s == self._interrupt_s:
+            signal.raise_signal(signal.SIGTERM)
+        return self._ended(self.now_s)
+
+    def stop(self, wait_s):
+        outcomes = self._ended(self.now_s + wait_s)
+        while self.running:
+            task, run, _ = self.running.popitem()[1]
+            self.begun += run.ends != "again"
+            outcomes.append(Outcome(task, error=OutOfTime()))
+        return outcomes
+
+    def _ended(self, until_s):
+        outcomes, now_s = [], self.now_s
+        for call, (task, run, began_s) in [*self.running.items()]:
+            if began_s + run.takes_s <= until_s:
+                del self.running[call]
+                self.now_s, self._run = began_s, run
+                try:
+                    if run.ends == "lost":
+                        self.begun += 1
+                        outcomes.append(Outcome(task, error=WorkerDied("a worker died")))
+                    else:
+                        outcomes.append(Outcome(task, call()))
+                except NotDeterministic as error:
+                    outcomes.append(Outcome(task, error=error))
+        self.now_s = now_s
+        return outcomes
+
+    def run(self, order):
+        attempt, run = order.attempt, self._run
+        self.begun += 1
+        self.now_s += run.takes_s
+        if run.ends == "not started":
+            raise RunFailed("it did not start")
+        results = self.judged[attempt.number, attempt.is_second_try] = run.results(attempt.scenario)
+        is_excused = attempt.is_trial and run.ends == "shared"
+        if run.ends not in ("valid", "idle") and not is_excused:
+            self.findings.append(results)
+        is_stored = attempt.scenario.system in ("redis", OWN) or run.is_cut_off
+        return result_of(attempt, results, self.keep(attempt) if is_stored else "")
+
+    def keep(self, attempt):
+        return self._write(self.judged[attempt.number, attempt.is_second_try])
+
+    def keep_unchecked(self, result):
+        return self._write(Run(is_cut_off=True).results(result.attempt.scenario))
+
+    def _write(self, results):
+        folder = self.store.create("set", "now")
+        folder.write_scenario("")
+        folder.write_results(results)
+        return str(folder.path)
+
+    def confirm(self, failure, _until_s):
+        assert open_run(Path(failure.record.run)).read_results().valid is False
+        self.confirmed.append(failure.record.seed)
+        if failure.record.fingerprint == "differs":
+            raise NotDeterministic("its second run differs")
+
+    def require_announcements(self):
+        """Fail unless each failure so far was announced, with a run that is still stored."""
+        for cause in {c for one in self.findings if not one.valid for c in cause_texts(one)}:
+            runs = [line.rpartition("kept: ")[2] for line in self.said if cause in line]
+            if not runs or not all(cause in causes_at(run) for run in runs):
+                pytest.fail(f"{cause} was not announced")  # the loop would catch an assertion
+
+
+def causes_at(run: str) -> list[str]:
+    return cause_texts(open_run(Path(run)).read_results())
+
+
+def searched(folder, subject, runs, *, jobs=2, interrupt_s=inf, **options) -> Script:
+    """Return the script after its search, with the `summary`, `text` and `code`, or the `error`."""
+    script = Script(runs, Store(Path(folder)), jobs, interrupt_s)
+    clock = SimpleNamespace(time=lambda: script.now_s, monotonic=lambda: script.now_s)
+    scenario = Scenario(workload="set", nodes=1, time_limit_s=1.0, **SUBJECTS[subject])
+    workloads = ("register+set",) if "joint" in subject else ()
+    mode = SearchMode(workloads=workloads, profiles=subject == "simulated")
+    options = {"seeds": len(runs), "mode": mode, "jobs": jobs, "say": script.said.append, **options}
+    before = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    with pytest.MonkeyPatch.context() as patch:
+        for module in (job, loop, many_seeds, runner):
+            patch.setattr(module, "time", clock)
+        patch.setattr(many_seeds, "executor_for", lambda *_, **__: script)
+        patch.setattr(runner.Runner, "_simulate", script.run)
+        patch.setattr(runner.Runner, "_run_in_real_time", script.run)
+        patch.setattr(runner.Runner, "store_again", script.keep)
+        patch.setattr(runner.Runner, "store_unchecked", script.keep_unchecked)
+        patch.setattr(loop, "confirm", script.confirm)
+        patch.setattr(loop, "losses_that_matter", lambda *_: "")
+        patch.setattr("reports.loading.write_report", lambda _: None)
+        try:
+            found = job.run_seeds(scenario, script.store, "now", progress=job.ignore, **options)
+        except job.DidNotStart as error:
+            found = error.summary
+        except (WorkerDied, KeyboardInterrupt) as error:
+            script.error = error
+            return script
+        finally:
+            signal.signal(signal.SIGTERM, before)
+        with redirect_stdout(StringIO()) as output:
+            request = SimpleNamespace(json=True, quiet=False, verbose=False)
+            script.code = command._conclude(found, request)
+    script.text, _, data = output.getvalue().rstrip().rpartition("\n")
+    script.summary = job.Summary.of(json.loads(data))
+    return script
+
+
+RUNS = st.builds(
+    Run,
+    st.sampled_from(
+        [*["valid", "idle", "invalid"] * 3, "blocked", "shared", "differs", "not started", "lost"]
+    ),
+    st.sampled_from([1.0, 1.0, 2.0, 3.0, 7.0, 15.0, 50.0]),
+    st.lists(st.sampled_from(["lost", "stale", "twice", "torn"]), min_size=1, unique=True),
+    st.sampled_from([False, False, False, True]),
+)
+
+
+@pytest.mark.slow
+@settings(max_examples=300)
+@given(
+    subject=st.sampled_from([*SUBJECTS]),
+    runs=st.lists(RUNS, min_size=1, max_size=10),
+    options=st.fixed_dictionaries(
+        {
+            "jobs": st.integers(1, 4),
+            "stop_at_first": st.booleans(),
+            "budget_s": st.none() | st.integers(1, 40),
+            "interrupt_s": st.just(inf) | st.integers(1, 12),
+        }
+    ),
+)
+def test_nothing_that_a_run_has_found_is_lost(subject, runs, options) -> None:
+    """Each of its causes stands in text and JSON with a kept run, and the search does not pass."""
+    with TemporaryDirectory() as folder:
+        script = searched(folder, subject, runs, **options)
+
+        script.require_announcements()
+        summary = script.summary
+        if summary is None or not summary.run:
+            assert not script.findings
+            assert summary is None or script.code != 0
+            return
+        assert (summary.valid is False) == any(one.valid is False for one in script.findings)
+        assert summary.valid is not True or not script.findings
+        kept = {group["cause"]: group["run"] for group in summary.causes}
+        for cause in {cause for one in script.findings for cause in cause_texts(one)} | {*kept}:
+            assert cause in causes_at(kept[cause]) or cause == "budget: unknown"
+            assert cause.removesuffix(": unknown") in script.text
+            assert f"{kept[cause]}\n" in script.text or kept[cause] == summary.run
+        word, code = {True: ("VALID", 0), False: ("INVALID", 1)}.get(summary.valid, ("UNKNOWN", 2))
+        assert (script.text.split()[0], script.code) == (word, 130 if summary.interrupted else code)
+        assert script.store.latest().read_results().search.valid == summary.valid
+        assert summary.runs["begun"] == script.begun
+        assert summary.error == "" or summary.error.startswith(("a worker died", "its second run"))
+        assert max(map(script.started.count, script.started)) <= 2
+
+
+def others(script: Script) -> list[tuple[str, int]]:
+    return [(group["why"], group["seed"]) for group in script.summary.set_aside]
+
+
+def test_the_first_failing_seed_is_shown_although_a_later_one_was_announced_first(tmp_path) -> None:
+    """No further seed begins meanwhile, and both are confirmed."""
+    runs = [Run("invalid", 50, ("stale",)), Run("invalid"), Run()]
+
+    script = searched(tmp_path, "reference", runs)
+
+    assert [line.split()[1] for line in script.said] == ["1", "0"]
+    assert (script.summary.seed, script.summary.seeds, others(script)) == (0, 1, [("late", 1)])
+    assert (script.started, script.confirmed, script.summary.confirmed) == ([0, 1], [0, 1], True)
+
+
+def test_a_search_that_goes_on_confirms_each_cause_once(tmp_path) -> None:
+    """At the end of its budget there would be no time for that."""
+    runs = [Run("invalid"), Run("invalid"), Run("invalid", anomalies=("lost", "stale"))]
+
+    script = searched(tmp_path, "reference", runs, stop_at_first=False, seeds=None, budget_s=8)
+
+    stored = [run.read_results() for run in script.store.runs()]
+    assert script.confirmed == sorted(one.seed for one in stored if not one.valid) == [0, 2]
+
+
+@pytest.mark.parametrize(
+    ("runs", "error", "confirmed"),
+    [
+        ([Run("lost", 2), Run("invalid")], "a worker died while it ran seed 0", True),
+        ([Run("differs")], "its second run differs", False),
+    ],
+)
+def test_an_error_is_printed_beside_a_failure(tmp_path, runs, error, confirmed) -> None:
+    """The exit code is that of the failure."""
+    script = searched(tmp_path, "reference", runs)
+
+    assert (script.code, script.summary.confirmed) == (1, confirmed)
+    assert f"error:     {error}" in script.text
+
+
+def test_a_lost_worker_among_valid_seeds_is_an_error(tmp_path) -> None:
+    """The program may have killed it."""
+    assert isinstance(searched(tmp_path, "real", [Run(), Run("lost")]).error, WorkerDied)
+
+
+@pytest.mark.parametrize(
+    ("run", "valid"),
+    [
+        (Run("idle"), True),
+        (Run("blocked"), "unknown"),
+        (Run("blocked", is_cut_off=True), "unknown"),
+    ],
+)
+def test_no_number_of_seeds_makes_up_for_a_reason_that_the_program_gave(tmp_path, run, valid):
+    """They do for one in which too little happened."""
+    assert searched(tmp_path, "reference", [run], seeds=100).summary.valid == valid
+
+
+def test_a_failure_behind_a_seed_that_ran_out_of_time_is_reported(tmp_path) -> None:
+    """Seeds count in order, so the slow seed would otherwise hide it. It is counted too."""
+    runs = [Run(), Run(takes_s=inf), Run(), Run("invalid")]
+
+    script = searched(tmp_path, "reference", runs, budget_s=10)
+
+    assert (script.code, script.summary.seeds, others(script)) == (1, 3, [("unchecked", 1)])
+
+
+def test_the_results_of_a_system_do_not_wait_long_for_a_slow_seed(tmp_path) -> None:
+    """The first seed never ends; far more than were started with it get their turn."""
+    script = searched(tmp_path, "simulated", [Run(takes_s=inf), *[Run()] * 20, Run("invalid")])
+
+    assert (script.summary.seeds, others(script)) == (21, [("unchecked", 0)])
+
+
+def test_runs_that_outlast_the_budget_are_cut_off_and_counted(tmp_path) -> None:
+    """A run that hangs must not pass in silence."""
+    script = searched(tmp_path, "real", [Run(), Run(takes_s=inf)], budget_s=100)
+
+    assert others(script) == [("unchecked", 1)]
+    assert 100 < script.now_s < 103
+
+
+@pytest.mark.parametrize(("is_cut_off", "end_s"), [(False, 20), (True, 30)])
+def test_a_long_first_seed_is_cut_off_like_any_other_once_another_is_over(
+    tmp_path, is_cut_off, end_s
+) -> None:
+    """Until then it has more time. A seed that was cut off is not over."""
+    script = searched(tmp_path, "real", [Run(takes_s=inf), Run(is_cut_off=is_cut_off)], budget_s=20)
+
+    assert script.summary.runs["begun"] == 2
+    assert end_s < script.now_s < end_s + 2
+
+
+@pytest.mark.parametrize("subject", ["real", "simulated"])
+@pytest.mark.parametrize(
+    ("run", "tries"), [(Run("idle"), 2), (Run("idle", 60), 1), (Run("blocked"), 1)]
+)
+def test_a_second_try_needs_time_and_a_run_in_which_too_little_happened(
+    tmp_path, subject, run, tries
+) -> None:
+    """Without one the seed stays unknown."""
+    script = searched(tmp_path, subject, [run], budget_s=100)
+
+    assert (len(script.started), script.summary.seeds_unknown) == (tries, 2 - tries)

@@ -1,0 +1,91 @@
+"""Every call that an executor has begun has one outcome, however it ends."""
+
+from __future__ import annotations
+
+import os
+import signal
+from concurrent.futures import Future
+from concurrent.futures.process import BrokenProcessPool
+from contextlib import closing
+from functools import partial
+from itertools import count
+from types import SimpleNamespace
+
+import pytest
+
+from commands.campaign.run.cutting_off import OutOfTime, give_up_at
+from commands.campaign.run.executor import Inline, Processes, Remote, Threads
+from commands.campaign.run.interrupts import deferring_interrupts, interruptible, is_interrupted
+from commands.campaign.run.worker_process import WorkerDied
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.first_release import carried_out
+from harness.scenario import Scenario
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", [Inline, partial(Threads, 2), partial(Processes, 2)])
+def test_values_and_errors_come_in_the_order_of_the_items(kind) -> None:
+    """The executor can be used again after an error."""
+    with closing(kind()) as executor:
+        values = executor.map(int, ["1", "2", "three", "4"])
+
+        assert [next(values), next(values)] == [1, 2]
+        with pytest.raises(ValueError, match="three"):
+            next(values)
+        assert [*executor.map(give_up_at, [float("inf")])] == [None]
+
+
+@pytest.mark.slow
+def test_a_worker_that_dies_or_hangs_costs_no_other_outcome() -> None:
+    """The one that hangs is killed."""
+    calls = {"dies": partial(os._exit, 7), "hangs": signal.pause, "ends": partial(int, "3")}
+    outcomes = []
+    with closing(Processes(3)) as executor:
+        for task, call in calls.items():
+            executor.start(task, call)
+        while len(outcomes) < 2:
+            outcomes += executor.wait()
+        dies, ends, hangs = sorted(outcomes + executor.stop(0))
+
+    assert (type(dies.error), dies.error.exit_code) == (WorkerDied, 7)
+    assert (ends.value, type(hangs.error)) == (3, OutOfTime)
+
+
+def test_remote_calls_that_still_wait_for_a_worker_have_not_begun() -> None:
+    """Results behind a call that never ends are delivered."""
+    futures = [Future() for _ in range(4)]
+    futures[1].set_exception(BrokenProcessPool())
+    futures[2].set_result("failure")
+    executor = Remote(SimpleNamespace(jobs=1, submit=lambda call: call(), shutdown=dict))
+    for task in range(4):
+        executor.start(task, partial(futures.__getitem__, task))
+
+    outcomes = {one.task: one.value or type(one.error) for one in executor.stop(0)}
+
+    assert outcomes == {0: OutOfTime, 1: WorkerDied, 2: "failure"}
+
+
+@pytest.mark.slow
+def test_a_search_that_ends_does_not_wait_for_its_other_seeds() -> None:
+    """They would take hours; the timeout of the test ends a wait for them."""
+    short, endless = (Scenario(workload="register", time_limit_s=one) for one in (0.2, 100_000.0))
+    attempts = (Attempt(number, endless if number else short) for number in count())
+    results = carried_out(lambda: next(attempts), 2, lambda _: False)
+
+    assert next(results).brief.seed == 0
+    results.close()
+
+
+def test_a_signal_is_only_noted_until_work_may_be_thrown_away() -> None:
+    """Afterwards the handler is the old one."""
+    before = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        with deferring_interrupts():
+            signal.raise_signal(signal.SIGTERM)
+            assert is_interrupted()
+            with pytest.raises(KeyboardInterrupt), interruptible():
+                pytest.fail("the work has begun")
+        assert not is_interrupted()
+        assert signal.getsignal(signal.SIGTERM) is signal.default_int_handler
+    finally:
+        signal.signal(signal.SIGTERM, before)
