@@ -93,6 +93,7 @@ EDGES = {
         "traces real processes, to which it gives time, network and randomness"
     ),
     "cluster/worlds/local/": "real processes, ports and time",
+    "cluster/worlds/masked_folder.py": "real files, and a process that outlasts the harness",
     "cluster/worlds/process/": "what worlds of real processes share: real time, signals, lines",
     "cluster/systems/": "clients of other programs",
     "cluster/worlds/system/": "other programs, their clients and real time",

@@ -11,6 +11,8 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
+from cluster.masking.in_force import masked
+
 WINDOW_BYTES = 4 << 20
 """How much of the end of a log is looked at."""
 _FIRST_BYTES = 4096
@@ -49,9 +51,9 @@ def log_excerpt(log: Path, start: int = 0) -> str:
         file.seek(skipped, io.SEEK_CUR)
         last = file.read(WINDOW_BYTES)
     if not skipped:
-        return excerpt((first + last).decode(errors="replace"))
-    lines = first.decode(errors="replace").strip().split("\n")[:_FIRST_LINES]
-    rest = excerpt(last.decode(errors="replace"), first_lines=0)
+        return excerpt(masked((first + last).decode(errors="replace")))
+    lines = masked(first.decode(errors="replace")).strip().split("\n")[:_FIRST_LINES]
+    rest = excerpt(masked(last.decode(errors="replace")), first_lines=0)
     return "\n".join([*map(_short, lines), f"[more than {skipped:,} bytes left out]", rest])
 
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import click
 
-from commands.campaign.project.copies import ProgramCopy, choose_copy
+from commands.campaign.project.copies import ProgramCopy, choose_copy, listed
 from commands.campaign.repeating.interface import Conclusion, Job
 from commands.cli.debugger_wait import wait_for_user
 from commands.cli.exit_codes import Exit
@@ -19,7 +19,7 @@ from commands.cli.isolation import prepare_worlds
 from commands.cli.options import known_in, reach_from
 from commands.cli.output import finish, print_finding, print_json, print_notice, print_reproduction
 from commands.cli.progress import progress
-from harness.errors import HarnessError
+from harness.errors import HarnessError, RunFailed, UserMistake
 from harness.run_result import Summary
 from harness.store import RunFolder, open_run
 
@@ -48,9 +48,11 @@ def carry_out(job: Job, work: Callable[[], Conclusion], *, json: bool, quiet: bo
     """Do the `work` of `job`, and `conclude` it with the copy of the program that has run."""
     try:
         conclusion = work()
-    except HarnessError:
+    except HarnessError as error:
         for line in job.copy.describe():
             print_notice(" ".join(line.split(maxsplit=1)))
+        if job.copy.left_out and isinstance(error, RunFailed):
+            raise UserMistake(f"{listed(job.copy.left_out)}, and the run failed: {error}") from None
         raise
     code = conclude(conclusion, json=json, quiet=quiet, copy=job.copy)
     if conclusion.release is not None:

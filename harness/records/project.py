@@ -30,6 +30,8 @@ class Project(msgspec.Struct, frozen=True, kw_only=True):
     """The file by which another copy is recognised: that of the system, if it has one."""
     files: dict[str, str]
     """File -> its hash."""
+    private: list[str] = []
+    """The files that were not copied because they may hold a secret."""
     executable: list[str] | None = None
     """The files that could be executed; None if a release stored the run that did not say."""
     extensions: dict[str, str] = {}

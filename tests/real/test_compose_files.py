@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 import time
 from pathlib import Path
 
+import msgspec
 import pytest
 
 import reprise
 from cluster.systems.compose import engine, loading, reader
+from cluster.worlds.activity import ACTIVITY, Activity
 from commands.campaign.project.copies import choose_copy
 from harness.errors import HarnessError
 from harness.store import RunFolder
@@ -223,3 +226,92 @@ def test_the_compose_file_of_this_project_is_read():
     assert [*found.containers] == ["n1", "n2", "n3", "n4", "n5"]
     assert found.containers["n2"].command[-2:] == ("--name", "n2")
     assert "cap_drop, ports" in found.notes[0]
+
+
+TELLS_ITS_SECRETS = """
+services:
+  db:
+    image: reprise-example-redis
+    entrypoint:
+      - sh
+      - -c
+      - |
+        echo "panic: no login as $$MAIL with $$(cat /run/secrets/db) at ${URL}" >/data/said
+        cat /data/said
+        exec "$$@"
+      - sh
+    command: redis-server --requirepass ${REDIS_PASSWORD}
+    environment: [REDIS_PASSWORD]
+    env_file: settings
+    secrets: [db]
+    volumes: [/data]
+    x-reprise: {protocol: redis}
+secrets: {db: {file: word}}
+"""
+MASKED = "panic: no login as *** with *** at ***"
+
+
+@pytest.fixture
+def with_secrets(tmp_path, monkeypatch) -> Path:
+    monkeypatch.setenv("URL", "db://me:DUMMY-1@db")
+    (tmp_path / ".env").write_text("REDIS_PASSWORD=DUMMY-2\n")
+    (tmp_path / "settings").write_text("MAIL=DUMMY-3\n")
+    (tmp_path / "word").write_text("DUMMY-4\n")
+    return written(tmp_path, TELLS_ITS_SECRETS)
+
+
+def leaks_in(store: Path) -> list[Path]:
+    contents = {file: file.read_bytes() for file in store.rglob("*") if file.is_file()}
+    for file in store.rglob(ACTIVITY):
+        blocks = msgspec.msgpack.decode(contents[file], type=Activity).blocks
+        contents[file] = repr([block.records() for block in blocks]).encode()
+    assert any(b"no login as ***" in content for content in contents.values())
+    return [file for file in contents if b"DUMMY" in contents[file]]
+
+
+@pytest.mark.parametrize("world", ["local", "sim", "docker"])
+def test_a_program_that_tells_its_secrets_leaves_none_in_the_store(with_secrets, world):
+    """They are in its command, its log, its disk, its messages and its finding."""
+    result = run(with_secrets, world, "kill", "db")
+
+    assert any(MASKED in one["what"] for one in result.findings)
+    assert leaks_in(with_secrets.with_name("store")) == []
+
+
+@pytest.mark.parametrize("world", ["local", "sim"])
+def test_a_run_that_does_not_start_leaves_no_secret(with_secrets, world):
+    """Its error quotes the log."""
+    with_secrets.write_text(TELLS_ITS_SECRETS.replace('exec "$$@"', "exit 3"))
+
+    with pytest.raises(HarnessError, match=re.escape(MASKED)):
+        run(with_secrets, world, "kill", "db")
+
+    assert leaks_in(with_secrets.with_name("store")) == []
+
+
+def test_a_replay_with_another_password_has_the_same_cause_and_names_it(with_secrets, monkeypatch):
+    """That its log differs is no defect of the simulator."""
+    stored = RunFolder(run(with_secrets, "sim", "kill", "db").folder)
+    monkeypatch.setenv("URL", "db://me:DUMMY-and-longer@db")
+
+    command = [ROOT / "reprise", "replay", stored.path]
+    said = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+
+    assert "proves no fix: $URL differs" in said
+    for one in (stored, RunFolder(stored.path / "replayed")):
+        assert MASKED in [found.get("message") for found in one.read_results().evidence]
+    assert leaks_in(stored.path) == []
+
+
+def test_a_system_without_a_compose_file_masks_the_passwords_of_its_commands(tmp_path):
+    """They are known only when a node starts."""
+    (file := tmp_path / "db.toml").write_text("""[system]
+nodes = 1
+protocol = "redis"
+command = ["sh", "-c", "echo no login as $1; exit 3", "--password", "DUMMY-1"]
+""")
+
+    with pytest.raises(HarnessError, match=r"no login as \*\*\*"):
+        run(file, "sim", "kill", "n1")
+
+    assert [one.name for one in leaks_in(tmp_path / "store")] == ["db.toml"]

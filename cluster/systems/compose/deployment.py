@@ -7,6 +7,8 @@ from typing import Any, Literal
 
 import msgspec
 
+from cluster.masking.mask import Secrets
+
 BUILT = "built for "
 """How the name begins of an image that the file builds."""
 Condition = Literal["service_started", "service_healthy", "service_completed_successfully"]
@@ -68,6 +70,26 @@ class Container(msgspec.Struct, frozen=True, kw_only=True):
     """Its ``x-reprise``."""
 
 
+class Taken(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """A variable or a secret from outside the compose file; without a file, a variable that is
+    filled in from the shell or from ``.env``.
+    """
+
+    name: str
+    env_file: str = ""
+    secret_file: str = ""
+    value: str
+    is_stored: bool = False
+    """If not, the record of a run has a hash in place of the value."""
+
+    @property
+    def label(self) -> str:
+        """Its name in messages."""
+        if self.secret_file:
+            return f"the secret {self.name} ({self.secret_file})"
+        return f"${self.name} of {self.env_file}" if self.env_file else f"${self.name}"
+
+
 class Deployment(msgspec.Struct, frozen=True, kw_only=True):
     """A whole file."""
 
@@ -83,6 +105,10 @@ class Deployment(msgspec.Struct, frozen=True, kw_only=True):
     """Those that the file names, as this process has them."""
     files: tuple[str, ...] = ()
     """The compose file, and the user's files that it needs."""
+    private_files: tuple[str, ...] = ()
+    """Those of them that a run must not copy."""
+    taken: tuple[Taken, ...] = ()
+    secrets: Secrets = Secrets()
 
     def host_paths(self) -> list[str]:
         """Return the files and folders of which nodes get a copy."""
@@ -100,6 +126,12 @@ def containers_of(system: object) -> Mapping[str, Container]:
     """Return the containers of a system or of its class; none unless it is a compose file."""
     deployment = deployment_in(system)
     return deployment.containers if deployment else {}
+
+
+def secrets_of(system: object) -> Secrets:
+    """Return the secrets of a system or of its class; none unless it is a compose file."""
+    deployment = deployment_in(system)
+    return deployment.secrets if deployment else Secrets()
 
 
 def hosts_file(node: str, containers: Mapping[str, Container], addresses: Mapping[str, str]) -> str:

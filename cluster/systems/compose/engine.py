@@ -18,7 +18,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Any
 
-from cluster.systems.compose.host_files import versions_in
+from cluster.systems.compose.host_files import BuildContext, versions_in
 from cluster.systems.compose.keys import Keys, builder_of
 from cluster.systems.compose.reader import SETTINGS
 
@@ -131,7 +131,7 @@ def _built(name: str, build: Keys, tagged: Mapping[str, str]) -> Keys:
     instructions = _NAMES_IMAGES.findall(recipe.replace("\\\n", " "))
     named = re.findall(r"\w[\w.-]*", " ".join([*instructions, *words]))
     bases = {tagged[one] for one in tagged if Path(one).name.partition(":")[0] in named}
-    versions = versions_in(Path(context), uses_git="git" in re.findall(r"\w+", recipe))
+    versions = versions_in(BuildContext(build), uses_git="git" in re.findall(r"\w+", recipe))
     state = ascii((words, recipe, sorted(bases), versions))
     words += ["--file", "-" if inline else str(file)] if inline or file.exists() else []
     tag = _BUILT_NAME + sha256(state.encode()).hexdigest()[:16]

@@ -13,12 +13,43 @@ from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 
+from cluster.systems.compose.dockerignore import DockerIgnore
+from cluster.systems.compose.keys import Keys
+from cluster.systems.compose.surroundings import text_of
+
 _OF_TOOLS = (".git", ".venv", "__pycache__")
 """Folders whose files are neither read nor kept with a run."""
 _STORED = re.compile(r"(.*/)?(\d{8}T\d{6}\.\d{3}|check-[^/]+/\d{8}T\d{6})Z(-[^/]+)?")
 """The folder of a run, an exploration, a night or a check is named after its start time."""
 _OUR_TITLE, _HEAD_BYTES = "\N{EN DASH} Reprise</title>".encode(), 4096
 _HASHED_BYTES_MAX = 1 << 20
+
+
+class BuildContext:
+    """What Docker is sent for a ``build``. Raises ValueError.
+
+    BuildKit prefers an ignore file that is named after the Dockerfile, and the older builder does
+    not know that one. So with such a file, a path may be both sent and ignored.
+    """
+
+    def __init__(self, build: Keys) -> None:
+        self.folder = Path(build["context"])
+        dockerfile = Path(os.path.normpath(self.folder / build.get("dockerfile", "Dockerfile")))
+        usual, own = self.folder / ".dockerignore", Path(f"{dockerfile}.dockerignore")
+        self.recipes = (dockerfile, usual, own)
+        """These are sent even if they are ignored."""
+        files = [usual, own] if own.is_file() else [usual]
+        self._rules = [DockerIgnore(text_of(file)) for file in files]
+
+    def may_send(self, path: Path) -> bool:
+        return not all(self._ignoring(path))
+
+    def may_ignore(self, path: Path) -> bool:
+        return any(self._ignoring(path))
+
+    def _ignoring(self, path: Path) -> list[bool]:
+        name = path.relative_to(self.folder).as_posix()
+        return [rules.ignores(name) for rules in self._rules]
 
 
 def is_stored(path: Path) -> bool:
@@ -56,10 +87,10 @@ def paths_in(place: Path) -> Iterator[Path]:
         yield from (Path(folder, name) for name in own)
 
 
-def versions_in(context: Path, *, uses_git: bool) -> list[tuple[str, str]]:
-    """Return the name and the version of all that a build can take from a folder."""
+def versions_in(context: BuildContext, *, uses_git: bool) -> list[tuple[str, str]]:
+    """Return the name and the version of all that a build can take from its context."""
     versions: dict[Path, str] = {}
-    for path in paths_in(context):
+    for path in paths_in(context.folder):
         if path.name == ".venv":  # too large to read at each start
             versions |= {one: _time_of(one) for one in paths_in(path) if one.is_file()}
         elif path.name == ".git" and uses_git:  # the rest changes with each `git status`
@@ -67,7 +98,8 @@ def versions_in(context: Path, *, uses_git: bool) -> list[tuple[str, str]]:
             versions |= {one: _version(one) for one in refs}
         elif path.is_symlink() or not path.is_dir():
             versions[path] = _version(path)
-    return sorted((str(path.relative_to(context)), versions[path]) for path in versions)
+    sent = filter(context.may_send, versions)
+    return sorted((str(path.relative_to(context.folder)), versions[path]) for path in sent)
 
 
 def _version(path: Path) -> str:

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import os
 import re
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -16,14 +17,14 @@ import msgspec
 
 from cluster.systems.compose.deployment import Deployment
 from cluster.systems.compose.engine import NoDocker, images_of, resolved
-from cluster.systems.compose.host_files import paths_in
+from cluster.systems.compose.privacy import sorted_out
 from cluster.systems.compose.reader import check, deployment_of
+from cluster.systems.compose.surroundings import Surroundings
+from cluster.systems.compose.used_files import used_files
 from cluster.user_cache import cache_folder
 
 _REMEMBERED_MAX = 100
 _READS_OTHER_FILES = re.compile(r"\b(env_file|extends|include|label_file)\b|\\\n")
-_VARIABLE = re.compile(r"\$\{?([A-Za-z_]\w*)|^[ \t-]*([A-Z_][A-Z\d_]*):?[ \t]*$", re.MULTILINE)
-"""One that is filled in, or handed on to a container."""
 _WITHOUT_DOCKER = "Docker cannot be asked, so the images are those of the last run"
 
 _read: dict[Path, tuple[str, Deployment]] = {}
@@ -65,42 +66,48 @@ def _deployment(path: Path, text: str, inputs: str) -> Deployment:
     file = cache_folder() / "compose" / _hash(path)
     last, notes = _remembered(file), []
     is_known = last.inputs == inputs and not _READS_OTHER_FILES.search(text)
-    project = last.project if is_known else {**resolved(path)}
-    check(project)
-    try:
-        images = images_of(project)
-    except NoDocker:
-        if _image_keys(project) != _image_keys(last.project):
-            raise
-        images, notes = last.images, [_WITHOUT_DOCKER]
+    around = Surroundings(path)
+    with _masking_errors(around, {"services": {}}):
+        project = last.project if is_known else {**resolved(path)}
+    with _masking_errors(around, project):
+        check(project)
+        try:
+            images = images_of(project)
+        except NoDocker:
+            if _image_keys(project) != _image_keys(last.project):
+                raise
+            images, notes = last.images, [_WITHOUT_DOCKER]
+        found = deployment_of(project, images)
     _remember(file, _Answers(inputs, project, images))
-    found = deployment_of(project, images)
     for override in sorted({*path.parent.glob("*.override.y*ml")} - {path}):
         notes.append(f"{override.name} is not read; merge the files with `docker compose config`")
     missing = sorted({one for one in found.host_paths() if not Path(one).exists()})
     notes += [f"{one} does not exist, so an empty folder is mounted" for one in missing]
-    names = {*map("".join, _VARIABLE.findall(text.replace("$$", ""))), "COMPOSE_PROFILES"}
+    files, private_files = used_files(around, project, found.host_paths())
+    taken, secrets = sorted_out(around, project, found.containers)
     return msgspec.structs.replace(
         found,
         notes=(*found.notes, *notes),
-        variables={name: os.environ.get(name) for name in sorted(names)},
-        files=(str(path), *_further_files(path, text, project, found)),
+        variables={name: os.environ.get(name) for name in sorted(around.names)},
+        files=tuple(files),
+        private_files=tuple(private_files),
+        taken=taken,
+        secrets=secrets,
     )
+
+
+@contextmanager
+def _masking_errors(around: Surroundings, project: dict[str, Any]) -> Iterator[None]:
+    """Compose and builds quote values in their errors, and a night stores those."""
+    try:
+        yield
+    except ValueError as error:
+        _, secrets = sorted_out(around, project, {})
+        raise type(error)(secrets.mask().text(str(error))) from None
 
 
 def _image_keys(project: dict[str, Any]) -> dict[str, object]:
     return {name: (one.get("image"), one.get("build")) for name, one in project["services"].items()}
-
-
-def _further_files(path: Path, text: str, project: dict[str, Any], found: Deployment) -> list[str]:
-    """Return what is mounted or built, and what a word of the file names beside it."""
-    places = [one["build"]["context"] for one in project["services"].values() if "build" in one]
-    places += [one for one in found.host_paths() if Path(one).is_relative_to(path.parent)]
-    named = [
-        path.parent / word for word in (".env", *re.findall(r"(?<![\w./-])[\w.][\w./-]*", text))
-    ]
-    files = {*named, *(file for place in {*places} for file in paths_in(Path(place)))}
-    return sorted(map(str, filter(os.path.isfile, files - {path})))
 
 
 def _remembered(file: Path) -> _Answers:

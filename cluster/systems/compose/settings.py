@@ -12,6 +12,7 @@ from cluster.systems.attributes import TAKEN, check_values
 from cluster.systems.compose.deployment import Container, Deployment
 
 LOGIN = ("user", "password", "database")
+KEEP_VARIABLES = "keep_variables"
 AS_IN_TOML = (
     *("protocol", "client", "port", "ready", "setup", "after_start"),
     *("faults", "may_exit", "log_errors", "assertions"),
@@ -19,6 +20,7 @@ AS_IN_TOML = (
 """The keys of a service that mean the same as in a system's TOML file."""
 _OF_SERVICES = {"group": str, "job": bool, "spare": bool, **dict.fromkeys(LOGIN, str)}
 """Its other keys, with their types."""
+_TYPES = {str: "text, in quotes", bool: "true or false", list: "a list of names"}
 _AT_THE_TOP = (
     *("name", "faults", "promises", "source", "maintenance", "log_errors", "settle_s", "timeout_s"),
     "shares_data",
@@ -28,7 +30,7 @@ _AT_THE_TOP = (
 
 def check_settings(deployment: Deployment) -> None:
     """Raise ValueError for the first key that is unknown or has a wrong value."""
-    _check("x-reprise at the top", deployment.settings, _AT_THE_TOP, {})
+    _check("x-reprise at the top", deployment.settings, _AT_THE_TOP, {KEEP_VARIABLES: list})
     for name, container in deployment.containers.items():
         where = f"service {name}: x-reprise"
         _check(where, container.settings, AS_IN_TOML, _OF_SERVICES)
@@ -48,7 +50,7 @@ def _check(
 ) -> None:
     for key, value in given.items():
         if key in others and not isinstance(value, others[key]):
-            allowed = "text, in quotes" if others[key] is str else "true or false"
+            allowed = _TYPES[others[key]]
             raise ValueError(f"{where}: {key}: {value!r} is not allowed; allowed: {allowed}")
         if key not in (known := (*as_in_toml, *others)):
             raise ValueError(f"{where} has no key {key!r}; allowed: {', '.join(known)}")

@@ -23,7 +23,7 @@ _PUNCH_HOLE = 0x03
 """FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, see fallocate(2)."""
 
 
-def _blocks(descriptor: int) -> Iterator[tuple[int, bytes]]:
+def data_blocks(descriptor: int) -> Iterator[tuple[int, bytes]]:
     """Yield the blocks of a file that are not all zeros, with their offsets."""
     offset = 0
     while True:
@@ -47,7 +47,7 @@ def copy_file(source: str | Path, target: str | Path) -> None:
         shutil.copy2(source, target, follow_symlinks=False)
         return
     with Path(source).open("rb") as old, Path(target).open("wb") as new:
-        for offset, block in _blocks(old.fileno()):
+        for offset, block in data_blocks(old.fileno()):
             new.seek(offset)
             new.write(block)
         new.truncate(os.fstat(old.fileno()).st_size)
@@ -73,7 +73,9 @@ def pack(directory: Path, packed: Path) -> None:
 def _add_sparse(tar: tarfile.TarFile, entry: tarfile.TarInfo, path: Path, scratch: Path) -> None:
     """Add a file in GNU tar's sparse format 0.1, which `tarfile` reads but does not write."""
     with path.open("rb") as file, tempfile.TemporaryFile(dir=scratch) as content:
-        ranges = [f"{offset},{content.write(block)}" for offset, block in _blocks(file.fileno())]
+        ranges = [
+            f"{offset},{content.write(block)}" for offset, block in data_blocks(file.fileno())
+        ]
         entry.pax_headers = {
             "GNU.sparse.size": str(entry.size),
             "GNU.sparse.numblocks": str(len(ranges) + 1),
@@ -99,7 +101,7 @@ def _dig(path: Path, found: os.stat_result) -> None:
     if fallocate is None:  # not Linux
         return
     with path.open("r+b") as file:
-        used = [(offset, offset + len(block)) for offset, block in _blocks(file.fileno())]
+        used = [(offset, offset + len(block)) for offset, block in data_blocks(file.fileno())]
         begin = 0
         for end, next_begin in [*used, (found.st_size, 0)]:
             if end > begin:

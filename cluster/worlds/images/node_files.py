@@ -6,6 +6,7 @@ the host is mounted: a node gets a copy. Methods raise OSError.
 
 from __future__ import annotations
 
+import filecmp
 import os
 import shutil
 import stat
@@ -130,16 +131,10 @@ class NodeFiles:
 
     def remove_unchanged(self) -> None:
         """Leave on the disk only what the node has changed, for the stored run."""
-        with suppress(FileNotFoundError):  # it was never filled, or wiped
-            filled_ns = os.lstat(f"{self._disk}/{FILLED}").st_ctime_ns
-            for folder, folders, files in os.walk(self._disk, topdown=False):
-                for path in (f"{folder}/{name}" for name in (*files, *folders)):
-                    found = os.lstat(path)
-                    if stat.S_ISDIR(found.st_mode):
-                        if not os.listdir(path):
-                            os.rmdir(path)
-                    elif found.st_ctime_ns <= filled_ns:
-                        os.unlink(path)
+        for target, mount in self._mounts.items():
+            if mount.kind == "bind":
+                _remove_copies(mount.source, below(self._disk, target))
+        remove_unchanged(self._disk)
 
     def _fill_root(self) -> None:
         root, site = self._image.root, self._site
@@ -215,6 +210,29 @@ def filled(node: str, site: Site, source: Path, *, only_mounts: bool = False) ->
     except OSError as error:
         raise WorldFailed(f"{node}: its files cannot be copied: {error}") from error
     return files
+
+
+def remove_unchanged(disk: str) -> None:
+    """Remove the files that are as they were when `disk` was filled."""
+    with suppress(FileNotFoundError):  # it was never filled, or wiped
+        filled_ns = os.lstat(f"{disk}/{FILLED}").st_ctime_ns
+        for folder, folders, files in os.walk(disk, topdown=False):
+            for path in (f"{folder}/{name}" for name in (*files, *folders)):
+                found = os.lstat(path)
+                if stat.S_ISDIR(found.st_mode):
+                    if not os.listdir(path):
+                        os.rmdir(path)
+                elif found.st_ctime_ns <= filled_ns:
+                    os.unlink(path)
+
+
+def _remove_copies(source: str, place: str) -> None:
+    """Files of the host may be private, and ``chown -R`` in an entrypoint makes them look new."""
+    inside = [f"{folder}/{name}" for folder, _, names in os.walk(place) for name in names]
+    for copy in (place, *inside):
+        with suppress(OSError):  # the host has no such file
+            if filecmp.cmp(source + copy.removeprefix(place), copy, shallow=False):
+                os.unlink(copy)
 
 
 def _is_within(path: str, folders: Collection[str]) -> bool:

@@ -14,6 +14,7 @@ from typing import TextIO
 from zlib import crc32
 
 from cluster.ledger import legible
+from cluster.masking.in_force import masked_head
 from cluster.worlds.lockstep.clocks import SECOND_NS, START_NS
 from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.guests import CALL, PAIR, Thread
@@ -108,7 +109,7 @@ def _argument(thread: Thread, kind: str, at: int, result: int) -> str:
         pieces = [*PAIR.iter_unpack(thread.peek(value, 16 * (thread.arguments[at + 1] & 0xFFF)))]
     data = b"".join(thread.peek(*piece) for piece in pieces)[: max(0, result)]
     rest = f"... {crc32(data):08x}" if len(data) > _SHOWN_BYTES else ""
-    return f"{repr(data[:_SHOWN_BYTES])[1:]}{rest}"
+    return f"{repr(masked_head(data, _SHOWN_BYTES))[1:]}{rest}"
 
 
 def first_different_call(first: Iterable[str], second: Iterable[str]) -> str:

@@ -18,7 +18,7 @@ import struct
 import subprocess
 import traceback
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
 from hashlib import blake2b
 from itertools import chain
 from pathlib import Path
@@ -252,8 +252,9 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
         for name in () if ending.stopped else simulation.nodes:
             if root := supervisor.node(name).root:
                 root.files.remove_unchanged()
-        _copy_files(os.open(outside + simulation.folder, os.O_PATH))
-        logs.fill_holes(outside + simulation.folder)
+        with closing(supervisor.secrets):
+            _copy_files(os.open(outside + simulation.folder, os.O_PATH))
+            logs.fill_holes(outside + simulation.folder)
     return ending
 
 

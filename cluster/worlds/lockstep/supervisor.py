@@ -66,6 +66,7 @@ from cluster.worlds.lockstep.timers import Timers
 from cluster.worlds.lockstep.tracer import Tracer
 from cluster.worlds.lockstep.transfers import Transfers
 from cluster.worlds.lockstep.waits import Waits
+from cluster.worlds.masked_folder import RunSecrets
 from cluster.worlds.process.node import log_tail
 
 _FIRST_DEADLINE_S = 600
@@ -160,6 +161,7 @@ class Supervisor:
         self._clients = Node(CLIENTS, BRIDGE_ADDRESS, simulation.seed)
         self.processor_time = ProcessorTime(self._clients, self._nodes.values())
         self.network = Network(scheduler, self.links, [self._clients, *self._nodes.values()])
+        self.secrets = RunSecrets(Path(logs.outside + simulation.folder), is_guarded=False)
         self.recording = self._record() if simulation.folder else None
         self.assertions = AssertionFiles(page.clock)
         self._timers = Timers(scheduler)

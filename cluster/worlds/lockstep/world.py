@@ -14,6 +14,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, BinaryIO
 
+from cluster.masking.in_force import put_in_force
+from cluster.masking.mask import Secrets
 from cluster.trace import Event, Fault, Started
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldFailed
@@ -123,6 +125,11 @@ class SimulatedWorld(SystemWorld):
         await super().down()
         self._client_writes = SUPERVISOR.assertions.newest(CLIENTS)
         SUPERVISOR.end()
+
+    def _mask(self, secrets: Secrets) -> None:
+        """The supervisor masks the files: it stores them even if this runner never ends."""
+        if any(secrets) and (mask := SUPERVISOR.secrets.add(secrets)):
+            put_in_force(self, mask)
 
     def _file_for_client(self) -> Path:
         return Path(file_of(CLIENTS))

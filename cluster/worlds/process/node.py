@@ -8,6 +8,7 @@ import signal
 from pathlib import Path
 from typing import Any
 
+from cluster.masking.in_force import masked
 from cluster.reference.client import NodeConnection
 from cluster.reference.node.replica import NodeHalted
 from cluster.requests import CrashOrder
@@ -81,7 +82,7 @@ def log_tail(log: Path, start: int = 0, size_max: int = _TAIL_BYTES) -> str:
     with log.open("rb") as file:
         size = file.seek(0, os.SEEK_END)
         file.seek(max(start, size - size_max))
-        return file.read().decode(errors="replace").strip()
+        return masked(file.read().decode(errors="replace")).strip()
 
 
 def error_in(log: Path, start: int = 0) -> str:

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any
 
+from cluster.masking.in_force import masked, masked_head
 from cluster.trace import Asserted, AssertionsUnread
 from cluster.worlds.assertion_writes import Write
 
@@ -40,7 +41,7 @@ def events_of(
             fields = _assertion(line)
         except _UNREADABLE:
             unread[is_torn] += 1
-            first.setdefault(is_torn, {**common, "line": repr(line[:_SHOWN_MAX])[1:]})
+            first.setdefault(is_torn, {**common, "line": repr(masked_head(line, _SHOWN_MAX))[1:]})
             continue
         if fields and (key := (fields["message"], fields["rule"], fields["outcome"])) not in seen:
             seen.add(key)
@@ -105,11 +106,11 @@ def _assertion(line: bytes) -> dict[str, Any] | None:
         place = f"{location['file']}:{location.get('begin_line') or 0}"
     shown = json.dumps(details, ensure_ascii=False, separators=(",", ":")) if details else ""
     return {
-        "message": _legible(one["message"]),
+        "message": masked(_legible(one["message"])),
         "rule": _rule(one),
         "outcome": "declared" if not one["hit"] else "true" if one["condition"] else "false",
         "place": _legible(place),
-        "details": _legible(shown[:_SHOWN_MAX]),
+        "details": _legible(masked(shown)[:_SHOWN_MAX]),
     }
 
 

@@ -9,6 +9,7 @@ from queue import SimpleQueue
 from threading import Thread
 from typing import Any
 
+from cluster.masking.in_force import mask_error
 from cluster.systems.missing_library import with_remedy
 
 
@@ -73,7 +74,10 @@ async def call(thread: CallThread, function: Callable[..., Any], *arguments: Any
                 return await function(*arguments)
             result = await thread.run(lambda: function(*arguments))
             return await result if inspect.isawaitable(result) else result
-    except (Exception, asyncio.CancelledError, KeyboardInterrupt, GeneratorExit):
+    except Exception as error:
+        mask_error(error)
+        raise
+    except (asyncio.CancelledError, KeyboardInterrupt, GeneratorExit):
         raise
     except BaseException as error:  # noqa: BLE001 - the event loop would end without a word
         words = f"the client crashed the process with {error!r}; it must raise an Exception instead"

@@ -31,6 +31,7 @@ from pathlib import Path
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from cluster.masking.in_force import masked_head
 from cluster.systems.replies import BadReply
 from cluster.systems.system import Fail, Node, Service, System
 from cluster.worlds.assertion_writes import VARIABLE
@@ -189,7 +190,7 @@ class _ClientProgram:
         except ValueError:
             answer = None
         if not isinstance(answer, dict):
-            shown = line[:_SHOWN_BYTES].decode(errors="replace").strip()
+            shown = masked_head(line, _SHOWN_BYTES).decode(errors="replace").strip()
             raise ConnectionError(f"{self._name} wrote a line that is no JSON object: {shown}")
         self._owes = False
         return answer

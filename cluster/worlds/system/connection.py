@@ -14,6 +14,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
+from cluster.masking.in_force import masked
 from cluster.requests import BAD_REPLY, Reply, Request, ok, refused, unknown
 from cluster.systems.replies import BadReply, check_result
 from cluster.systems.system import Fail, Node, Service, System
@@ -84,7 +85,9 @@ class SystemConnection:
         except BadReply as reply:
             self._succeeded(began_ns)  # the node serves, so nothing need wait for it
             self._forget()
-            return unknown(BAD_REPLY, f"{self.node} answered with what nobody wrote: {reply}")
+            return unknown(
+                BAD_REPLY, f"{self.node} answered with what nobody wrote: {masked(str(reply))}"
+            )
         except Fail as failure:
             return refused("failed", _one_line(failure))
         except Exception as error:  # noqa: BLE001 - a user's client may raise anything
@@ -145,5 +148,5 @@ async def _close(close: Any) -> None:
 
 def _one_line(error: BaseException) -> str:
     """Return the error as one line."""
-    text = " ".join(str(error).split())
+    text = " ".join(masked(str(error)).split())
     return text or type(error).__name__

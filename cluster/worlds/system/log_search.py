@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import BinaryIO, NamedTuple
 
+from cluster.masking.in_force import masked
 from cluster.systems.log_errors import LOG_ERRORS, UNCAUGHT
 from cluster.telling_line import announced_error
 
@@ -77,8 +78,9 @@ def find_matches(log: BinaryIO, end: int, patterns: Sequence[str]) -> Iterator[M
                 chosen = [pattern for pattern, its_word in searches if its_word == word]
                 found |= _matches(lines, word.decode(), chosen)
         for number in sorted(found):
-            whole = lines[number][:_ERROR_MAX]
-            error = announced_error([whole, *lines[number + 1 : number + _FOLLOWING]]) or whole
+            whole = masked(lines[number])[:_ERROR_MAX]
+            following = masked("\n".join(lines[number + 1 : number + _FOLLOWING])).split("\n")
+            error = announced_error([whole, *following]) or whole
             yield Match(found[number], "" if error == found[number] else error)
 
 
@@ -133,7 +135,8 @@ def _matches(
 
 
 def _shortened(line: str, start: int) -> str:
-    """Return a part of `line` that shows the match at `start`."""
+    """Return a part of `line` that shows the match at `start`, without secrets."""
+    line, start = masked(line), len(masked(line[:start]))
     if len(line) <= _LINE_MAX or start < _LINE_MAX // 2:
         return line[:_LINE_MAX]
     return "..." + line[start - _BEFORE_MATCH :][: _LINE_MAX - len("...")]

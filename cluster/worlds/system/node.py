@@ -11,6 +11,7 @@ from typing import BinaryIO
 import msgspec
 
 from cluster.ledger import legible
+from cluster.masking.in_force import masked
 from cluster.systems.compose.deployment import Container
 from cluster.systems.services import has_client
 from cluster.systems.system import Node, Service
@@ -153,7 +154,7 @@ class NodeSlot:
         with self.host.log.open("rb") as log:
             since = log.seek(max(since, end - LOG_READ_BYTES))
             text, newline, _ = log.read(end - since).rpartition(b"\n")
-        return text.decode(errors="replace").splitlines(), since + len(text + newline)
+        return masked(text.decode(errors="replace")).splitlines(), since + len(text + newline)
 
     def expect_assertions(self) -> str:
         """Return the file for the assertions of the next process, as that sees it."""
@@ -185,7 +186,7 @@ class NodeSlot:
         """Write the command of the newest start into the node's folder."""
         variables = [f"{name}={shlex.quote(value)}" for name, value in environment.items()]
         line = " ".join([*variables, shlex.join(command)])
-        (self.host.log.parent / "command.txt").write_text(line + "\n", encoding="utf-8")
+        (self.host.log.parent / "command.txt").write_text(masked(line) + "\n", encoding="utf-8")
 
 
 def matches(

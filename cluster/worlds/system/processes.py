@@ -12,6 +12,8 @@ from typing import Any
 
 import msgspec
 
+from cluster.masking.mask import Secrets
+from cluster.masking.recognition import passwords_of
 from cluster.node_names import OWN
 from cluster.systems.services import services_of
 from cluster.systems.system import Node, Service, System
@@ -144,6 +146,8 @@ class NodeProcesses(WallTimeline):
             slot.node.version = changes.get("version", slot.node.version)
             command = command_of(service, slot.node)
             environment = dict(service.environment(slot.node))
+            if slot.container is None:  # those of a container are known from its compose file
+                self._mask(Secrets(tuple(passwords_of(environment, command))))
             slot.keep_command(command, environment)
             note_command(self.system, command, environment.values())
             # A kill would take what Python has printed into its buffer. A launcher may read that
@@ -169,6 +173,10 @@ class NodeProcesses(WallTimeline):
                 self._record(
                     VersionStarted(node=node, incarnation=incarnation, version=slot.running_version)
                 )
+
+    def _mask(self, secrets: Secrets) -> None:
+        """Keep these out of all that the run stores."""
+        raise NotImplementedError
 
     def version_of(self, node: str) -> str:
         """See `Versions`."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import os
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Coroutine, Iterable, Mapping, Sequence
 from contextlib import closing
 from functools import partial
 from pathlib import Path
@@ -19,13 +19,16 @@ from typing import Any, BinaryIO
 import msgspec
 
 from cluster.ledger import LedgerPart, LedgerRecord
+from cluster.masking.in_force import mask_error
+from cluster.masking.mask import Secrets
 from cluster.node_names import OWN, by_service, first_service, service_of
 from cluster.requests import CrashOrder
-from cluster.systems.compose.deployment import containers_of
+from cluster.systems.compose.deployment import containers_of, secrets_of
 from cluster.systems.services import client_nodes, services_of
 from cluster.systems.system import System, changes_members
 from cluster.worlds.assertion_writes import Write
 from cluster.worlds.errors import WorldFailed
+from cluster.worlds.masked_folder import RunSecrets
 from cluster.worlds.process.event_loop import ending_nodes
 from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.system import readiness
@@ -79,6 +82,7 @@ class SystemWorld(Members):
         self._first_versions = [*first_versions] or [*self.versions[:1]] * own
         self.commands = ContainerCommands(self._slots, first_start_s(system))
         self._folder = folder
+        self._secrets = RunSecrets(folder, is_guarded=True)
         self._has_clients = True
         self._client_assertions = ClientAssertions(folder / "client-assertions")
         self._writes_go = asyncio.Event()
@@ -91,6 +95,18 @@ class SystemWorld(Members):
         self.awaited: Mapping[str, str] = {}
         self.awaited_since_ns = 0
         """See `nemesis.ready.AwaitedNodes`."""
+
+    def run(self, main: Coroutine[Any, Any, None]) -> None:
+        """See `WallTimeline`. However it ends, its errors, logs and disks are masked."""
+        with closing(self._secrets):
+            try:
+                super().run(main)
+            except BaseException as error:
+                mask_error(error)
+                raise
+
+    def _mask(self, secrets: Secrets) -> None:
+        self._secrets.add(secrets)
 
     def _close(self) -> None:
         with closing(self._hosts):
@@ -111,6 +127,7 @@ class SystemWorld(Members):
 
     async def up(self) -> None:
         """See `World`. Prepares every node, starts it and waits until it is ready."""
+        self._mask(secrets_of(self.system))
         await self._hosts.open()
         self.program = await asyncio.to_thread(program_versions, self.system, self._hosts.version)
         if services_of(self.system):

@@ -8,6 +8,7 @@ paths alone.
 from __future__ import annotations
 
 import os
+import sys
 import tomllib
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,11 +16,13 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from cluster.systems.compose.record import restore
+from cluster.systems.compose.record import Differences, files_of_values, restore, stand_ins
 from cluster.systems.option_paths import without_folder
+from commands.campaign.project.completion import completed, found_around
 from commands.campaign.project.extensions import add_project, project_folders, register_stored
 from commands.campaign.project.files import hash_of, is_readable
 from commands.campaign.project.modes import restore_modes
+from commands.campaign.project.private_files import is_named_like_a_key
 from commands.campaign.project.systems import absolute_paths, is_file, load_system
 from harness.errors import UserMistake
 from harness.records.project import COPIES, Project, has_project, read_project
@@ -48,17 +51,31 @@ class ProgramCopy(msgspec.Struct, frozen=True, kw_only=True):
     """The files that are not as in the run."""
     missing: tuple[str, ...] = ()
     """Those of them that cannot be read at all."""
+    left_out: tuple[str, ...] = ()
+    """What the run has not stored, and is missing here or differs. Then a pass proves no fix."""
+    completes: Path | None = None
+    """The kept copy, if `root` is a temporary one that also has the files which were left out."""
 
     @property
     def file(self) -> str:
         """The file or name that stands for the program."""
-        main = self.root / self.project.main if self.root and self.project else ""
-        return self.system if self.source == "given" else str(main or self.system)
+        root = self.completes or self.root
+        main = root / self.project.main if root and self.project else ""
+        is_given = self.source == "given" and self.completes is None
+        return self.system if is_given else str(main or self.system)
 
     @property
     def is_moved(self) -> bool:
         """Whether this copy is in another folder than the program of the run."""
         return self.project is not None and self.root != Path(self.project.root)
+
+    @property
+    def doubt(self) -> str:
+        """Says what follows from `left_out`."""
+        return (
+            f"this proves no fix: {', '.join(self.left_out)}; "
+            "supply what the run has not stored, in the shell or the current folder"
+        )
 
     def register(self, run: RunFolder) -> None:
         """Load the workload and the nemeses of `run` from this copy, and let modules be imported
@@ -103,6 +120,8 @@ class ProgramCopy(msgspec.Struct, frozen=True, kw_only=True):
         if self.missing:
             reason = "; too large or secret to be kept" if self.source == "kept" else ""
             lines.append(f"  missing:   {listed(self.missing)}{reason}")
+        if self.left_out:
+            lines.append(f"  warning:   {self.doubt}")
         if self.project is not None and self._names_original(self.project):
             lines.append(
                 f"  warning:   it names files in {self.project.root}, which are not of this copy; "
@@ -122,6 +141,7 @@ class ProgramCopy(msgspec.Struct, frozen=True, kw_only=True):
             "program_file": self.file,
             "program_source": self.source,
             "changed_files": [*self.changed],
+            "left_out": [*self.left_out],
         }
 
 
@@ -141,13 +161,51 @@ def choose_copy(run: RunFolder, given: str | None = None) -> ProgramCopy:
         kept = kept_copy(run.path, copy.project)
         if copy.root.resolve() == kept.resolve():
             restore_modes(copy.project, kept)
-    if (project := read_project(run.path)) and project.deployment:
+            copy = _completed(copy, copy.project, copy.root)
+    project = read_project(run.path)
+    if project is None:
+        return copy
+    changed, left_out = Differences([], [])
+    if project.deployment:
         try:
-            changed = restore(project.deployment, Path(copy.system))
+            changed, left_out = restore(project.deployment, Path(copy.system))
         except (ValueError, OSError) as error:
-            raise UserMistake(f"{copy.system}: {error}") from None
-        return msgspec.structs.replace(copy, changed=(*copy.changed, *changed))
-    return copy
+            lacks = f"; missing: {listed(copy.missing)}" if copy.missing else ""
+            raise UserMistake(f"{copy.file}: {error}{lacks}") from None
+    left_out += _files_left_out(copy, project)
+    return msgspec.structs.replace(copy, changed=(*copy.changed, *changed), left_out=(*left_out,))
+
+
+def _completed(copy: ProgramCopy, project: Project, kept: Path) -> ProgramCopy:
+    """Return the `kept` copy of a compose project with what it lacks from its surroundings."""
+    if project.deployment is None or not Path(copy.system).is_relative_to(kept):
+        return copy
+    found = found_around(project, copy.missing)
+    texts = stand_ins(project.deployment, Path(copy.system))
+    missing = tuple(name for name in copy.missing if name not in found)
+    written = {name: texts[kept / name] for name in missing if kept / name in texts}
+    if not found and not written:
+        return copy
+    root = completed(kept, project, found, written)
+    whole = _copy(copy.source, root, str(root / Path(copy.system).relative_to(kept)), project)
+    return msgspec.structs.replace(whole, missing=missing, completes=kept)
+
+
+def _files_left_out(copy: ProgramCopy, project: Project) -> list[str]:
+    """Say which files are missing that the run has not kept, and which keys differ.
+
+    Any other file that differs may be the fix.
+    """
+    by_value = files_of_values(project.deployment) if project.deployment else ()
+    found = []
+    for name in copy.changed:
+        if Path(name).name in by_value:
+            continue
+        if name not in copy.missing:
+            found += [f"{name} differs"] if is_named_like_a_key(name) else []
+        elif copy.source == "kept" or name in project.private:
+            found.append(f"{name} is missing")
+    return found
 
 
 def _chosen(run: RunFolder, given: str | None) -> ProgramCopy:
@@ -194,7 +252,10 @@ def stored_in_place(scenario: Scenario, file: Path) -> Scenario:
     run = RunFolder(file.absolute().parent)
     if file.name != run.scenario.name or not has_project(run.path):
         return scenario
-    return choose_copy(run).in_place(scenario, run)
+    copy = choose_copy(run)
+    if copy.left_out:
+        sys.stderr.write(f"reprise: {copy.doubt}\n")
+    return copy.in_place(scenario, run)
 
 
 def kept_copy(run: Path, project: Project) -> Path:

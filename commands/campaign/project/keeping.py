@@ -7,7 +7,6 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Iterable, Sequence
-from fnmatch import fnmatch
 from pathlib import Path
 from typing import Final
 
@@ -18,6 +17,7 @@ from cluster.systems.compose.record import record_of
 from commands.campaign.project.extensions import extension_files
 from commands.campaign.project.files import hash_of, is_readable
 from commands.campaign.project.modes import restore_modes
+from commands.campaign.project.private_files import private_among
 from commands.campaign.project.references import References
 from commands.campaign.project.systems import is_file
 from harness.records.project import COPIES, Project, has_project, read_project, write_project
@@ -26,19 +26,6 @@ from harness.store import RunFolder
 
 BYTES_MAX: Final = 64_000_000
 """A run keeps copies up to this size in all, the smallest files first."""
-
-_SECRETS: Final = (
-    ".env*",
-    "*.env",
-    ".netrc",
-    ".pgpass",
-    "*.key",
-    "*.pem",
-    "*.p12",
-    "*.jks",
-    "id_*sa",
-)
-"""Files of these names are never copied: stores get uploaded."""
 
 
 class Used(msgspec.Struct, frozen=True, kw_only=True):
@@ -65,7 +52,7 @@ def keep_project(scenario: Scenario, used: Used, run: RunFolder, *, copies: bool
 def copy_project(project: Project, run: Path, *, like: Path) -> None:
     """Copy the files of `project` to the folder `run`, with the mode of its file `like`."""
     root = Path(project.root)
-    for name in _to_copy(root, project.files):
+    for name in _to_copy(root, sorted(project.files.keys() - project.private)):
         (copy := run / COPIES / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(root / name, copy)
         # Whoever can read the run can replay it, and its owner can edit the copy.
@@ -85,12 +72,14 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
     if main is None or not _has_plain_name(main):
         return None
     found = References(main.parent, filter(None, sys.path))
-    deployed = used.deployment.files if used.deployment else ()
-    for file in (*own, *map(Path, (*deployed, *used.opened))):
+    for file in (*own, *map(Path, used.opened)):
         found.add(file)
     for command in (*used.commands, options):
         found.add_command(command)
     found.follow()
+    # These are not followed: a container cannot reach a file that it was not given.
+    for name in used.deployment.files if used.deployment else ():
+        found.add(name)
     files = [one for one in found.files if _belongs(one, main) and not one.is_relative_to(run)]
     root = Path(os.path.commonpath([file.parent for file in (main, *files)]))
 
@@ -102,6 +91,7 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
         place=_place(root),
         main=relative(main),
         files={relative(file): hash_of(file) for file in sorted({main, *files})},
+        private=[*map(relative, private_among(sorted({*files} - {main}), used.deployment))],
         executable=[relative(file) for file in sorted({main, *files}) if os.access(file, os.X_OK)],
         extensions={name: relative(file) for name, file in extensions.items() if file in files},
         python_path=[relative(one) for one in found.python_path_used if one.is_relative_to(root)],
@@ -159,8 +149,7 @@ def _to_copy(root: Path, names: Iterable[str]) -> list[str]:
     sizes = {name: (root / name).stat().st_size for name in names if is_readable(root / name)}
     chosen, total = [], 0
     for name in sorted(sizes, key=lambda name: sizes[name]):
-        if not any(fnmatch(Path(name).name, pattern) for pattern in _SECRETS):
-            total += sizes[name]
-            if total <= BYTES_MAX:
-                chosen.append(name)
+        total += sizes[name]
+        if total <= BYTES_MAX:
+            chosen.append(name)
     return chosen

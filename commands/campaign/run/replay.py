@@ -151,6 +151,7 @@ def _reasons(versions: dict[str, list[str]], copy: ProgramCopy, *, of_system: bo
         f"{name} was {old}, is {new}" for name, (old, new) in versions.items() if name not in named
     ]
     reasons = [f"the program has changed ({listed(copy.changed)})"] if copy.changed else []
+    reasons += [listed(copy.left_out)] if copy.left_out else []
     if of_system and "code" in versions:
         reasons += ["the simulator has changed (Reprise was {}, is {})".format(*versions["code"])]
     reasons += [f"the versions differ ({listed(others)})"] if others else []

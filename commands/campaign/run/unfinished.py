@@ -5,7 +5,10 @@ from __future__ import annotations
 from contextlib import suppress
 
 from cluster.systems.catalogue import registered_systems
+from cluster.systems.compose.deployment import deployment_in, secrets_of
 from cluster.systems.services import own_nodes
+from cluster.worlds.masked_folder import mask_abandoned
+from commands.campaign.project.keeping import Used
 from commands.campaign.project.systems import is_file, load_system, name_of
 from commands.campaign.run.cutting_off import cut_words
 from commands.campaign.run.outcome import Finished
@@ -30,6 +33,7 @@ def store_unfinished(
     what = cut_words("; ".join(filter(None, [times, _waiting_for(folder)])), is_first=is_first)
     is_named = is_file(scenario.system) or scenario.system in registered_systems()
     kind = load_system(scenario.system) if is_named else None
+    mask_abandoned(folder.path, secrets_of(kind))
     system = name_of(kind) if kind else ""
     nodes = own_nodes(kind, scenario.nodes) if kind else node_names(scenario.nodes)
     run = Run(nodes=nodes, history=[], trace=[], options={}, final_state={})
@@ -45,7 +49,8 @@ def store_unfinished(
         duration_ns=0,
         **({"system": system} if system else {}),
     )
-    finished = Finished(scenario=scenario, results=found, history=[], trace=[], draws={})
+    used = Used(deployment=deployment_in(kind))
+    finished = Finished(scenario=scenario, results=found, history=[], trace=[], draws={}, used=used)
     return store_finished(finished, folder)
 
 

@@ -132,6 +132,32 @@ def test_each_run_from_python_sees_the_edits_before_it(tmp_path, images):
     assert loading.load_deployment(file).containers != before
 
 
+def test_a_kept_disk_has_only_those_mounted_files_whose_content_has_changed(tmp_path):
+    """The others may be private. The originals stay."""
+    originals = [write(tmp_path, f"host/{name}", "old") for name in ("touched", "edited")]
+    mount = Mount(kind="bind", target="/app", source=str(tmp_path / "host"))
+    db = Container(image="", image_id="", command=(), names=("db",), mounts=(mount,))
+    site = Site({"db": db}, {"db": Image(str(tmp_path / "image"), [], 0)}, {}, str)
+    files = NodeFiles("db", site, disk=str(tmp_path / "disk"), beside=str(tmp_path / "beside"))
+    write(tmp_path, "disk/app/touched", "old")
+    edited = write(tmp_path, "disk/app/edited", "new")
+
+    files.remove_unchanged()
+
+    assert [*edited.parent.iterdir()] == [edited]
+    assert all(map(Path.exists, originals))
+
+
+def test_an_ignored_file_gives_no_new_image(tmp_path, images):
+    """The copy that a run has kept lacks it."""
+    write(tmp_path, ".dockerignore", "private")
+    before = built(tmp_path)
+
+    write(tmp_path, "private/account")
+
+    assert built(tmp_path) == before
+
+
 def test_only_the_newest_built_images_stay(tmp_path, images):
     """The user's images stay too."""
     images |= {f"reprise-built:{number}": "5" for number in range(60)}

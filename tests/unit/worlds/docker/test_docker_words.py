@@ -68,6 +68,7 @@ def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
     parts = {path.name for path in root.iterdir()} - {"__pycache__", "py.typed"}
 
     assert parts - packed == {
+        "masking",
         "command_name.py",
         "image",
         "log_record.py",

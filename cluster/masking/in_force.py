@@ -1,0 +1,56 @@
+"""The masks of the run under way, for all code that reads what a program or a client has said.
+
+They belong to the process: output is read in many threads, by functions that know no run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from contextlib import suppress
+
+from cluster.masking.mask import Mask
+
+_masks: dict[Hashable, Mask] = {}
+
+
+def put_in_force(owner: Hashable, mask: Mask) -> None:
+    """Apply `mask` from now on, in place of an earlier one of this `owner`."""
+    _masks[owner] = mask
+
+
+def lift(owner: Hashable) -> None:
+    """Stop applying the mask of `owner`, if it has one."""
+    _masks.pop(owner, None)
+
+
+def masked(text: str) -> str:
+    """Return `text` without secrets. Call this before shortening it: half a secret is not found."""
+    for mask in [*_masks.values()]:
+        text = mask.text(text)
+    return text
+
+
+def masked_head(data: bytes, size: int) -> bytes:
+    """Return the first `size` bytes of `data` without secrets, even one that they cut in two."""
+    for mask in [*_masks.values()]:
+        data = mask.data(bytes(data[: size + mask.reach_bytes]))
+    return bytes(data[:size])
+
+
+def mask_error(error: BaseException) -> None:
+    """Mask the texts of `error`, and of the errors that its traceback shows. Its class stays."""
+    errors = [error] if _masks else []
+    for one in errors:
+        for name in ("args", "strerror", "filename", *vars(one)):
+            if isinstance(value := getattr(one, name, None), str | list | tuple):
+                with suppress(AttributeError):  # a frozen class
+                    setattr(one, name, _masked_value(value))
+        members = one.exceptions if isinstance(one, BaseExceptionGroup) else ()
+        linked = (one.__cause__, one.__context__, *members)
+        errors += [other for other in linked if other is not None and other not in errors]
+
+
+def _masked_value(value: object) -> object:
+    if type(value) is list or type(value) is tuple:
+        return type(value)(map(_masked_value, value))
+    return masked(value) if isinstance(value, str) else value

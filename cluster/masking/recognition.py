@@ -1,0 +1,66 @@
+"""Tells passwords from harmless values, by their names and their forms. Pure."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterable, Iterator, Mapping
+from urllib.parse import unquote
+
+_NAME_END = (
+    r"(?:pass(?:word|wd|phrase)s?|(?<!by)pass|pw|(?<=[_.-])pwd|secret|(?:master|cli_)auth"
+    r"|(?<!cluster[_-])token|(?:api|access|secret|private|master|encryption)[_-]?key)"
+)
+"""How the name of a password ends. The cluster token of etcd is only a label."""
+_NAMES_A_PASSWORD = re.compile(rf"{_NAME_END}[_\d]*$", re.IGNORECASE)
+_SUGGESTS_A_SECRET = re.compile(
+    r"PASS|SECRET|TOKEN|KEY|CRED|AUTH|PRIVATE|SALT|PEPPER|COOKIE|LICEN[SC]E|PHRASE|SIGNATURE"
+    r"|PWD?(?![A-Z])|(?<![A-Z])(?:PIN|PAT|PSK|T?OTP|JWT|HMAC|DSN)(?![A-Z])",
+    re.IGNORECASE,
+)
+_NUMBER = re.compile(r"[-+v]?\d{1,12}(?:\.\d{1,6}){0,3}(?i:[kmgt]i?b?|[num]?s|min|[bhd%])?")
+_WORD = re.compile(r"[A-Z]?[a-z]{1,14}(?:[-_ ][a-z]{1,11})?|[A-Z]{1,14}(?:[-_ ][A-Z]{1,11})?")
+"""A setting may have two parts, as ``allkeys-lru`` and ``read committed``."""
+_KEY = re.compile(r"(?!/)[\w+/-]{16,}=*")
+"""A generated key, or a line of one."""
+_IN_A_URL = re.compile(r"://[^\s:/@]*:([^\s/]+)@|://([^\s:/@]{16,})@")
+_NAMED = re.compile(
+    rf"""(?:{_NAME_END}(?:["']? ?= ?|["']: ?|: )|--(?!no-|skip-)[\w-]*{_NAME_END} +(?!-))"""
+    r"""(?:"([^"]+)"|'([^']+)'|([^\s"'&;,]+))""",
+    re.IGNORECASE,
+)
+_REFERENCE = re.compile(r"\$(?:[({].*|[A-Z_]+|\d)|/[a-z]+/.*")
+"""A variable that a shell fills in, or the file in which the password stands."""
+
+
+def is_harmless(name: str, value: str) -> bool:
+    """Return whether `value` is a number or a plain word, and its `name` suggests no secret."""
+    is_plain = _NUMBER.fullmatch(value) or _WORD.fullmatch(value)
+    return not value or (bool(is_plain) and not _SUGGESTS_A_SECRET.search(name))
+
+
+def is_key(name: str, value: str) -> bool:
+    """Return whether `value` looks generated, and its `name` suggests a secret."""
+    return bool(_SUGGESTS_A_SECRET.search(name) and _KEY.fullmatch(value))
+
+
+def passwords_of(variables: Mapping[str, str], command: Iterable[str] = ()) -> list[str]:
+    """Return the passwords in the variables and the command of a program."""
+    found = [value for name, value in variables.items() if _NAMES_A_PASSWORD.search(name)]
+    words = [*command]
+    for text in (*variables.values(), *words, shlex.join(words)):
+        found += _passwords_in(text)
+    return [one for one in found if one and not _REFERENCE.fullmatch(one)]
+
+
+def passwords_of_file(text: str) -> list[str]:
+    """Return the passwords in a secret file: all of it, and parts that a program may show alone."""
+    words = [line.strip() for line in text.splitlines() if re.fullmatch(r"\s*\S{8,}\s*", line)]
+    keys = [key for key in _KEY.findall(text) if not re.fullmatch(r"[a-z_-]+|[A-Z_-]+=?", key)]
+    return [text.strip(), *words, *keys, *_passwords_in(text)]
+
+
+def _passwords_in(text: str) -> Iterator[str]:
+    for pattern in (_IN_A_URL, _NAMED):
+        for password in map("".join, pattern.findall(text)):
+            yield from (password, unquote(password))

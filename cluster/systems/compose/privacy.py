@@ -1,0 +1,91 @@
+"""Decides which values from the surroundings of a compose file a run stores, and which it masks."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+from cluster.masking.mask import Secrets, is_ordinary
+from cluster.masking.recognition import is_harmless, is_key, passwords_of, passwords_of_file
+from cluster.systems.compose.deployment import Container, Taken
+from cluster.systems.compose.keys import Keys
+from cluster.systems.compose.reader import SETTINGS
+from cluster.systems.compose.settings import KEEP_VARIABLES
+from cluster.systems.compose.surroundings import Surroundings, text_of
+
+_SECRET_CHARACTERS_MAX = 1 << 14
+"""So much of a secret file is searched for passwords."""
+
+
+def secret_files(project: Keys) -> dict[str, Path]:
+    """Return the files of the table ``secrets``, by their names there."""
+    table = project.get("secrets") or {}
+    return {name: Path(keys["file"]) for name, keys in table.items() if "file" in (keys or {})}
+
+
+def sorted_out(
+    around: Surroundings, project: Keys, containers: Mapping[str, Container]
+) -> tuple[tuple[Taken, ...], Secrets]:
+    """Return what a resolved `project` has taken from `around` it, and the secrets of its runs."""
+    listed = _listed(project)
+    shell = {name: os.environ[name] for name in sorted(around.names) if name in os.environ}
+    tables = [shell, around.dot_env, *around.env_files.values()]
+    # Versions of Compose differ in how they read quotes and dollars; a container has the result.
+    unsure = {name for table in tables for name in table if {*table[name]} & {*"$\\'\"#"}}
+    tables += [
+        {name: value for name, value in one.environment.items() if name in unsure}
+        for one in containers.values()
+    ]
+    pairs = [pair for table in tables for pair in table.items()]
+    files = {name: text_of(file) for name, file in secret_files(project).items()}
+
+    passwords = {*_passwords_in_use(project, containers)}
+    passwords.update(value for name, value in pairs if is_key(name, value))
+    passwords.update(*map(passwords_of, tables))
+    passwords.update(*(passwords_of_file(text[:_SECRET_CHARACTERS_MAX]) for text in files.values()))
+
+    def is_stored(name: str, value: str) -> bool:
+        if name in listed or name == "COMPOSE_PROFILES":
+            return True
+        return is_harmless(name, value) and (value not in passwords or is_ordinary(value))
+
+    filled = {name: value for name, value in around.dot_env.items() if name in around.names} | shell
+    taken = [
+        Taken(name=name, env_file=file, value=value, is_stored=is_stored(name, value))
+        for file, table in {"": filled, **around.env_files}.items()
+        for name, value in table.items()
+    ]
+    for name, file in secret_files(project).items():
+        if os.path.isfile(file):  # noqa: PTH113 - never raises
+            taken.append(Taken(name=name, secret_file=file.name, value=files[name]))
+    # Stars for the name of a node or an image would hide nothing.
+    shown = {"", *containers, *(one.get("image") for one in project["services"].values())}
+    shown.update(value for name, value in pairs if name in listed)
+    values = {value for name, value in pairs if not is_stored(name, value)}
+    values = {value for value in values if not _has_only_addresses(value, containers)}
+    return tuple(taken), Secrets(tuple(sorted(passwords - shown)), tuple(sorted(values - shown)))
+
+
+def _has_only_addresses(value: str, containers: Mapping[str, Container]) -> bool:
+    """Stars for the address of one node would give an error about it a cause of its own."""
+    names = {name for one in containers.values() for name in one.names}
+    return names.issuperset(re.split(r"[\s,;=]+", re.sub(r"\b[a-z]+://|:\d{1,5}\b/?", "", value)))
+
+
+def _listed(project: Keys) -> list[str]:
+    """Return the variables that the user lets a run store; `check_settings` reports mistakes."""
+    settings = project.get(SETTINGS)
+    listed = settings.get(KEEP_VARIABLES) if isinstance(settings, dict) else None
+    return listed if isinstance(listed, list) else []
+
+
+def _passwords_in_use(project: Keys, containers: Mapping[str, Container]) -> Iterator[str]:
+    for one in containers.values():
+        yield str(one.settings.get("password", ""))
+        yield from passwords_of(one.environment, one.command)
+        yield from passwords_of({}, one.health.command if one.health else ())
+    for service in project["services"].values():
+        arguments = service.get("build", {}).get("args", {})
+        yield from passwords_of({name: str(value or "") for name, value in arguments.items()})
