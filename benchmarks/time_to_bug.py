@@ -262,7 +262,9 @@ def main() -> None:
     parser.add_argument("--not-this", action="store_true", help="measure only that checkout")
     parser.add_argument("--only", default="", help="bugs, separated by commas")
     parser.add_argument("--shift", type=int, default=0, help="added to every seed")
-    parser.add_argument("--rounds", type=int, default=2, help="searches for each bug in announced")
+    parser.add_argument(
+        "--rounds", type=int, default=SEARCHES, help="searches for each bug in announced"
+    )
     given = parser.parse_args()
     given.checkouts = [ROOT] * (not given.not_this)
     given.checkouts += [given.beside.resolve()] if given.beside else []

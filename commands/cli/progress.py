@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final, Protocol, TextIO
 
+from commands.campaign.run.stages import PROGRESS_THREAD
 from commands.cli.terminal import guarded_streams, unguarded
 from harness.history.shown import printable
 
@@ -122,7 +123,7 @@ def ticking(bar: Progress, budget_s: float | None) -> Iterator[Callable[[int, st
             at(*last)
             over.wait(_TICK_S)
 
-    thread = threading.Thread(target=tick, name="progress", daemon=True)
+    thread = threading.Thread(target=tick, name=PROGRESS_THREAD, daemon=True)
     thread.start()
     try:
         yield at
@@ -145,8 +146,11 @@ def _rich(what: str, total: int, unit: str) -> Iterator[Progress]:
         TimeElapsedColumn(),
         TextColumn("{task.fields[note]}", style="dim", markup=False),
     )
+    threads = {*threading.enumerate()}
     # The bar takes over both streams, to print above itself.
     with Bar(*columns, console=Console(file=unguarded(sys.stderr))) as bar, guarded_streams():
+        for thread in {*threading.enumerate()} - threads:
+            thread.name = PROGRESS_THREAD
         task = bar.add_task(printable(what), total=total or None, note="")
 
         class _Terminal:

@@ -154,7 +154,7 @@ class Processes(Executor):
 
     def start(self, task: Any, call: Callable[[], Any]) -> None:
         if not self._idle:
-            self._idle.append(WorkerProcess(self._stop_flag, self._preload))
+            self._idle.append(WorkerProcess(self._stop_flag, self._preload, may_fork=self._reuse))
         self._idle[0].send(call)
         self.running[self._idle.popleft()] = task
         self._cpu_samples.clear()  # they do not show the load of this call

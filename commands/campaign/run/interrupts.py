@@ -8,6 +8,7 @@ marked as `interruptible`.
 
 from __future__ import annotations
 
+import os
 import signal
 import threading
 import time
@@ -28,6 +29,7 @@ class _State(threading.local):
 
 
 _state = _State()
+os.register_at_fork(after_in_child=lambda: vars(_state).clear())  # a worker has its own signals
 
 
 def _note(_number: int, _frame: object) -> None:

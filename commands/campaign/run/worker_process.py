@@ -18,12 +18,15 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from ctypes import c_bool
 from multiprocessing.connection import Connection
+from multiprocessing.util import register_after_fork
+from pathlib import Path
 from typing import Any, Final
 
 from commands.campaign.project.extensions import registered_files, reload
 from commands.campaign.run.cutting_off import STOP_FLAG
 from commands.campaign.run.interrupts import deferring_interrupts
 from commands.campaign.run.process_note import ProcessNote, writing_note
+from commands.campaign.run.stages import PROGRESS_THREAD
 from harness.errors import HarnessError, RunFailed
 
 _CLEANUP_S: Final = 20.0
@@ -40,10 +43,14 @@ class WorkerDied(RunFailed):
 class WorkerProcess:
     """The parent's side of a worker, which makes one call at a time."""
 
-    def __init__(self, stop_flag: c_bool, preload: Sequence[str]) -> None:
-        context = multiprocessing.get_context("forkserver")
+    def __init__(self, stop_flag: c_bool, preload: Sequence[str], *, may_fork: bool) -> None:
+        # A fork server imports Reprise once more, which takes as long as a short simulated run.
+        method = "fork" if may_fork and is_safe_to_fork() else "forkserver"
+        context: Any = multiprocessing.get_context(method)
         context.set_forkserver_preload([*preload])
-        self.connection, theirs = context.Pipe()
+        self.connection, theirs = multiprocessing.Pipe()
+        # A worker that kept a copy of our end would never see that we are gone.
+        register_after_fork(self.connection, Connection.close)
         self.note = ProcessNote()
         # The fork server may be older than the user's files and this environment.
         given = (theirs, stop_flag, registered_files(), dict(os.environ), self.note.path)
@@ -77,11 +84,23 @@ class WorkerProcess:
         self.connection.close()
 
 
+def is_safe_to_fork() -> bool:
+    """Return whether no other thread may hold a lock that a worker needs. Those that show progress
+    lock only the output streams, which a worker opens anew.
+    """
+    harmless = sum(thread.name == PROGRESS_THREAD for thread in threading.enumerate())
+    # Unlike `threading`, /proc also knows the threads of compiled libraries.
+    return len([*Path("/proc/self/task").glob("*")]) == 1 + harmless
+
+
 def _serve(
     connection: Connection, stop_flag: c_bool, files: Any, environment: dict[str, str], note: str
 ) -> None:
     # Ctrl-C and `timeout` signal a whole group, but the parent decides how runs end.
     os.setpgid(0, 0)
+    with suppress(OSError):  # they may be closed
+        sys.stdout = os.fdopen(1, "w", buffering=1, errors="replace", closefd=False)
+        sys.stderr = os.fdopen(2, "w", buffering=1, errors="replace", closefd=False)
     os.environ.clear()
     os.environ.update(environment)
     STOP_FLAG.set(stop_flag)
@@ -97,9 +116,6 @@ def _serve(
                 reply = pickle.dumps((pickle.loads(request)(), None))  # noqa: S301 - from the parent
             except BaseException as error:  # noqa: BLE001 - the parent handles it
                 reply = _pickled_error(error)
-            if sys.stdout:
-                with suppress(OSError):
-                    sys.stdout.flush()  # what a client has printed would be lost with the process
             connection.send_bytes(reply)
     os._exit(0)  # Python would wait for the threads of a client
 

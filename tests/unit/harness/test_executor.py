@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import threading
 from concurrent.futures import Future
 from concurrent.futures.process import BrokenProcessPool
 from contextlib import closing
@@ -16,7 +17,7 @@ import pytest
 from commands.campaign.run.cutting_off import OutOfTime, give_up_at
 from commands.campaign.run.executor import Inline, Processes, Remote, Threads
 from commands.campaign.run.interrupts import deferring_interrupts, interruptible, is_interrupted
-from commands.campaign.run.worker_process import WorkerDied
+from commands.campaign.run.worker_process import WorkerDied, is_safe_to_fork
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.first_release import carried_out
 from harness.scenario import Scenario
@@ -89,3 +90,15 @@ def test_a_signal_is_only_noted_until_work_may_be_thrown_away() -> None:
         assert signal.getsignal(signal.SIGTERM) is signal.default_int_handler
     finally:
         signal.signal(signal.SIGTERM, before)
+
+
+def test_a_process_with_an_unknown_thread_is_not_forked() -> None:
+    """The thread may hold a lock, which nobody would release in the worker."""
+    over = threading.Event()
+    thread = threading.Thread(target=over.wait)
+    thread.start()
+    is_safe = is_safe_to_fork()
+    over.set()
+    thread.join()
+
+    assert not is_safe
