@@ -14,7 +14,7 @@ import socket
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, redirect_stdout, suppress
 from copy import copy
 from io import StringIO
@@ -23,8 +23,10 @@ from typing import Any
 
 import pytest
 
+from commands.campaign.search.dask_pool import dask_pool
 from commands.cli import main
 from commands.cli.exit_codes import Exit
+from harness.scenario import Scenario
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -44,20 +46,37 @@ class Machines:
         self.address = f"tcp://127.0.0.1:{port}"
         self._start("scheduler", "--port", str(port), "--no-dashboard", ready="Scheduler at")
 
-    def worker(self, code: Path = ROOT) -> subprocess.Popen[bytes]:
+    def worker(self, code: Path = ROOT, launcher: Sequence[str] = ()) -> subprocess.Popen[bytes]:
         """Start a worker that runs the packages in `code`."""
         options = ("--nthreads", "1", "--no-nanny", "--no-dashboard")
-        return self._start("worker", self.address, *options, code=code, ready="Registered to")
+        return self._start(
+            "worker", self.address, *options, code=code, launcher=launcher, ready="Registered to"
+        )
 
     def _start(
-        self, what: str, *arguments: str, ready: str, code: Path = ROOT
+        self,
+        what: str,
+        *arguments: str,
+        ready: str,
+        code: Path = ROOT,
+        launcher: Sequence[str] = (),
     ) -> subprocess.Popen[bytes]:
         log = self._folder / f"{len(list(self._folder.glob('*.log')))}.log"
         with log.open("wb") as file:
             process = subprocess.Popen(
-                [sys.executable, "-P", "-m", "dask", what, *arguments, "--host", "127.0.0.1"],
+                [
+                    *launcher,
+                    sys.executable,
+                    "-P",
+                    "-m",
+                    "dask",
+                    what,
+                    *arguments,
+                    "--host",
+                    "127.0.0.1",
+                ],
                 cwd=self._folder,
-                env={**os.environ, "PYTHONPATH": str(code)},
+                env={**os.environ, "PYTHONPATH": str(code), "TMPDIR": str(self._folder)},
                 stderr=file,
             )
         self._stack.callback(process.wait)
@@ -185,3 +204,155 @@ def test_an_embedded_cluster_ends_with_its_search(tmp_path: Path, number: signal
         assert command.returncode == Exit.INTERRUPTED
         assert output.splitlines()[0].endswith("; interrupted")
         assert all(line.startswith("searching set") for line in errors.splitlines()), errors
+
+
+SERVER = """#!{python} -S
+import socket, sys
+total = 0
+listener = socket.create_server((sys.argv[1], 7000))
+while True:
+    with listener.accept()[0] as client:
+        if amount := client.recv(64):
+            total += {factor} * int(amount)
+            client.send(b"%d" % total)
+"""
+SYSTEM = """
+import socket
+from pathlib import Path
+from reprise import System
+
+BUILD = Path(__file__).parent / "build"
+
+class Client:
+    def __init__(self, node):
+        self.address = (node.address, node.port)
+
+    def increment(self, amount):
+        with socket.create_connection(self.address) as connection:
+            connection.send(b"%d" % amount)
+            return int(connection.recv(64))
+
+    def count(self):
+        return self.increment(0)
+
+class Tally(System):
+    port = 7000
+
+    def command(self, node):
+        return [BUILD / "tally", node.address]
+
+    def client(self, node):
+        return Client(node)
+"""
+PREPARE = """
+    def prepare(self, node):
+        node.run([BUILD / "format"])
+"""
+
+
+def program(file: Path, text: str) -> None:
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_text(text)
+    file.chmod(0o755)
+
+
+def build(project: Path, *, broken: bool) -> None:
+    """Write a counter; a `broken` one loses all increments."""
+    program(project / "build/tally", SERVER.format(python=sys.executable, factor=int(not broken)))
+    program(project / "build/format", "#!/bin/sh\n")
+    (project / "tally.py").write_text(SYSTEM)
+
+
+@pytest.fixture
+def project(tmp_path: Path, require: Callable[[str, str], str]) -> Path:
+    """A project with a broken build."""
+    require("namespaces", "gives a worker other files")
+    require("fuse", "mounts the disks of nodes")
+    build(tmp_path / "team", broken=True)
+    return tmp_path / "team"
+
+
+def seeing(folder: Path, place: Path) -> list[str]:
+    """The launcher of a worker that has `folder` at `place`."""
+    return ["unshare", "-m", "sh", "-c", f'mount --bind {folder} {place} && exec "$@"', "sh"]
+
+
+def search_tally(project: Path, machines: Machines, world: str) -> tuple[int, str]:
+    words = f"search counter --system ../tally.py --world {world} --nemesis none --time-limit 1"
+    (project / "ci").mkdir(exist_ok=True)
+    with reprise(
+        project / "ci", *words.split(), "--seeds", "1", "--scheduler", machines.address
+    ) as far:
+        output = "".join(far.communicate(timeout=TIMEOUT_S))
+    return far.returncode, output
+
+
+def test_a_worker_with_an_older_build_runs_ours(project: Path, machines: Machines) -> None:
+    """It needs no root for that, keeps its own files, and has forgotten ours in the next search."""
+    build(old := project.with_name("old"), broken=False)
+    before = (old / "build/tally").read_text()
+    user = ["unshare", "--user", "--map-user=1000", "--map-group=1000"]
+    machines.worker(launcher=[*seeing(old, project), *user])
+
+    code, output = search_tally(project, machines, "sim")
+    assert code == 1, output
+    assert "does not count" not in output
+    assert (old / "build/tally").read_text() == before
+    build(project, broken=False)
+    code, output = search_tally(project, machines, "sim")
+    assert code == 0, output
+
+
+def test_a_worker_without_the_project_gets_it(project: Path, machines: Machines) -> None:
+    """It also gets a program that only the run shows to be needed; the stored run has both."""
+    (project / "tally.py").write_text(SYSTEM + PREPARE)
+    (empty := project.with_name("empty")).mkdir()
+    machines.worker(launcher=seeing(empty, project))
+    code, output = search_tally(project, machines, "local")
+
+    assert code == 1, output
+    assert f"is repeated: its executable {project}/build/format is missing" in output
+    assert {one.name for one in project.glob("ci/store/latest/project/build/*")} == {
+        "format",
+        "tally",
+    }
+    assert [*empty.iterdir()] == []
+
+
+def test_what_is_not_sent_is_compared(
+    project: Path, machines: Machines, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """One worker has another program on its PATH, and one another key. Both are named."""
+    old, ours, theirs = (project.with_name(name) for name in ("old", "ours", "theirs"))
+    build(ours, broken=True)
+    build(theirs, broken=False)
+    system = SYSTEM.replace(
+        'BUILD / "tally", node.address', '"env", "tally", node.address, "a.key"'
+    )
+    (project / "tally.py").write_text(system)
+    (project / "a.key").write_text("dummy")
+    shutil.copytree(project, old)
+    (old / "a.key").write_text("another dummy")
+    monkeypatch.setenv("PATH", f"{ours}/build", prepend=":")
+    machines.worker(launcher=["env", f"PATH={theirs}/build:{os.environ['PATH']}"])
+    machines.worker(launcher=seeing(old, project))
+    code, output = search_tally(project, machines, "sim")
+
+    assert code == 254, output
+    assert re.search(r"its program tally is \w+, here it is [^(]+\(tcp://127", output)
+    assert re.search(r"a\.key, which cannot be sent, is \w+, here it is [^(]+\(tcp://127", output)
+
+
+def test_a_worker_that_joins_late_gets_the_project(project: Path, machines: Machines) -> None:
+    """It takes over from one that is lost."""
+    build(old := project.with_name("old"), broken=False)
+    first, tally = machines.worker(), project / "build/tally"
+    scenario = Scenario(
+        workload="counter", system=str(project / "tally.py"), world="local", nodes=1
+    )
+    with dask_pool(machines.address, 1, print, scenario) as pool:
+        first.kill()
+        first.wait()
+        machines.worker(launcher=seeing(old, project))
+
+        assert pool.submit(Path.read_text, tally).result(TIMEOUT_S) == tally.read_text()

@@ -104,7 +104,7 @@ class MovedFolders:
     def _merge(self, now: Path, then: Path, parts: Sequence[str]) -> None:
         if "" in parts or not os.access(f"{then}/.", os.R_OK):
             self._make_room(then)
-            _bind(now, then)
+            bind(now, then)
             return
         for name in sorted(os.listdir(now)):
             inner = [part[len(name) + 1 :] for part in parts if part.partition("/")[0] == name]
@@ -118,24 +118,29 @@ class MovedFolders:
         folder = next(filter(os.path.exists, (path, *path.parents)))
         if folder == path or os.access(folder, os.W_OK):
             return
-        cover = Path(HIDDEN, "cover")
-        cover.mkdir(exist_ok=True)
-        mount("none", str(cover), "tmpfs", options="mode=755")
-        for name in sorted(os.listdir(folder)) if os.access(folder, os.R_OK) else ():
-            with suppress(FileNotFoundError):  # another program has just removed it
-                if (folder / name).is_symlink():
-                    (cover / name).symlink_to((folder / name).readlink())
-                else:
-                    _bind(folder / name, cover / name)
-        if folder == folder.parent:  # a mount on the root would not be seen
-            (cover / ".real").mkdir()
-            call("syscall", NUMBERS["pivot_root"], bytes(cover), bytes(cover / ".real"))
-        else:
-            mount(str(cover), str(folder), flags=_MOVE)
+        cover_folder(folder, Path(HIDDEN, "cover"))
         self._covers.append(folder)
 
 
-def _bind(source: Path, target: Path) -> None:
+def cover_folder(folder: Path, cover: Path) -> None:
+    """Put a folder in memory, with the same entries, over `folder`. It is built at `cover`."""
+    cover.mkdir(exist_ok=True)
+    mount("none", str(cover), "tmpfs", options="mode=755")
+    for name in sorted(os.listdir(folder)) if os.access(folder, os.R_OK) else ():
+        with suppress(FileNotFoundError):  # another program has just removed it
+            if (folder / name).is_symlink():
+                (cover / name).symlink_to((folder / name).readlink())
+            else:
+                bind(folder / name, cover / name)
+    if folder == folder.parent:  # a mount on the root would not be seen
+        (cover / ".real").mkdir()
+        call("syscall", NUMBERS["pivot_root"], bytes(cover), bytes(cover / ".real"))
+    else:
+        mount(str(cover), str(folder), flags=_MOVE)
+
+
+def bind(source: Path, target: Path) -> None:
+    """Show `source` at `target`, which is made if it is missing."""
     if not target.exists():
         target.parent.mkdir(parents=True, exist_ok=True)
         (target.mkdir if os.path.isdir(source) else target.touch)()

@@ -237,6 +237,7 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
         digest.update(block)
     ending.fingerprint = digest.hexdigest()
     ending.executed = [*tracer.executed]
+    ending.opened = [*supervisor.names.opened]
     ending.load_ns = now_ns - supervisor.began_ns if supervisor.began_ns else 0
     ending.simulated_ns = now_ns - START_NS
     ending.calls = tracer.calls
@@ -246,9 +247,7 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
         supervisor.recording.store(Path(RUN), supervisor.began_ns)
     if supervisor.prepared.fills:
         ending.kept = supervisor.prepared.kept
-        ending.opened = [*supervisor.names.opened]
     if simulation.folder:
-        ending.opened = [*supervisor.names.opened]
         for name in () if ending.stopped else simulation.nodes:
             if root := supervisor.node(name).root:
                 root.files.remove_unchanged()

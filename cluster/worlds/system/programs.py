@@ -30,7 +30,14 @@ def note_command(
     system: System, command: Sequence[object], variables: Iterable[object] = ()
 ) -> None:
     """Remember that `system` has started `command`: a run keeps the files that it names."""
-    _STARTED.setdefault(system, {})[tuple(map(str, [*command, *variables]))] = None
+    words = tuple(map(str, [*command, *variables]))
+    _STARTED.setdefault(system, {})[words] = None
+    report_usage([words])
+
+
+def report_usage(commands: Sequence[tuple[str, ...]], opened: Sequence[str] = ()) -> None:
+    """Tell an audit hook what a run uses. A worker needs that also of a run that raises."""
+    sys.audit("reprise.used", commands, opened)
 
 
 def noted_commands(system: System) -> list[tuple[str, ...]]:

@@ -66,7 +66,7 @@ class References:
 
     def add_command(self, words: Sequence[str]) -> None:
         """Add what the words of a command name; they may be scripts, or values of variables."""
-        paths = [*dict.fromkeys(Path(one) for word in words for one in _paths_in(word))]
+        paths = [*dict.fromkeys(Path(one) for word in words for one in paths_in(word))]
         folders = [self._whole(path) for path in paths if os.path.isdir(path)]  # noqa: PTH112 - never raises
         folders = [one for one in folders if not is_installed(one / "file", self._project)]
         for path in paths:
@@ -90,9 +90,9 @@ class References:
         """Add all that the files so far lead to."""
         while self._pending:
             file = self._pending.pop()
-            text = _script(file)
+            text = script_of(file)
             if text[:4] == _ELF:
-                for library in _libraries_of(file, hash_of(file)):
+                for library in libraries_of(file, hash_of(file)):
                     self.add(library)
             elif file.suffix == ".py" or (text[:2] == b"#!" and b"python" in text.split(b"\n")[0]):
                 self._follow_python(file, text)
@@ -158,7 +158,7 @@ class References:
         return self._resolved(written.parent) / written.name
 
 
-def _paths_in(word: str) -> Iterator[str]:
+def paths_in(word: str) -> Iterator[str]:
     """Yield the absolute paths that may stand in `word`, as in ``--config=PATH`` or a script."""
     parts = [word]
     with suppress(ValueError):
@@ -175,7 +175,7 @@ def _texts(nodes: Iterable[ast.AST]) -> list[str]:
     return [one for one in values if isinstance(one, str) and len(one) < 256 and one.isprintable()]
 
 
-def _script(file: Path) -> bytes:
+def script_of(file: Path) -> bytes:
     """Return the content of a file that is small enough to be a script; of another, how
     it begins.
     """
@@ -186,7 +186,7 @@ def _script(file: Path) -> bytes:
 
 
 @cache
-def _libraries_of(binary: Path, _version: str) -> list[str]:
+def libraries_of(binary: Path, _version: str) -> list[str]:
     """Return the shared libraries that a binary finds by itself, as the loader lists them."""
     try:
         done = subprocess.run(["ldd", binary], capture_output=True, timeout=10, check=False)

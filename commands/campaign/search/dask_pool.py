@@ -1,8 +1,9 @@
 """Run the work of a search on the workers of a dask.distributed scheduler, on one machine or many.
 
-`DaskPool` hands out calls like a process pool. It adds three rules:
+`DaskPool` hands out calls like a process pool. It adds four rules:
 
 * Only workers with the same code and libraries get work, because others could give other results.
+* Workers get the user's project, and must have the same of all that is not sent (`shipping`).
 * A call whose workers are all lost is started again on others, and its result is delivered once.
 * A worker carries out one call at a time: SQLite's random numbers belong to the whole process.
 """
@@ -13,19 +14,28 @@ import logging
 import pickle
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from concurrent.futures import CancelledError, Future
 from concurrent.futures.process import BrokenProcessPool
 from contextlib import ExitStack, contextmanager, suppress
-from hashlib import blake2b
+from functools import partial
 from importlib import import_module
-from pathlib import Path
 from typing import Any, Final, TypeVar
 
 from commands.campaign.extras import require
-from commands.campaign.project.extensions import registered_files, reload
+from commands.campaign.project.extensions import extension_files, registered_files, reload
+from commands.campaign.search.shipping.inventory import system_of
+from commands.campaign.search.shipping.messages import Reply
+from commands.campaign.search.shipping.receiver import (
+    SandboxGone,
+    call_in_sandbox,
+    receive,
+    release,
+)
+from commands.campaign.search.shipping.sender import Sender, difference
 from harness.code_version import environment
 from harness.errors import RunFailed, UserMistake
+from harness.scenario import Scenario
 
 LOCAL: Final = "local"
 """The name of a scheduler that is started here, with workers of its own."""
@@ -50,6 +60,7 @@ QUIET: Final = {
 """Without dask's own measurements an embedded cluster needs a third of the processor time."""
 
 GONE: Final = "it left"
+_REMEDY: Final = "give it what this machine has"
 
 Returned = TypeVar("Returned")
 
@@ -63,26 +74,28 @@ class _Call:
     Reprise.
     """
 
-    def __init__(self, *call: Any) -> None:
+    def __init__(self, call: Callable[[], Any]) -> None:
         self._call = call
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return _carry_out, self._call
+        return _carry_out, (self._call,)
 
 
-def _carry_out(function: Callable[..., Any], arguments: Any, named: Any) -> Any:
+def _carry_out(call: Callable[[], Any]) -> Any:
     with _one_at_a_time:
-        return function(*arguments, **named)
+        return call()
 
 
 class _Task:
     """A call, the workers that may carry it out, and where its result will appear."""
 
-    def __init__(self, call: bytes) -> None:
+    def __init__(self, call: Callable[[], Any]) -> None:
         self.call = call
         self.result: Future[Any] = Future()
         self.remote: Any = None
         self.workers: frozenset[str] = frozenset()
+        self.key = ""
+        """That of the shipment with which it was started."""
         self.losses = 0
 
 
@@ -92,7 +105,13 @@ class DaskPool:
     Raises UserMistake if no worker can be used.
     """
 
-    def __init__(self, client: Any, address: str, say: Callable[[str], None]) -> None:
+    def __init__(
+        self, client: Any, address: str, say: Callable[[str], None], sender: Sender | None = None
+    ) -> None:
+        self._sender = sender
+        self._keys = [sender.key if sender else ""]
+        """Those of all shipments so far; the last is current."""
+        self._files = registered_files() if address == LOCAL else ((), ())
         self._client, self._address, self._say = client, address, say
         self._killed: type[Exception] = import_module("distributed").KilledWorker
         self._lock = threading.RLock()
@@ -105,8 +124,8 @@ class DaskPool:
         self._closed = threading.Event()
         while not self._look():
             if self._checked:
-                problem = next(iter(self._checked.values()))
-                raise UserMistake(f"no worker of {address} can be used: {problem}")
+                self.shutdown()
+                raise self._none_usable()
             if time.monotonic() - self._seen_s > ABSENT_S:
                 raise UserMistake(f"the scheduler at {address} has no workers; start some")
             time.sleep(LOOK_S)
@@ -122,25 +141,32 @@ class DaskPool:
         """Have a worker call `function`. If workers die with the call again and again, its result
         is BrokenProcessPool, as from a process pool.
         """
-        task = _Task(pickle.dumps(_Call(function, arguments, named)))
+        task = _Task(partial(function, *arguments, **named))
         with self._lock:
             self._tasks.add(task)
             self._start(task)
         return task.result
 
     def shutdown(self, *, wait: bool = True, cancel_futures: bool = False) -> None:
-        """Forget all calls in progress. A worker finishes the one that it is carrying out."""
+        """Forget all calls in progress. Only those in a sandbox are interrupted."""
         self._closed.set()
         with self._lock:
-            remote = [task.remote for task in self._tasks]
+            remote = [task.remote for task in self._tasks if task.remote]
             self._tasks.clear()
         with suppress(Exception):  # the scheduler may be gone
             self._client.cancel(remote)
+            if self._sender is not None:
+                self._client.run(release, self._keys, on_error="ignore", callback_timeout=CONNECT_S)
 
     def _start(self, task: _Task) -> None:
-        task.workers = self._workers
+        task.workers, task.key = self._workers, self._keys[-1]
+        if not task.workers:
+            return  # for dask that would mean any worker; `_watch` starts it later
+        call = task.call
+        if self._sender is not None:
+            call = partial(call_in_sandbox, task.key, pickle.dumps(call))
         task.remote = self._client.submit(
-            pickle.loads, task.call, pure=False, workers=list(task.workers)
+            pickle.loads, pickle.dumps(_Call(call)), pure=False, workers=list(task.workers)
         )
         task.remote.add_done_callback(lambda remote: self._ended(task, remote))
 
@@ -152,7 +178,12 @@ class DaskPool:
         error: Exception | None = None
         try:
             result = remote.result(timeout=FETCH_S)
-        except (CancelledError, TimeoutError, self._killed) as lost:
+            if self._sender is not None:
+                worker, reply = result
+                if not self._counts(task, worker, reply):
+                    return
+                result, error = reply.value, reply.error
+        except (CancelledError, TimeoutError, SandboxGone, self._killed) as lost:
             task.losses += 1
             if task.losses < LOSSES_MAX:
                 task.workers = frozenset()
@@ -169,6 +200,25 @@ class DaskPool:
         else:
             task.result.set_exception(error)
 
+    def _counts(self, task: _Task, worker: str, reply: Reply | SandboxGone) -> bool:
+        """Return whether `reply` is about our program; if not, `_watch` starts the task again.
+
+        Raises SandboxGone.
+        """
+        with self._lock:
+            if isinstance(reply, SandboxGone):
+                if not self._checked.get(worker):
+                    self._checked.pop(worker, None)  # the next check starts another
+                self._workers -= {worker}
+                raise reply
+            if problem := self._objection(reply, task.key):
+                self._say(f"a run of worker {worker} does not count and is repeated: {problem}")
+                if task.key == self._keys[-1]:
+                    self._checked[worker] = f"{problem}; {_REMEDY}"
+                    self._workers -= {worker}
+                task.workers = frozenset()
+            return not problem
+
     def _watch(self) -> None:
         while not self._closed.wait(LOOK_S):
             try:
@@ -181,80 +231,93 @@ class DaskPool:
                         if not task.workers & self._workers:
                             self._start(task)
                 elif time.monotonic() - self._seen_s > ABSENT_S:
+                    absent = RunFailed(
+                        f"{self._address} has had no usable worker for {ABSENT_S:g} s"
+                    )
+                    error = self._none_usable() if any(self._checked.values()) else absent
                     for task in self._tasks:
-                        task.result.set_exception(
-                            RunFailed(
-                                f"{self._address} has had no usable worker for {ABSENT_S:g} s"
-                            )
-                        )
+                        task.result.set_exception(error)
                     self._tasks.clear()
 
     def _look(self) -> bool:
         """Update the workers that may get work. Return whether there are any."""
         present = self._client.scheduler_info()["workers"]
-        self._checked = {name: why for name, why in self._checked.items() if name in present}
-        new = sorted(present.keys() - self._checked.keys())
-        if new:
-            found = _problems(self._client, new)
-            self._checked |= {worker: found.get(worker, GONE) for worker in new}
-        self._workers = frozenset(name for name in present if not self._checked[name])
-        if self._workers:
-            self._seen_s = time.monotonic()
-            for worker in new:
-                problem = self._checked[worker]
-                if problem and problem not in self._reported:
-                    self._reported.add(problem)
-                    self._say(f"worker {worker} is not used: {problem}")
+        with self._lock:
+            self._checked = {name: why for name, why in self._checked.items() if name in present}
+        while new := sorted(present.keys() - self._checked.keys()):
+            if self._closed.is_set():
+                return False
+            self._check(new)
+        with self._lock:
+            self._workers = frozenset(name for name, why in self._checked.items() if not why)
+            if self._workers:
+                self._seen_s = time.monotonic()
+                self._report_refused()
         return bool(self._workers)
 
+    def _check(self, workers: list[str]) -> None:
+        """Decide whether `workers` get work, unless the shipment changes meanwhile."""
+        versions = self._client.run(environment, workers=workers, on_error="return")
+        problems = {worker: _code_problem(found) for worker, found in versions.items()}
+        same = [worker for worker, problem in problems.items() if not problem]
+        with self._lock:
+            key, sender = self._keys[-1], self._sender
+            call = (receive, key, sender.shipment) if sender else (reload, *self._files)
+        replies = self._client.run(*call, workers=same, on_error="return") if same else {}
+        with self._lock:
+            for worker in same:
+                reply = replies.get(worker, SandboxGone(GONE))
+                if isinstance(reply, Exception):
+                    problems[worker] = str(reply) or repr(reply)
+                elif sender and (problem := self._objection(reply, key)):
+                    problems[worker] = f"{problem}; {_REMEDY}"
+            if key == self._keys[-1]:
+                self._checked |= {worker: problems.get(worker, GONE) for worker in workers}
 
-def _problems(client: Any, workers: list[str]) -> dict[str, str]:
-    """Return why each worker cannot be used, "" if it can. Workers load the workloads and nemeses
-    that files of the user have added here; they must have the same files.
-    """
-    *files, _ = registered_files()
-    ours = environment()
-    theirs = client.run(environment, workers=workers, on_error="return")
-    same = [worker for worker, versions in theirs.items() if versions == ours]
-    if any(files) and same:
-        ours = _digests(*files)
-        theirs |= client.run(_load, *files, workers=same, on_error="return")
-    return {worker: _difference(ours, found) for worker, found in theirs.items()}
+    def _objection(self, reply: Reply, key: str) -> str:
+        """See `Sender.objection`. After a new shipment all workers are checked again."""
+        assert self._sender is not None
+        problem = self._sender.objection(reply, key)
+        if self._sender.key != self._keys[-1]:
+            self._keys.append(self._sender.key)
+            self._checked, self._workers = {}, frozenset()
+        return problem
+
+    def _refused(self, workers: Iterable[str]) -> dict[str, list[str]]:
+        """Return those of `workers` that are not used, by the reason."""
+        refused: dict[str, list[str]] = {}
+        for worker in sorted(workers):
+            if problem := self._checked[worker]:
+                refused.setdefault(problem, []).append(worker)
+        return refused
+
+    def _report_refused(self) -> None:
+        for problem, (first, *more) in self._refused(self._checked.keys() - self._reported).items():
+            others = f" (also {', '.join(more)})" if more else ""
+            self._say(f"worker {first} is not used: {problem}{others}")
+            self._reported |= {first, *more}
+
+    def _none_usable(self) -> UserMistake:
+        reasons = [
+            f"{why} ({', '.join(names)})" for why, names in self._refused(self._checked).items()
+        ]
+        return UserMistake(f"no worker of {self._address} can be used: {'; '.join(reasons)}")
 
 
-def _difference(ours: Mapping[str, str], theirs: Mapping[str, str] | Exception) -> str:
+def _code_problem(theirs: Mapping[str, str] | Exception) -> str:
     if isinstance(theirs, Exception):
         return f"it cannot load Reprise ({theirs}); start it in an environment that has it"
-    for name, version in ours.items():
-        if theirs.get(name) != version:
-            return (
-                f"its {name} is {theirs.get(name, 'missing')}, here it is {version}; "
-                "make them equal and restart the worker"
-            )
-    return ""
-
-
-def _load(workloads: Sequence[str], nemeses: Sequence[str]) -> dict[str, str]:
-    """Load the files that exist and return the digests of all."""
-    here = [[name for name in names if Path(name).is_file()] for names in (workloads, nemeses)]
-    reload(here[0], here[1])
-    return _digests(workloads, nemeses)
-
-
-def _digests(workloads: Sequence[str], nemeses: Sequence[str]) -> dict[str, str]:
-    """Return a digest of the content of each file, "" for one that does not exist."""
-    return {
-        name: blake2b(Path(name).read_bytes(), digest_size=6).hexdigest()
-        for name in (*workloads, *nemeses)
-        if Path(name).is_file()
-    }
+    problem = difference(environment(), theirs)
+    return problem and f"{problem}; make them equal and restart the worker"
 
 
 @contextmanager
-def dask_pool(scheduler: str, jobs: int, say: Callable[[str], None]) -> Iterator[DaskPool | None]:
+def dask_pool(
+    scheduler: str, jobs: int, say: Callable[[str], None], scenario: Scenario | None = None
+) -> Iterator[DaskPool | None]:
     """Yield the workers of `scheduler`; None without one. `LOCAL` starts `jobs` workers here.
 
-    Raises UserMistake.
+    Other workers get the user's files of `scenario`. Raises UserMistake.
     """
     if not scheduler:
         yield None
@@ -291,6 +354,13 @@ def dask_pool(scheduler: str, jobs: int, say: Callable[[str], None]) -> Iterator
             )
         except OSError:
             raise UserMistake(f"no dask scheduler answers at {scheduler}") from None
-        pool = DaskPool(client, scheduler, say)
+        sender = None
+        if (
+            scenario is not None
+            and scheduler != LOCAL
+            and (system_of(scenario) or extension_files(scenario))
+        ):
+            sender = Sender(scenario)
+        pool = DaskPool(client, scheduler, say, sender)
         stack.callback(pool.shutdown)
         yield pool

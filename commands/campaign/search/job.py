@@ -122,7 +122,7 @@ def run_seeds(
     runner, began_s = Runner(store, start_time, run_seed), time.monotonic()
     with deferring_interrupts(), ExitStack() as stack:
         with interruptible():
-            workers = stack.enter_context(dask_pool(scheduler, cores, say))
+            workers = stack.enter_context(dask_pool(scheduler, cores, say, scenario))
         spent_s = memory.spent_s + time.monotonic() - began_s
         found = search(
             scenario,

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import Any, Protocol
 
+from cluster.systems.system import System
 from commands.campaign.run.outcome import Finished
 from commands.campaign.seeds.seed_plan import Place
 from commands.campaign.systems.supported_workloads import Probe
@@ -90,3 +91,7 @@ class Searching(Protocol):
         seeds passes.
         """
         return {}
+
+    def system(self, scenario: Scenario) -> System | None:
+        """Return the system with the options of `scenario`; None for the reference cluster."""
+        return None

@@ -29,7 +29,7 @@ class SystemSearching(Searching):
         return supported_workloads(scenario, probe)
 
     def workloads_apart(self, scenario: Scenario) -> Collection[str]:
-        declared = self._system(scenario).shares_data
+        declared = self.system(scenario).shares_data
         for name in declared:
             if name not in JOINABLE:
                 raise UserMistake(
@@ -41,7 +41,7 @@ class SystemSearching(Searching):
     def kinds_of_fault(self, scenario: Scenario, *, profiles: bool) -> Collection[str]:
         if scenario.faults:
             return ()
-        return faults_left_out(scenario, self._system(scenario), profiles=profiles)[0]
+        return faults_left_out(scenario, self.system(scenario), profiles=profiles)[0]
 
     def went_through(
         self,
@@ -51,7 +51,7 @@ class SystemSearching(Searching):
         *,
         profiles: bool,
     ) -> dict[str, Any]:
-        system = self._system(scenario)
+        system = self.system(scenario)
         happened, never = went_through(facts, type(system), scenario.nodes)
         never += left_out(scenario, system, facts, workloads, profiles=profiles)
         drawn = self.kinds_of_fault(scenario, profiles=profiles)
@@ -60,7 +60,7 @@ class SystemSearching(Searching):
         others = [one.words for one in never if one.words not in soon]
         return {"happened": happened, "never": [*soon, *others], "never_yet": soon}
 
-    def _system(self, scenario: Scenario) -> System:
+    def system(self, scenario: Scenario) -> System:
         kind = load_system(scenario.system)
         own = {name: value for name, value in scenario.options.items() if name in kind.options}
         system = with_options(kind, own)
@@ -70,7 +70,7 @@ class SystemSearching(Searching):
     def plan_seed(
         self, scenario: Scenario, chosen: AbstractSet[str], place: Place, *, wide: bool
     ) -> Scenario:
-        return plan_seed(scenario, self._system(scenario), chosen, place)
+        return plan_seed(scenario, self.system(scenario), chosen, place)
 
     def simulate(self, scenario: Scenario, **more: Any) -> Finished:
         from commands.campaign.systems.simulation import simulate_system

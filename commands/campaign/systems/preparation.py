@@ -46,11 +46,10 @@ class Preparation:
         """Return whether the files that it has used are unchanged."""
         return _versions_of(self._used) == self._versions
 
-    def add_to(self, ending: Ending, *, with_opened: bool) -> None:
+    def add_to(self, ending: Ending) -> None:
         """Let a run name the programs that made its files; the first one gets their time too."""
         ending.executed = [*dict.fromkeys([*self._ending.executed, *ending.executed])]
-        if with_opened:
-            ending.opened = [*dict.fromkeys([*self._ending.opened, *ending.opened])]
+        ending.opened = [*dict.fromkeys([*self._ending.opened, *ending.opened])]
         ending.cpu_parts["start-up"] += self._cpu_s
         self._cpu_s = 0.0
 

@@ -28,7 +28,12 @@ from cluster.worlds.lockstep.moved_folders import Move, renamed
 from cluster.worlds.lockstep.server import Ending
 from cluster.worlds.lockstep.simulator import simulate
 from cluster.worlds.lockstep.supervisor import Simulation
-from cluster.worlds.system.programs import program_versions, service_versions, version_of
+from cluster.worlds.system.programs import (
+    program_versions,
+    report_usage,
+    service_versions,
+    version_of,
+)
 from cluster.worlds.tape import Tape
 from commands.campaign.project.copies import relative_paths
 from commands.campaign.project.extensions import project_folders, registered_files
@@ -98,9 +103,11 @@ def run_simulator(
     if ending.crash is not None:
         raise client_crash(scenario.system, *ending.crash)
     if prepared is not None:
-        prepared.add_to(ending, with_opened=bool(wanted.get("folder")))
+        prepared.add_to(ending)
     ending.executed = as_now(ending.executed, moves)
-    ending.opened = as_now(ending.opened, moves)
+    report_usage([(program,) for program in ending.executed], ending.opened)
+    # A seed that is not stored would only spend time on their hashes.
+    ending.opened = as_now(ending.opened, moves) if wanted.get("folder") or not load else []
     return ending
 
 
