@@ -300,7 +300,8 @@ def cause_lines(groups: Sequence[Mapping[str, Any]], shown_run: str = "") -> lis
     lines: list[str] = []
     shown: Counter[bool] = Counter()
     for group in groups:
-        is_unknown = group["cause"].endswith(": unknown")
+        # The summaries of earlier releases have the verdict only at the end of the cause.
+        is_unknown = group.get("valid", group["cause"].rpartition(": ")[2]) == UNKNOWN
         if group["run"] or shown[is_unknown] < CAUSES_SHOWN:
             shown[is_unknown] += 1
             cause = named_cause(group["cause"])

@@ -11,7 +11,7 @@ from typing import Any, Protocol
 
 import msgspec
 
-from harness.checkers.checker import verdict_word
+from harness.checkers.checker import Valid, verdict_word
 from harness.records.failure_cause import causes_of, main_cause
 from harness.run_result import RunResult
 
@@ -46,6 +46,8 @@ class Group(msgspec.Struct, frozen=True):
     runs: int
     seed: int
     run: str
+    valid: Valid = False
+    """The verdict of its runs."""
 
 
 def cause_of(results: Mapping[str, Any]) -> str:
@@ -80,7 +82,8 @@ def grouped(briefs: Iterable[FailedRun]) -> list[Group]:
             continue
         group = groups.get(brief.cause)
         if group is None:
-            groups[brief.cause] = Group(brief.cause, 1, brief.seed, brief.run)
+            valid = getattr(brief, "valid", False)  # the first release did not ask for it
+            groups[brief.cause] = Group(brief.cause, 1, brief.seed, brief.run, valid)
         else:
             groups[brief.cause] = msgspec.structs.replace(group, runs=group.runs + 1)
     return sorted(groups.values(), key=lambda group: -group.runs)

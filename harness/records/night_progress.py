@@ -13,6 +13,7 @@ import msgspec
 
 from harness.checkers.checker import Valid, verdict_word
 from harness.checkers.finding_order import summary as summary_of
+from harness.checkers.invariant_names import named_cause
 from harness.records.failure_cause import signatures_of
 from harness.records.night_plan import Step
 from harness.run_result import Summary
@@ -160,7 +161,8 @@ def run_line(summary: dict[str, Any], latencies_ns: Sequence[int] = ()) -> RunLi
     """
     summary = Summary.of(summary)
     evidence = summary.evidence
-    causes = signatures_of(summary)
+    of_search = [named_cause(one["cause"]) for one in summary.causes if one.get("valid") is False]
+    causes = [*dict.fromkeys([*signatures_of(summary), *of_search])]
     count = len(latencies_ns)
     words = f"{evidence[0]['checker']}: {summary_of(evidence[0])}" if evidence else ""
     if summary.passed is not None:

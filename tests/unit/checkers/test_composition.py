@@ -87,7 +87,6 @@ def test_checkers_of_one_name_keep_their_verdicts_and_their_facts():
         [{"what": "x", "operations": [{"f": 1, "time_ns": "x"}], "contradicts": None}],
         [{"what": "\udc80", "seen": {(1, 2): {b"a", 1}}, "operations": [Operation(f="take")]}],
     ],
-    ids=ascii,
 )
 def test_any_evidence_gives_a_cause_that_can_be_stored_and_shown(evidence):
     """So do any facts."""

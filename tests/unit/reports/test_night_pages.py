@@ -16,7 +16,7 @@ from commands.cli.find_run import find_run_path
 from harness.checkers.checker import Valid
 from harness.records.night_folder import NightFolder, open_night
 from harness.records.night_plan import NightPlan, Step
-from harness.records.night_progress import Done, Ended, Outcome, RunLine
+from harness.records.night_progress import Done, Ended, Outcome, RunLine, run_line
 from harness.store import Store
 from reports.index_page import index_rows
 from reports.night_page import write_pages
@@ -165,7 +165,10 @@ def test_later_nights_show_how_each_entry_did_before(tmp_path: Path) -> None:
     assert json.loads(night.results.read_bytes())["counts"] == {"unfinished": 4}
 
 
-@pytest.mark.parametrize(("cause", "new"), [("set: lost", False), ("set: stale", True)])
+@pytest.mark.parametrize(
+    ("cause", "new"),
+    [("set: lost", False), ("set: stale", True), ("set: lost (with a message)", False)],
+)
 def test_a_failure_with_another_cause_is_new(tmp_path: Path, cause: str, new: bool) -> None:
     """A known failure does not hide a second one in the same entry."""
     plan = NightPlan(name="night", text="", steps=(step("one"),))
@@ -211,3 +214,26 @@ def test_a_failure_is_told_from_the_entry_that_caused_it_to_the_command(
     capsys.readouterr()
     assert main([*re.findall(r"<code>./reprise (.*?)</code>", failure)[0].split(), *store]) == 0
     assert "  ! registry: n4 halted at entry" in capsys.readouterr().out
+
+
+def test_a_new_cause_behind_a_known_one_is_new(tmp_path: Path) -> None:
+    """Another seed of the search has found it. A run that proved nothing has no cause."""
+    plan = NightPlan(name="night", text="", steps=(step("one"),))
+    known = [{"cause": "errors: L1 (torn)", "valid": False}]
+    further = [
+        [],
+        [{"cause": "stats: unknown", "valid": "unknown"}],
+        [{"cause": "errors: L1 (halt)", "valid": False}],
+    ]
+    news = []
+    for day, more in enumerate(further, 1):
+        night = open_night(tmp_path, "night", str(day), 100, f"2026010{day}T000000Z")
+        line = run_line({"valid": False, "causes": known + more})
+        outcome = done(tmp_path, False)
+        run = replace(outcome.runs[0], cause=line.cause, causes=line.causes)
+        with night.writing() as journal:
+            journal.write(Done(0, replace(outcome, runs=(run,))))
+        write_pages(plan, night)
+        news.append("[new]" in night.summary.read_text())
+
+    assert news == [False, False, True]
