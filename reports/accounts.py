@@ -41,7 +41,7 @@ def runs_phrase(runs: Mapping[str, int]) -> str:
     return f"{counted(runs['begun'], 'run')} begun: {', '.join(outcomes)}"
 
 
-def aside_phrase(group: Mapping[str, Any]) -> str:
+def group_phrase(group: Mapping[str, Any]) -> str:
     """Say what became of a group of runs that were set aside."""
     cause = named_cause(group["cause"]).removesuffix(": unknown")
     what = group["what"].partition("\n")[0]

@@ -25,7 +25,7 @@ from harness.history.operation import Operation
 from harness.history.shown import printable
 from harness.run_result import CheckerResult, RunResult
 from harness.verdict import STIMULI
-from reports.accounts import aside_phrase, runs_phrase
+from reports.accounts import group_phrase, runs_phrase
 from reports.clocks import clock_series
 from reports.columns import columns, rows
 from reports.expected_halts import PlannedHalt, planned_halts
@@ -121,7 +121,7 @@ def render(data: ReportData) -> str:
         capped=CAPPED if any(is_capped(results, card.checker) for card in found) else "",
         search=results.search,
         runs_phrase=runs_phrase,
-        aside_phrase=aside_phrase,
+        group_phrase=group_phrase,
         seed=results.seed,
         totals=totals(results.search) if results.search else [],
         seeds_max=SEEDS_MAX,

@@ -29,7 +29,7 @@ from harness.records.failure_cause import Cause
 from harness.run_result import RunResult, Summary
 from harness.store import open_run
 from harness.verdict import STIMULI
-from reports.accounts import aside_phrase, happened_phrase, runs_phrase, thin_phrase
+from reports.accounts import group_phrase, happened_phrase, runs_phrase, thin_phrase
 from reports.guarantees import faults_phrase, guarantee_table, guarantees
 from reports.services import services_phrase
 from reports.totals import CAPPED, is_capped, shown_kinds, totals
@@ -153,7 +153,7 @@ def account_lines(summary: Summary) -> list[str]:
     beside = f"; beside the {counted(summary.seeds, 'seed')}:"
     lines = _wrapped("  runs:      ", runs_phrase(summary.runs) + beside)
     for group in summary.set_aside:
-        lines += _wrapped(f"  {group['runs']:>8,}   ", aside_phrase(group))
+        lines += _wrapped(f"  {group['runs']:>8,}   ", group_phrase(group))
         if group["run"]:
             lines.append(f"  {'':>8}   kept: {group['run']}")
     return lines

@@ -23,9 +23,9 @@ from commands.campaign.shrink.result_folder import ShrunkFolder
 from commands.campaign.shrink.simulated import shrink_simulated
 from commands.campaign.systems.repeats import (
     CHANGED_BUDGET_S,
+    IN_PROGRESS,
     PASSED,
     REPLAYED,
-    TRIAL,
     folder_for_repeats,
     place_lines,
     rate_summary,
@@ -63,17 +63,17 @@ class _Replay:
 
     def store(self, scenario: Scenario, **more: Any) -> Finished:
         """Simulate `scenario` into `folder`. What is there stays unless the run gets a verdict."""
-        trial = RunFolder(self.base / TRIAL)
-        shutil.rmtree(trial.path, ignore_errors=True)
-        trial.path.mkdir()
+        in_progress = RunFolder(self.base / IN_PROGRESS)
+        shutil.rmtree(in_progress.path, ignore_errors=True)
+        in_progress.path.mkdir()
         try:
-            with keeping_evidence(trial):
-                self.last = simulate_system(scenario, folder=trial, **more)
+            with keeping_evidence(in_progress):
+                self.last = simulate_system(scenario, folder=in_progress, **more)
             shutil.rmtree(self.folder.path, ignore_errors=True)
-            trial.path.rename(self.folder.path)
+            in_progress.path.rename(self.folder.path)
         finally:
-            if not trial.is_evidence:
-                shutil.rmtree(trial.path, ignore_errors=True)
+            if not in_progress.is_evidence:
+                shutil.rmtree(in_progress.path, ignore_errors=True)
         store_finished(self.last, self.folder)
         return self.last
 

@@ -82,10 +82,10 @@ class Recorder:
 
     def record(self, result: AttemptResult, *, has_stopped: bool = False) -> None:
         """Record any run. `has_stopped` says that the search has ended before its budget."""
+        if result.attempt.is_trial and result.record.state in (COUNTED, TRIAL):
+            self._learn_from_trial(result)
         result = self._in_final_state(result, has_stopped=has_stopped)
         record = result.record
-        if result.attempt.is_trial and record.state in (COUNTED, TRIAL):
-            self._learn_from_trial(result)
         if record.state == COUNTED:
             record = replace(record, opened=self._planner.learn_from_seed(result))
         else:

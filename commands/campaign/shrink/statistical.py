@@ -24,7 +24,7 @@ from commands.campaign.shrink.descent import descend
 from commands.campaign.shrink.first_guesses import clue_of, cut_scenario
 from commands.campaign.shrink.regression_test import write_test
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
-from commands.campaign.systems.repeats import Failure, Repeater, Trial
+from commands.campaign.systems.repeats import Failure, Repeater, Repetition
 from harness.errors import UserMistake
 from harness.records.shrunk import SHRUNK, FailureRate
 from harness.scenario import Known, Scenario, load_scenario
@@ -69,7 +69,7 @@ class _Shrinking:
 
     def __init__(
         self,
-        run: Callable[[Scenario], Trial],
+        run: Callable[[Scenario], Repetition],
         found: list[Scenario],
         budget_s: float,
         progress: Progress,
@@ -162,11 +162,11 @@ class _Shrinking:
         self._progress(self.tried, words_of(self.found[-1]))
         return alike
 
-    def _timed(self, scenario: Scenario) -> Trial:
+    def _timed(self, scenario: Scenario) -> Repetition:
         began_s = self._clock()
-        trial = self._run(scenario)
+        repetition = self._run(scenario)
         self._more_s.append(self._clock() - began_s - scenario.time_limit_s)
-        return trial
+        return repetition
 
     def _is_result(self, scenario: Scenario) -> bool:
         """Return whether `scenario` is smaller than that of the failed run."""
@@ -181,11 +181,11 @@ class _Shrinking:
         kept = runs_max - runs_max // PROOF if certain else 1
         runs = failed = 0
         while runs < runs_max and runs - failed < 2:
-            trial = self._timed(scenario)
+            repetition = self._timed(scenario)
             runs += 1
-            failed += trial.alike
-            if trial.alike and failed == kept:
-                trial.keep(folder.path)
+            failed += repetition.alike
+            if repetition.alike and failed == kept:
+                repetition.keep(folder.path)
             self._progress(self.tried, f"proving: {failed} of {runs} failed")
         return failed, runs
 

@@ -49,7 +49,7 @@ CHANGED_BUDGET_S = 60.0
 how many.
 """
 
-REPLAYED, PASSED, OTHERWISE, TRIAL = "replayed", "passed", "failed-otherwise", "trial"
+REPLAYED, PASSED, OTHERWISE, IN_PROGRESS = "replayed", "passed", "failed-otherwise", "trial"
 """The folders of repeats, in that of the run."""
 
 LOST_MAX = 3
@@ -71,7 +71,7 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True):
     copy: ProgramCopy = ProgramCopy()
 
 
-class Trial(msgspec.Struct, frozen=True, kw_only=True):
+class Repetition(msgspec.Struct, frozen=True, kw_only=True):
     """One repeat; `alike` says whether it failed for the same cause."""
 
     alike: bool
@@ -95,12 +95,12 @@ class Repeater:
     def __init__(self, failure: Failure, base: Path | None = None) -> None:
         self._cause = failure.cause
         self._reach = failure.reach
-        self._folder = (base or failure.run.path) / TRIAL
+        self._folder = (base or failure.run.path) / IN_PROGRESS
         self._last = RunFolder(self._folder)
         self.lost = 0
         """How many runs ended without a verdict."""
 
-    def run(self, scenario: Scenario) -> Trial:
+    def run(self, scenario: Scenario) -> Repetition:
         """Run `scenario` once. Raises RunFailed if the system did not start `LOST_MAX` times."""
         while True:
             self._last = RunFolder(self._folder)
@@ -115,7 +115,9 @@ class Repeater:
                     raise
                 continue
             alike = fails_for(self._cause, finished.results, finished.history)
-            return Trial(alike=alike, finished=finished, folder=self._folder, reach=self._reach)
+            return Repetition(
+                alike=alike, finished=finished, folder=self._folder, reach=self._reach
+            )
 
     def close(self) -> None:
         """Remove what the last run left, unless it was kept or an error names it."""
@@ -153,7 +155,7 @@ def folder_for_repeats(run: RunFolder, copy: ProgramCopy) -> Path:
     """
     if any(
         Path(copy.file).is_relative_to(run.path / name)
-        for name in (REPLAYED, PASSED, OTHERWISE, TRIAL)
+        for name in (REPLAYED, PASSED, OTHERWISE, IN_PROGRESS)
     ):
         raise UserMistake(f"--system: this replay replaces {copy.file}; copy its folder elsewhere")
     return run.path if os.access(run.path, os.W_OK) else Path(mkdtemp(prefix="reprise-replay-"))
@@ -169,7 +171,7 @@ def repeat_failure(
     program, only as many as fit into `CHANGED_BUDGET_S`.
     """
     runs = failed = 0
-    kept: Trial | None = None
+    kept: Repetition | None = None
     otherwise: list[list[str]] = []
     """The causes of each repeat that failed in another way."""
     base, began_s = folder_for_repeats(failure.run, failure.copy), time.monotonic()
@@ -177,17 +179,17 @@ def repeat_failure(
     budget_s = CHANGED_BUDGET_S if failure.copy.changed and times is None else math.inf
     with closing(Repeater(failure, base)) as repeats:
         while runs < (times or TIMES) and not (times is None and failed == runs == ENOUGH):
-            trial = repeats.run(failure.scenario)
+            repetition = repeats.run(failure.scenario)
             runs += 1
-            failed += trial.alike
-            if others := other_causes(failure.cause, trial.finished.results):
+            failed += repetition.alike
+            if others := other_causes(failure.cause, repetition.finished.results):
                 otherwise.append(others)
             if others and len(otherwise) == 1:
-                trial.keep(base / OTHERWISE)
-                kept = kept or trial
-            elif not others and (kept is None or (trial.alike and not kept.alike)):
-                trial.keep(folder if trial.alike else passed)
-                kept = trial
+                repetition.keep(base / OTHERWISE)
+                kept = kept or repetition
+            elif not others and (kept is None or (repetition.alike and not kept.alike)):
+                repetition.keep(folder if repetition.alike else passed)
+                kept = repetition
             progress(runs, failed)
             if (time.monotonic() - began_s) / runs * (runs + 1) > budget_s:
                 break

@@ -356,3 +356,10 @@ def test_a_second_try_needs_time_and_a_run_in_which_too_little_happened(
     script = searched(tmp_path, subject, [run], budget_s=100)
 
     assert (len(script.started), script.summary.seeds_unknown) == (tries, 2 - tries)
+
+
+def test_a_trial_whose_second_try_is_cut_off_leaves_the_search_unknown(tmp_path) -> None:
+    """Only the try that was judged decides which workloads run alone."""
+    script = searched(tmp_path, "joint", [Run("idle"), Run(takes_s=inf)], budget_s=2)
+
+    assert (script.code, others(script)) == (2, [("trial", 0)])
