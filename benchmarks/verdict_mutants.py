@@ -30,6 +30,7 @@ _OF_RUNS = (
     "tests/unit/harness/test_shrinking.py",
 )
 _OF_SEARCHES = (
+    "tests/unit/harness/test_search_verdict.py",
     "tests/unit/systems/test_search_of_systems.py",
     "tests/property/harness/test_search_loop.py",
 )

@@ -226,3 +226,15 @@ def test_a_store_that_stays_unreadable_or_unwritable_gets_no_second_try(workload
     found = results(run_store(Refusing("honest"), workload, **options)[0])
 
     assert found.valid is False or found.blocks_pass
+
+
+def test_a_second_checker_of_ours_keeps_its_traits():
+    """Only its name changes."""
+    twice = compose_checkers([reprise.SetFull(), reprise.SetFull()])
+
+    assert [one.name for one in safety_checkers(twice)] == ["set", "set (2)"]
+
+
+def test_a_users_checker_called_budget_does_not_cut_its_run_off():
+    """Ours of that name does."""
+    assert not judged(Says("budget", BROKEN)).is_cut_off

@@ -59,3 +59,17 @@ def test_a_summary_is_one_sentence():
         summary({"what": "no order explains these:\nread 1\nread 2"}) == "no order explains these"
     )
     assert summary({"what": "long", "summary": "n1 answered late"}) == "n1 answered late"
+
+
+def test_causes_come_before_consequences_and_these_before_doubts():
+    """A consequence is later than even the second cause of a checker."""
+    kinds = finding_kinds(
+        {
+            "set": checker(found("a remark"), valid=True),
+            "bank": checker(found("a doubt"), valid="unknown"),
+            "rejoin": checker(found("follows", is_consequence=True)),
+            "errors": checker(found("first", 1), found("second", 2)),
+        }
+    )
+    order = ["first", "second", "follows", "a doubt", "a remark"]
+    assert [kind.first["invariant"] for kind in kinds] == order

@@ -186,3 +186,10 @@ def test_a_crash_point_is_kept_by_shrinking_but_is_no_part_of_the_signature():
 
     assert (cause_texts(found), other_causes(elsewhere, found)) == (["data: rule"], [])
     assert not fails_for(elsewhere, found, [])
+
+
+def test_a_node_that_hangs_explains_why_nothing_serves():
+    """Nothing explains the node, so it is a cause beside the wrong data."""
+    found = judged(lives("stop"), Finds("data"), Finds("progress"), behind=["n1"])
+
+    assert checkers_of(found) == ["data", "rejoin"]

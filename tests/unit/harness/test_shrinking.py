@@ -200,6 +200,8 @@ def test_what_was_never_asked_for_is_not_lost() -> None:
 
     assert fails_for(cause, found, [put, done, ask, empty])
     assert not fails_for(cause, found, [put, done])
+    for not_empty in (ask.completed("fail"), ask.completed("ok", 2)):
+        assert not fails_for(cause, found, [put, done, ask, not_empty])
     assert not fails_for(cause, found, [put, ask, done, empty])
     assert not fails_for(cause, results(), [put, done, ask, empty])
 

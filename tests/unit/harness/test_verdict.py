@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
-from harness.checkers.checker import Run, Valid, Verdict
+from harness.checkers.checker import Run, Valid, Verdict, verdict_word
 from harness.verdict import FactCollision, judge, results
 
 RUN = Run(nodes=("n1",), history=[], trace=[], options={}, final_state={})
@@ -160,3 +161,21 @@ def test_results_hold_everything() -> None:
         },
         "evidence": [{"checker": "b", "what": "b"}],
     }
+
+
+def test_each_verdict_has_its_word() -> None:
+    """Nights compare it with the one that they expect."""
+    assert [*map(verdict_word, (True, False, "unknown"))] == ["valid", "invalid", "unknown"]
+
+
+@pytest.mark.parametrize(("groups", "what"), [(1, "a"), (2, "group 0: a")])
+def test_a_finding_names_its_raft_group_where_there_are_several(groups: int, what: str) -> None:
+    """With one group that would say nothing."""
+    checker = Says("a", False)
+    checker.verdict.evidence[0]["group"] = 0
+
+    judged = judge(
+        [checker], replace(RUN, options={"groups": groups}), stimuli={}, harness_facts={}
+    )
+
+    assert results(judged).evidence[0]["what"] == what

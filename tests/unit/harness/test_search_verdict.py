@@ -1,0 +1,134 @@
+"""The rules that make the verdict of a search from its runs, one by one."""
+
+import pytest
+from msgspec.structs import replace
+
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.reruns import can_confirm, second_try
+from commands.campaign.search.run_record import (
+    COUNTED,
+    CUT_OFF,
+    ERROR,
+    LATE,
+    NOT_STARTED,
+    REPLACED,
+    TRIAL,
+    UNCHECKED,
+    RunRecord,
+    result_of,
+    without_results,
+)
+from commands.campaign.search.verdict import Demands, judge_search, summed_facts
+from harness.checkers.run.shared_data import DISTURBED
+from harness.run_result import RunResult
+from harness.scenario import Drawn, Scenario
+
+SCENARIO = Scenario(workload="set", time_limit_s=1.0, drawn=Drawn(kind="episodes"))
+OUTCOMES = {
+    "valid": {"valid": True, "evidence": []},
+    "invalid": {"valid": False, "evidence": [{"what": "lost", "workload": "set"}]},
+    "too little": {"valid": "unknown", "evidence": [{"what": "no read"}]},
+    "obstructed": {"valid": "unknown", "evidence": [{"what": "refused", "blocks_pass": True}]},
+}
+
+
+def seed(valid=True, facts=None, **more):  # noqa: FBT002 - as in a record
+    return RunRecord(0, valid, "", facts or {}, 0.0, **more)
+
+
+def result(outcome, attempt, *, shared=False, is_cut_off=False):
+    checkers = {
+        "set": OUTCOMES[outcome],
+        **({"budget": OUTCOMES["too little"]} if is_cut_off else {}),
+    }
+    facts = {DISTURBED: ["set"] if shared else []}
+    fields = {**OUTCOMES[outcome], "checkers": checkers, "facts": facts, "fingerprint": "ab"}
+    return result_of(attempt, RunResult.of(fields))
+
+
+@pytest.mark.parametrize(
+    ("others", "valid"),
+    [
+        ([seed("unknown")], True),
+        ([seed("unknown")] * 2, "unknown"),
+        ([seed("unknown", state=REPLACED), seed("unknown", state=CUT_OFF)], True),
+        ([seed("unknown", blocks_pass=True)], "unknown"),
+        ([seed("unknown", state=NOT_STARTED)], "unknown"),
+        ([seed("unknown", state=ERROR)], "unknown"),
+        ([seed(False, state=TRIAL)], True),
+        ([seed("unknown", blocks_pass=True), seed(False, state=LATE)], False),
+    ],
+)
+def test_one_seed_in_a_hundred_may_prove_nothing_and_no_other_run_is_outvoted(others, valid):
+    """There are 99 valid seeds beside them."""
+    assert judge_search([seed()] * 99 + others, Demands(), 1.0).valid == valid
+
+
+@pytest.mark.parametrize(
+    ("demands", "enough"),
+    [
+        (Demands(guarantees={"replays": "replays are no-ops"}), {"replays": 1}),
+        (Demands(facts={"replays": 2}), {"replays": {"a": 1, "b": 1}}),
+        (Demands(kinds_of_fault=["kill", "pause"]), {"kills": 1}),
+        (Demands(kinds_of_fault=["kill"]), {"crash_points_hit": {"a": 1}}),
+    ],
+)
+def test_a_pass_needs_what_was_demanded_of_some_seed(demands, enough):
+    """Valid seeds are not enough."""
+    assert judge_search([seed()], demands, 1.0).valid == "unknown"
+    assert judge_search([seed(), seed(facts=enough)], demands, 1.0).valid is True
+
+
+@pytest.mark.parametrize(("seeds", "budget"), [(1, "13m"), (100, "2m")])
+def test_a_thin_pass_advises_at_least_twice_the_time(seeds, budget):
+    """It names the faults that have not struck."""
+    demands = Demands(kinds_of_fault=["kill", "pause"])
+
+    verdict = judge_search([seed(facts={"kills": 1})] * seeds, demands, 60.0)
+
+    assert verdict.thin == {"missing": ["pause"], "budget": budget}
+
+
+def test_facts_of_any_form_are_summed_as_far_as_they_count():
+    """A user's fact may change its form from run to run."""
+    first, second = {"a": 1, "b": {"x": 1}, "c": None}, {"a": {"x": 2}, "b": {"x": 2}, "c": "text"}
+
+    assert summed_facts([seed(facts=first), seed(facts=second)]) == {"a": 3, "b": {"x": 3}}
+
+
+@pytest.mark.parametrize("outcome", OUTCOMES)
+@pytest.mark.parametrize("shared", [False, True])
+def test_a_trial_counts_against_the_program_unless_shared_data_excuses_it(outcome, shared):
+    """Shared data excuses no seed."""
+    is_bad = outcome in ("invalid", "obstructed")
+    counts = is_bad and not shared
+
+    trial, other = (result(outcome, Attempt(n, SCENARIO), shared=shared).record for n in (-1, 0))
+
+    assert (trial.state, trial.is_finding) == (COUNTED if counts else TRIAL, counts)
+    assert ("share keys" in trial.what) is (shared and outcome != "valid")
+    assert (other.state, other.is_finding, other.what) == (COUNTED, is_bad, "")
+
+
+@pytest.mark.parametrize("outcome", ["invalid", "obstructed", "too little"])
+def test_a_run_that_was_cut_off_counts_if_it_has_found_something(outcome):
+    """It cannot be run again in the same way."""
+    cut = result(outcome, Attempt(0, SCENARIO), is_cut_off=True)
+
+    assert cut.record.state == (CUT_OFF if outcome == "too little" else COUNTED)
+    assert not can_confirm(cut, 100.0)
+    assert without_results(cut.attempt, UNCHECKED, "").record.cause == "budget: unknown"
+
+
+def test_a_seed_runs_again_once_and_only_if_there_is_time():
+    """In real time its second try is longer if that fits too, and if its length was drawn."""
+    attempt = Attempt(0, replace(SCENARIO, world="local"), may_be_longer=True)
+    first = replace(result("too little", attempt), took_s=5.0)
+    fixed = replace(first, attempt=replace(attempt, may_be_longer=False))
+
+    tries = [second_try(first, 100.0), second_try(first, 5.0), second_try(fixed, 100.0)]
+
+    assert [one.scenario.time_limit_s > 1 for one in tries] == [True, False, False]
+    assert [second_try(replace(first, attempt=one), 100.0) for one in tries] == [None] * 3
+    assert second_try(first, 4.0) is None
+    assert [can_confirm(first, left_s) for left_s in (4.0, 5.0)] == [False, True]
