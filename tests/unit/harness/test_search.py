@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import signal
 from contextlib import suppress
+from math import inf
 from pathlib import Path
 from typing import Any
 
@@ -16,10 +17,13 @@ from commands.campaign.run.replay import replay
 from commands.campaign.run.simulation import simulate
 from commands.campaign.search import budget
 from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.determinism_check import NotDeterministic
 from commands.campaign.search.job import run_seeds
 from commands.campaign.search.many_seeds import Search, SearchState, search
 from commands.campaign.search.planner import PLAIN, SearchMode
+from commands.campaign.search.reruns import confirm
 from commands.campaign.search.run_record import RunRecord
+from commands.campaign.search.runner import Order, Runner
 from commands.campaign.search.verdict import Demands, judge_search, sum_facts
 from commands.cli.options import known
 from harness.records.coverage_files import read_coverage
@@ -264,3 +268,19 @@ def test_a_violation_before_the_cut_is_found(monkeypatch) -> None:
     results = cut_off_after(1, msgspec.structs.replace(BROKEN, time_limit_s=600.0), monkeypatch)
 
     assert (results.valid, results.is_cut_off) == (False, True)
+
+
+@pytest.mark.slow
+def test_a_worker_stores_a_new_failure_which_is_then_confirmed(tmp_path) -> None:
+    """It does not wait for its search, which may be killed, nor for the check of determinism."""
+    runner = Runner(Store(tmp_path), "now")
+    attempts = (Attempt(0, msgspec.structs.replace(BROKEN, seed=seed)) for seed in range(40))
+    results = (runner.run(Order(attempt, is_checked=True)) for attempt in attempts)
+
+    failure = next(result for result in results if result.record.is_failure)
+
+    assert open_run(Path(failure.record.run)).read_results().valid is False
+    assert not failure.record.checked
+    confirm(failure, inf)
+    with pytest.raises(NotDeterministic, match="its second run differs"):
+        confirm(failure.with_record(fingerprint="another"), inf)
