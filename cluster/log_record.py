@@ -12,10 +12,10 @@ from typing import NamedTuple
 
 _SPELLINGS = {
     "panic": "panic dpanic",
-    "fatal": "fatal ftl f critical crit emerg",
+    "fatal": "fatal ftl f c critical crit emerg",
     "error": "error err erro e severe",
     "warning": "warning warn wrn w",
-    "info": "info inf i notice log debug dbg d trace trc * - .",
+    "info": "info inf i n note notice log debug dbg d trace trc * - .",
 }
 _LEVELS = {word: level for level, words in _SPELLINGS.items() for word in words.split()}
 _LEVEL = "|".join(word for word in _LEVELS if len(word) > 1)
@@ -31,14 +31,19 @@ _PREFIXES = [
         rf"(?:\d+[-/.]\d+[-/.]\d+[-T ]|(?:[A-Z][a-z]{{2}} +){{1,2}}\d+ )?{_TIME}|\d{{10}}[\d.]*\s",
         rf"[\[<] ?(?P<level>(?i:{_LEVEL})|[DIWEF]) ?[\]>]",
         rf"(?P<level>{_LEVEL.upper()})(?=[\s:])|==\d+==",
-        r"(?P<level>[DIWEF])(?= \| )",
+        rf"\d+(?= \[(?i:{_LEVEL})\])",  # the number of a thread
+        r"(?P<level>[DINWEC])(?= \| )",
+        rf"(?:{_BRACKETS}|[\w.]+ -)(?= (?:{_LEVEL.upper()}) )",  # a thread or a logger
         r"(?P<level>(?i:fatal|warning|warn|info|debug))(?=[:\t])",
         r"(?P<level>panic|error)(?=\t)",
         rf"(?!\[Errno)(?=[^\]]*\d){_BRACKETS}(?=.)",
     )
 ]
-_CONTEXT = re.compile(rf"(?:{_BRACKETS}|[\w/.-]+\.\w+:\d+(?=:?\s))(?:\s+-(?=\s))?:?\s*(?=.)")
-"""A thread or a place in the source. Only beside a time or a level is it part of the prefix."""
+_LOGGER = r"\w+(?:\.[\w$]+)+(?= - )"
+_CONTEXT = re.compile(
+    rf"(?:{_BRACKETS}|[\w/.-]+\.\w+:\d+(?=:?\s)|{_LOGGER})(?:\s+-(?=\s))?:?\s*(?=.)"
+)
+"""A thread, a logger or a place in the source: part of the prefix only after a time or a level."""
 _PAIR = re.compile(r"(?<!\S)([\w.@-]+)=(?:\"((?:[^\"\\]|\\.)*)\"|(\S*))")
 _LEVEL_KEYS = ("level", "lvl", "severity", "levelname", "error_severity", "s")
 _MESSAGE_KEYS = ("msg", "message", "event", "error", "err", "errmsg", "exception", "reason")

@@ -13,6 +13,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Sequence
 from enum import IntEnum
+from itertools import pairwise
 from typing import NamedTuple
 
 from cluster.log_record import LogRecord, plain_text, read_record
@@ -59,6 +60,16 @@ _TRACEBACK = "Traceback (most recent call last):"
 _EXCEPTION = re.compile(
     r"(?:Caused by: |Exception in thread \".*?\" )?[\w.$]*(?:Error|Exception)(?: \[\w+\])?(?::|$)"
 )
+_JAVA_EXCEPTION = re.compile(r"Caused by: |(?:[a-z]\w*\.){2,}[A-Z][\w$]*(?::|$)")
+_GIVES_UP = re.compile(r"(?i)[,;.] (?:exiting|aborting)\b|^Exception in thread \"main\"")
+_ABORTS = re.compile(r"(?i)\b(?:initiali[sz]ation|start-?up|recovery) aborted\b|^fatal assertion$")
+_SURVIVED = _any_of(
+    r"\b(?:ignoring|skipping|retrying|continuing|truncating|will retry|falling back)\W*$",
+    r"(?:^|[,;:(] ?)(?:ignor|skipp|dropp|discard|truncat|repair)ing\b|\busing (?:the )?default",
+    r"\bis (?:starting up|shutting down|in recovery mode|not yet accepting connections)$",
+    flags=re.IGNORECASE,
+)
+"""The program goes on, or only turns a client away."""
 _FAILED_TEST = re.compile(r"E {3,}\S|\s+\w+_test\.go:\d+: ")
 """How pytest and Go's tests give the reason."""
 _FRAME = _any_of(
@@ -69,7 +80,9 @@ _BANNER = re.compile(r"[\W_]*$|(?:===|---|___|!!!)")
 _ADVICE = re.compile(r"(?i)(?:note|hint|help|usage|detail|context|statement):|try |see |please ")
 _FAREWELL = _any_of(
     r"(?:\w+ ){0,3}(?:exit(?:ing|ed)?|abort(?:ing|ed)|shut(?:ting)? ?down|terminat(?:ing|ed))\W*",
-    r"(?:good)?bye\W*|done\W*|(?:\w+ )?fail(?:ed)?\W*|Aborted \(core dumped\)|Node\.js v\S+",
+    r"(?:good)?bye\W*|done\W*|Aborted \(core dumped\)|Node\.js v\S+",
+    r"(?:error: )?(?:\d+ )?(?:(?:check|test|verification|validation|command)s? )?fail(?:ed)?\W*",
+    r"(?:found )?\d+ (?:error|problem|failure)\(?s?\)?(?: found)?\W*",
     r".{0,80}\bexit(?:ed|ing)?(?: \w+){0,3} (?:code|status)\W+(?:code=)?\d+\W*",
     r"[\w ]{0,40}, (?:exiting|aborting) abnormally\W*|aborting \w+ due to [\w ]+",
     r"make(?:\[\d+\])?: \*\*\*.*|FAILED \(\w+=.*|FAIL\s+\S+\s+[\d.]+s|\d+ failed\b.* in [\d.]+s",
@@ -92,11 +105,16 @@ def telling_line(output: str) -> str:
     """
     rows = [plain_text(row[:_LINE_MAX]).rstrip() for row in output.splitlines()[-_LINES_MAX:]]
     rows = [row for row in rows if row]
-    lines = [*_weighed(rows)] or [_line(row.strip()) for row in rows]
+    lines = _before_the_abort([*_weighed(rows)]) or [_line(row.strip()) for row in rows]
     if crash := _first_of_last_crashes(lines):
         return crash
     near = [line for line in lines if line.weight > _Weight.FAREWELL][-_NEAR_LINES:] or lines
-    return max(reversed(near), key=lambda line: line.weight).text if near else ""
+    best = max(reversed(near), key=lambda line: line.weight, default=_Line("", _Weight.PLAIN))
+    if best.weight < _Weight.ERROR:
+        # With no error above them, indented lines are a list of findings and no backtrace.
+        listed = (row.strip() for row in reversed(rows[-_NEAR_LINES:]) if row[0].isspace())
+        return next((one for one in listed if one.count(" ") > 1 and is_error(one)), best.text)
+    return best.text
 
 
 def is_error(line: str) -> bool:
@@ -110,13 +128,36 @@ def announced_error(lines: Sequence[str]) -> str:
     """
     if _GOES_ON.search(lines[0]):
         return telling_line("\n".join(lines[:2]))
-    is_banner = _line(lines[0]).weight == _Weight.FAREWELL
-    return telling_line("\n".join(lines[:_NEAR_LINES])) if is_banner else ""
+    if not _BANNER.match(read_record(lines[0]).message):
+        return ""
+    following = _weighed([line for line in lines[1:] if line])
+    return next((line.text for line in following if line.weight >= _Weight.FATAL), "")
+
+
+def follows_from(message: str, earlier: str) -> bool:
+    """Return whether a process logs `message` only because of its `earlier` one.
+
+    In Rust a panic poisons the locks that it holds. In Go a logger panics with what it has logged.
+    """
+    panic = message.removeprefix("panic: ")
+    is_repeated = panic != message and panic in earlier and not earlier.startswith("panic: ")
+    return is_repeated or "PoisonError" in message
+
+
+def _before_the_abort(lines: list[_Line]) -> list[_Line]:
+    """Once a program gives up after an error, each of its layers may log that it has failed too."""
+    for at, (error, line) in enumerate(pairwise(lines), 1):
+        are_errors = min(error.weight, line.weight) >= _Weight.ERROR
+        if are_errors and _ABORTS.search(read_record(line.text).message):
+            return lines[:at]
+    return lines
 
 
 def _first_of_last_crashes(lines: Sequence[_Line]) -> str:
     """One panic sets off others, for example at the lock that it has poisoned."""
     places = [at for at, line in enumerate(lines) if line.weight == _Weight.CRASH]
+    if places and any(line.weight == _Weight.FATAL for line in lines[places[-1] + _NEAR_LINES :]):
+        return ""  # only a thread has ended then
     while len(places) > 1 and places[-1] - places[-2] <= _NEAR_LINES:
         places.pop()
     return lines[places[-1]].text if places else ""
@@ -125,6 +166,7 @@ def _first_of_last_crashes(lines: Sequence[_Line]) -> str:
 def _weighed(rows: Sequence[str]) -> Iterator[_Line]:
     """Yield the lines that are no frames of a backtrace."""
     in_traceback, statement = False, ""
+    of_exceptions = _Weight.ERROR
     for row, following in zip(rows, [*rows[1:], ""], strict=False):
         text = row.strip()
         if text.endswith(_TRACEBACK):
@@ -140,8 +182,19 @@ def _weighed(rows: Sequence[str]) -> Iterator[_Line]:
             yield _Line(f"{text} {following.strip()}".strip(), _Weight.CRASH)
         elif _FAILED_TEST.match(row):
             yield _Line(text, _Weight.CRASH)
+        elif _JAVA_EXCEPTION.match(row):
+            yield _Line(text, of_exceptions)
         elif not _FRAME.match(row):
-            yield _line(text)
+            record = read_record(text)
+            of_exceptions = _weight_of_exceptions(record)
+            yield _Line(text, _weight(record))
+
+
+def _weight_of_exceptions(record: LogRecord) -> _Weight:
+    """Java prints an exception below the record that says how grave it is."""
+    if record.level == "fatal" or _GIVES_UP.search(record.message):
+        return _Weight.FATAL
+    return _Weight.WARNING if record.level in ("info", "warning") else _Weight.ERROR
 
 
 def _line(text: str) -> _Line:
@@ -150,14 +203,17 @@ def _line(text: str) -> _Line:
 
 def _weight(record: LogRecord) -> _Weight:
     level, message = record
-    if _BANNER.match(message) or _ADVICE.match(message) or _FAREWELL.fullmatch(message):
+    if _ADVICE.match(message) or _FAREWELL.fullmatch(message):
         return _Weight.FAREWELL
+    if _BANNER.match(message):
+        return _Weight.PLAIN if _TROUBLE.search(message) else _Weight.FAREWELL
     if level == "panic" or (level != "info" and _CRASH.search(message)):
         return _Weight.CRASH
-    if level == "fatal":
-        return _Weight.FATAL
-    if level == "error" or _EXCEPTION.match(message):
-        return _Weight.ERROR
+    is_exception = _EXCEPTION.match(message)
+    if _SURVIVED.search(message) and not is_exception:
+        return _Weight.WARNING
+    if level in ("fatal", "error") or is_exception:
+        return _Weight.FATAL if level == "fatal" or _GIVES_UP.search(message) else _Weight.ERROR
     if _TROUBLE.search(message):
         return _Weight.WARNING if level else _Weight.ERROR
     return _Weight.ROUTINE if level else _Weight.PLAIN
@@ -170,7 +226,8 @@ _PARTICULARS = [
         (r"^thread '.*?' (?:\(\d+\) )?|^Exception in thread \".*?\" |^Caused by: |^E {3,}", ""),
         (r"(\.(?:rs|go|c|cc|cpp|h|py|java|js|zig))(?::\d+)+", r"\1"),
         (r" \[recovered.*?\]", ""),
-        (r"\bb'(?:[^'\\]|\\.)*'|\bb\"(?:[^\"\\]|\\.)*\"", "BYTES"),
+        (r"\bb(['\"])(?![\w -]{1,20}\1)(?:(?!\1)[^\\]|\\.)*\1", "BYTES"),
+        (r"\b([^\W\d])\1{7,}\b", "N"),  # padding, of any length
         (r"(?:\\x[0-9a-f]{2}|\\u[0-9a-f]{4}|\\0|\ufffd)+", ""),
         # Folders differ between machines, worlds and runs; the name of the file tells enough.
         (r"(?<![\w/.}])/(?:var/)?tmp/[\w.-]++(?!/)|\btmp(?=[a-z0-9_]{8}\b)\w+|\.tmp\w{6}\b", "TMP"),
@@ -184,10 +241,14 @@ _PARTICULARS = [
     )
 ]
 _WORD_WITH_DIGIT = re.compile(r"(?i:utf-\d+)|(?<![^\W_])[^\W\d_]*+\d[^\W_]*")
-_TERM = re.compile(r"(?i)sqlite3|utf-?\d+|crc32c?|sha256|md5|base64|lz4|u?int(?:8|16|32|64)")
+_TERM = re.compile(
+    r"(?i)\w+(?:error|exception)|sqlite3|utf-?\d+|crc32c?|sha256|md5|base64|lz4|u?int(?:8|16|32|64)"
+)
 _NUMBERED_WORD = re.compile(r"(?![a-fA-F]+\d)([A-Za-z][a-z]{2,})\d+")
 _NUMBERS = re.compile(r"(?<![^\W_])(?:[-+](?=N))?N(?:[-.,:/_ ]N(?![^\W_]))*(?![^\W_])")
-_REPEATED = re.compile(r"(?<![^\s\[({=])([^\s,][^,]{0,60}?|\([^()]{1,60}\))(?:,? \1|,\1)+(?!\w)")
+_REPEATED = re.compile(
+    r"(?<![^\s\[({=])([^\s,})\]][^,]{0,60}?|\([^()]{1,60}\))(?:,? \1|,\1)+(?!\w)"
+)
 
 
 def without_particulars(line: str, nodes: Collection[str] = ()) -> str:

@@ -32,7 +32,7 @@ class Redis(Shipped):
     source = "https://redis.io/docs/latest/operate/oss_and_stack/management/persistence/"
     install = "apt-get install redis-server"
     version = ("redis-server", "--version")
-    log_errors = (r"REDIS BUG REPORT", r"Bad file format reading the append only file")
+    log_errors = (r"REDIS BUG REPORT START", r"Bad file format reading the append only file")
 
     def command(self, node: Node) -> Sequence[str]:
         words = (

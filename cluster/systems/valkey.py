@@ -15,7 +15,7 @@ class Valkey(Redis):
     source = "https://valkey.io/topics/persistence/"
     install = "apt-get install valkey-server"
     version = ("valkey-server", "--version")
-    log_errors = (r"VALKEY BUG REPORT", r"Bad file format reading the append only file")
+    log_errors = (r"VALKEY BUG REPORT START", r"Bad file format reading the append only file")
 
     def command(self, node: Node) -> Sequence[str]:
         return ["valkey-server", *super().command(node)[1:]]

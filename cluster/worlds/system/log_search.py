@@ -17,7 +17,7 @@ _OVERLAP_BYTES = 2048
 _LINE_MAX = 300
 _BEFORE_MATCH = 60
 _ERROR_MAX = 4000
-_FOLLOWING = 12
+_FOLLOWING = 40
 """So many lines after a banner may tell its error."""
 _COMPARED_MAX = 20_000
 _NUMBER = re.compile(r"\b\w*\d\w*")

@@ -7,7 +7,7 @@ disk was broken on purpose are expected, until it starts with a healed disk.
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from cluster.telling_line import without_particulars
+from cluster.telling_line import follows_from, without_particulars
 from cluster.trace import Logged, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import capped, finding
@@ -37,9 +37,13 @@ class LoggedErrors:
             if isinstance(one, Stopped) and one.cause == "error"
         }
         dying: dict[tuple[str, int], str] = {}
+        previous: dict[tuple[str, int], str] = {}
         for one in lines:
             process, what = (one.node, one.incarnation), f"{one.node} logged: {one.line}"
             message = without_particulars(one.error or one.line, run.nodes)
+            if process in previous and follows_from(message, previous[process]):
+                message = previous[process]
+            previous[process] = message
             # From its fatal error on, all that a process logs is about that error. A logger and
             # the runtime often both print it, with more or fewer words around it.
             fatal = last_words.get(process)

@@ -17,6 +17,10 @@ POSTGRES = "2026-03-02 10:00:01.123 UTC [77]"
         ("", "", " \n"),
         ("starting", "listening", ""),
         ("", "exiting", ""),
+        ("opening", "!!! data is lost !!!", ""),
+        ("opening", "checksum failed", "2 errors found\nERROR: check failed"),
+        ("no such file, using defaults\nrecovery: dropping a torn record", "the sum is 7", ""),
+        ("thread 'a' panicked at a.rs:1:1:\nodd\n" + "INFO served\n" * 20, "FATAL no space", ""),
         ("0 errors so far", "the sum is 7", "bye"),
         ("WARN cannot read the tail", "the sum is 7", "make: *** [check] Error 1"),
         ("", '[ERROR] agent: error="wrong length"', "[INFO] agent: Exit code: code=1"),
@@ -51,6 +55,11 @@ def test_the_first_panic_of_rust_is_joined_with_its_message() -> None:
     assert telling_line(log) == "thread 'a' panicked at a.rs:3:5: too small"
 
 
+def test_an_indented_finding_is_no_frame() -> None:
+    """Its heading would be the same for every failure."""
+    assert telling_line("verifying:\n  record 3 is lost\n") == "record 3 is lost"
+
+
 def test_an_assert_without_a_message_is_known_by_its_statement() -> None:
     """Otherwise all of them would be one cause."""
     assert telling_line(f"{TRACEBACK}    ^^^^\nAssertionError\n") == "AssertionError: assert rows"
@@ -70,6 +79,8 @@ LINES = {
     "member 8e9e05c52164694d has 123e4567-e89b-12d3-abcd-426614174000": "member N has N",
     "lost: ['pay1', 'pay22', 'pay3'] of [1, 2]": "lost: ['payN'] of [N]",
     "sqlite3.DatabaseError: b'\\x00a' is no utf-8": "sqlite3.DatabaseError: BYTES is no utf-8",
+    "KeyError: b'pay1'": "KeyError: b'payN'",
+    "[main] ERROR org.a.Peer - No epoch": "No epoch",
     "KeyError: 'term'": "KeyError: 'term'",
 }
 
