@@ -45,7 +45,7 @@ def finding_kinds(checkers: Mapping[str, Mapping[str, Any]]) -> list[FindingKind
             evidence[1:] = [one.replace(signed_as=evidence[0].invariant) for one in evidence[1:]]
         gravity = PROMISES.index(traits.promise)
         for number, kind in enumerate(alike(evidence)):
-            is_minor = valid is False and not is_cause(kind.first)
+            is_minor = not (is_cause(kind.first) if valid is False else traits.explains_unknown)
             rank = (severity, is_minor, traits.promise != "data", number > 0, gravity)
             ordered.append(((*rank, _moment(kind.first)), kind))
     return [kind for _, kind in sorted(ordered, key=lambda pair: pair[0])]

@@ -32,7 +32,7 @@ _BY_NAME: Final = {
             ),
         )
     ),
-    "budget": Traits(promise="none"),
+    "budget": Traits(promise="none", explains_unknown=True),
     "causal": Traits(
         ticks=(Tick("the history was causally consistent", "{causal_accesses:operation}"),)
     ),
@@ -127,7 +127,7 @@ _BY_NAME: Final = {
         ),
         is_about_crashes=True,
     ),
-    "simulation": Traits(promise="none", time_may_settle=False),
+    "simulation": Traits(promise="none", time_may_settle=False, explains_unknown=True),
     "stats": Traits(promise="none"),
     "stimuli": Traits(promise="none"),
     "timestamp reads": Traits(

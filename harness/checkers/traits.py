@@ -46,6 +46,8 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What it judges in a run of several workloads."""
     first_explains_rest: bool = False
     """Whether its later findings follow from its first, and so have the same cause."""
+    explains_unknown: bool = False
+    """Whether its unknown is why other checkers have nothing to judge, and so comes first."""
     presumes: str = ""
     """A condition in `harness.records.failure_cause.PRESUMED` that a shrunk history must meet."""
     ticks: tuple[Tick, ...] = ()

@@ -70,7 +70,7 @@ class _Obstacle:
     """Returns unknown: the simulation could not follow the programs."""
 
     name = "simulation"
-    traits = Traits(promise="none", time_may_settle=False)
+    traits = Traits(promise="none", time_may_settle=False, explains_unknown=True)
 
     def __init__(self, ending: Ending) -> None:
         self._ending = ending

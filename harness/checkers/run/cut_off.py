@@ -102,7 +102,7 @@ class Unfinished:
     """Returns unknown, with `words` about the cut and with the `wait` that it found."""
 
     name = BUDGET
-    traits = Traits(promise="none")
+    traits = Traits(promise="none", explains_unknown=True)
 
     def __init__(self, words: str, wait: Wait | None = None) -> None:
         self._words, self._wait = words, wait

@@ -73,3 +73,10 @@ def test_causes_come_before_consequences_and_these_before_doubts():
     )
     order = ["first", "second", "follows", "a doubt", "a remark"]
     assert [kind.first["invariant"] for kind in kinds] == order
+
+
+def test_the_cut_of_a_run_comes_before_what_it_left_untested():
+    """It is the reason."""
+    untested = checker(found("stimulus"), valid="unknown")
+    kinds = finding_kinds({"set": untested, "budget": untested})
+    assert [kind.first["checker"] for kind in kinds] == ["budget", "set"]
