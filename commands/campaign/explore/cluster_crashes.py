@@ -228,7 +228,7 @@ class _Exploration:
         valid = verdict_of(finished.results.checkers)
         tried = len(crashes)
         if valid is False and crashes:
-            place = suspect(_main_finding(finished), finished.history)
+            place = suspect(_blaming_finding(finished), finished.history)
             tried = place + 1
             self._keep(waiting[place], crashes[place], finished, folder)
         elif valid is not True or not crashes:
@@ -247,7 +247,7 @@ class _Exploration:
         """Keep the run that failed: `finished`, or one with this crash alone if that fails
         as well.
         """
-        certain = _main_finding(finished)["checker"] == Rejoin.name
+        certain = _blaming_finding(finished)["checker"] == Rejoin.name
         crashes = len(crashes_in(finished.history))
         together = "" if certain or crashes == 1 else f" (in a run of {crashes} crashes)"
         scenario = self._with_crashes([suspected], 1.0)
@@ -260,7 +260,8 @@ class _Exploration:
             self._store.remove(its_folder)
         store_finished(finished, folder)
         path = next(iter(crash.value["struck"].values()), "").partition(" of ")[2]
-        what = _main_finding(finished)["what"] + together
+        told = (_blaming_finding(finished), finished.results.evidence[0])
+        what = "; ".join(dict.fromkeys(one["what"] for one in told)) + together
         self.findings.append(CrashFinding(suspected.crash, path, what, str(folder.path)))
 
     def _with_crashes(self, crashes: Collection[ClusterCrash], load_s: float) -> Scenario:
@@ -302,10 +303,14 @@ def _renames(records: Mapping[str, list[LedgerRecord]]) -> dict[str, list[Ledger
     return {target: renames for target, renames in found.items() if renames}
 
 
-def _main_finding(finished: Finished) -> Mapping[str, Any]:
-    """Return the first finding of a run; a line of a log comes last, because its time is
-    not known.
+def _blaming_finding(finished: Finished) -> Mapping[str, Any]:
+    """Return the finding that tells best which crash is to blame.
+
+    A failed rejoin names its crash. A line of a log comes last, because its time is not known.
     """
+    rejoin = finished.results.checkers.get(Rejoin.name)
+    if rejoin is not None and rejoin.valid is False:
+        return rejoin.evidence[0]
     return min(finished.results.evidence, key=lambda found: found["checker"] == LoggedErrors.name)
 
 
