@@ -13,6 +13,10 @@ Status = Literal["ok", "refused", "unknown"]
 
 BAD_REPLY = "bad reply"
 """The code of a `Reply` if a system reported success with something that nobody wrote."""
+FAILED_ASSERT = "failed assert"
+"""The code of a `Reply` if an ``assert`` in the user's client has failed."""
+MISMATCH = "another value was found"
+"""The message of a compare-and-set that has compared. Unlike other failures, that is an answer."""
 
 
 class Request(msgspec.Struct, frozen=True, array_like=True):

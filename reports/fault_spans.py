@@ -4,7 +4,7 @@ A fault in the trace begins a span and its opposite ends it; a fault without an 
 moment. A process that was killed is down until it starts again. Without a trace (a run against a
 foreign system), the nemesis operations are used.
 
-To place a new fault in a row of the chart, add a word of its name to `_KIND_OF_WORD`.
+The row of a fault is its kind in `harness.checkers.run.paired_faults`.
 """
 
 from collections.abc import Iterable, Sequence
@@ -13,7 +13,17 @@ from typing import Final
 import msgspec
 
 from cluster.trace import Event, Fault, HitPoint, Started, Stopped
-from harness.checkers.raft.replica_state import is_file_damage
+from harness.checkers.run.paired_faults import (
+    ENDING,
+    IGNORED,
+    LASTING,
+    OF_TARGET,
+    PairedFault,
+    faults_in_force,
+    is_fault,
+    kind_of,
+    paired_faults,
+)
 from harness.history.operation import NEMESIS, Operation
 from reports.wording import LINKS_MAX, compact, links_phrase
 
@@ -30,50 +40,6 @@ __all__ = [
 
 KINDS: Final = ("crash points", "processes", "network", "disk", "clock", "membership", "other")
 """The rows of the chart, in order. Rows without a fault are left out."""
-
-_KIND_OF_WORD: Final = {
-    "kill": "processes",
-    "power": "processes",
-    "pause": "processes",
-    "stop": "processes",
-    "cut": "network",
-    "partition": "network",
-    "loss": "network",
-    "lose": "network",
-    "delay": "network",
-    "reorder": "network",
-    "duplicate": "network",
-    "duplication": "network",
-    "disk": "disk",
-    "fsync": "disk",
-    "full": "disk",
-    "eio": "disk",
-    "rot": "disk",
-    "damage": "disk",
-    "clock": "clock",
-    "skew": "clock",
-    "member": "membership",
-    "membership": "membership",
-}
-"""A word in the name of an action -> its kind."""
-
-_ENDING: Final = {
-    "heal": "network",
-    "resume": "processes",
-    "start": "processes",
-    "heal-disk": "disk",
-    "disk-heal": "disk",
-    "reset-clocks": "clock",
-    "clock-right": "clock",
-}
-"""Action that ends spans -> their kind. Those in `_OF_TARGET` end only spans of their target."""
-
-_OF_TARGET: Final = frozenset({"resume", "start", "clock-right", "disk-heal"})
-_LASTING: Final = frozenset({"processes", "network", "disk", "clock"})
-_CUTS: Final = frozenset({"cut", "cut-clients"})
-"""Actions that replace the earlier one of their name."""
-_IGNORED: Final = frozenset({"dropped"})
-"""Counts of a fault's effects; the fault itself has a span."""
 
 
 class FaultSpan(msgspec.Struct, frozen=True, kw_only=True):
@@ -107,78 +73,6 @@ def collect_fault_spans(
     return spans.finished(end_ns)
 
 
-def is_fault(action: str) -> bool:
-    """Return whether an action of a world injects a fault, and does not undo one."""
-    name = action.replace("_", "-")
-    return name not in {*_ENDING, *_IGNORED, "catch-up", "disarm"} and not name.startswith("stop-")
-
-
-class PairedFault(msgspec.Struct, eq=False):
-    """The event with which a fault began, and that with which it ended. One that nothing can undo,
-    such as a stalled thread, does not last.
-    """
-
-    begin: Event
-    lasts: bool = True
-    end: Event | None = None
-
-    def touches(self, since_ns: int, until_ns: int) -> bool:
-        """Return whether it was in force at some moment of this time."""
-        last = self.end if self.lasts else self.begin
-        return self.begin.at_ns <= until_ns and (last is None or since_ns <= last.at_ns)
-
-
-def paired_faults(events: Iterable[Event]) -> list[PairedFault]:
-    """Return all faults in the order of their beginnings. A kill lasts until the next start."""
-    faults: list[PairedFault] = []
-    active: list[PairedFault] = []
-    for event in events:
-        if not isinstance(event, (Fault, Started, Stopped)):
-            continue
-        for fault in active:
-            if _ends(event, fault.begin):
-                fault.end = event
-        active = [fault for fault in active if fault.end is None]
-        if isinstance(event, Stopped) and event.cause in {"kill", "power"}:
-            lasts = True
-        elif isinstance(event, Fault) and is_fault(event.action) and not _is_empty_cut(event):
-            lasts = _kind(_name(event)) in _LASTING
-        else:
-            continue
-        faults.append(PairedFault(event, lasts))
-        active += faults[-1:] if lasts else []
-    return faults
-
-
-def faults_in_force(events: Iterable[Event]) -> list[Fault]:
-    """Return the faults that no later event undid, other than kills and power losses."""
-    active = [one.begin for one in paired_faults(events) if one.lasts and one.end is None]
-    return [begin for begin in active if isinstance(begin, Fault)]
-
-
-def _ends(event: Event, begin: Event) -> bool:
-    """Return whether `event` undoes the fault that has begun with `begin`, or replaces it."""
-    if not isinstance(begin, Fault) or begin.action == "clean-stop":
-        return isinstance(event, Started) and event.node == begin.node
-    if not isinstance(event, Fault):
-        return isinstance(event, Stopped) and (begin.action, begin.target) == ("pause", event.node)
-    name = _name(event)
-    if name in _ENDING or name.startswith("stop-"):
-        kind = _ENDING.get(name) or _kind(name.removeprefix("stop-"))
-        target = event.target if name in _OF_TARGET else ""
-        hit = kind == _kind(_name(begin)) and target in ("", begin.target)
-        return hit and not is_file_damage(begin)
-    return name == _name(begin) and (name in _CUTS or event.target == begin.target)
-
-
-def _name(fault: Fault) -> str:
-    return fault.action.replace("_", "-")
-
-
-def _is_empty_cut(fault: Fault) -> bool:
-    return _name(fault) in _CUTS and not fault.target
-
-
 class _OpenSpans:
     """Collects spans, with the open ones by kind and target."""
 
@@ -189,14 +83,14 @@ class _OpenSpans:
     def act(self, at_ns: int, action: str, target: str) -> None:
         """Add an action of the world or the nemesis."""
         name = action.replace("_", "-")
-        if name in _IGNORED:
+        if name in IGNORED:
             return
-        if name in _ENDING or name.startswith("stop-"):
-            kind = _ENDING.get(name) or _kind(name.removeprefix("stop-"))
-            self.close(at_ns, kind, target if name in _OF_TARGET else "")
+        if name in ENDING or name.startswith("stop-"):
+            kind = ENDING.get(name) or kind_of(name.removeprefix("stop-"))
+            self.close(at_ns, kind, target if name in OF_TARGET else "")
             return
-        kind = _kind(name)
-        if kind in _LASTING:
+        kind = kind_of(name)
+        if kind in LASTING:
             words = links_phrase(target) if kind == "network" else target
             self.open(at_ns, kind, name.removeprefix("start-"), words)
         else:
@@ -237,7 +131,3 @@ class _OpenSpans:
                 target=target,
             )
         )
-
-
-def _kind(name: str) -> str:
-    return next((_KIND_OF_WORD[word] for word in name.split("-") if word in _KIND_OF_WORD), "other")

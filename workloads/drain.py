@@ -10,6 +10,7 @@ from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import obstructed, untested
 from harness.checkers.objects.total_queue import TotalQueue
 from harness.checkers.run.availability import RECOVERY_LIMIT_NS, healed_at_ns
+from harness.checkers.traits import Tick
 from harness.generator import PENDING, Answer, Context, Generator, each_thread, time_limit
 from harness.history.operation import Operation
 
@@ -67,3 +68,33 @@ class DrainedQueue(TotalQueue):
         if ended and ended[-1].error and ended[-1].time_ns >= healed_ns:
             return obstructed(self.name, facts, f"{what}; the last error: {ended[-1].error}")
         return untested(self.name, facts, what)
+
+
+class AcknowledgedQueue(DrainedQueue):
+    """Like `DrainedQueue`, but each dequeue of unknown outcome excuses one missing element: it may
+    have acknowledged that element, and only its reply was lost.
+    """
+
+    traits = msgspec.structs.replace(
+        TotalQueue.traits,
+        ticks=(
+            Tick("acknowledged messages arrived", "{queue_arrived:message}, none lost"),
+            Tick(
+                "dequeues without a reply can explain the rest",
+                "{queue_excused:message}",
+                is_optional=True,
+            ),
+        ),
+    )
+
+    def __init__(self) -> None:
+        super().__init__(redelivers=True)
+
+    def check(self, run: Run) -> Verdict:
+        """See `TotalQueue`; further facts ``queue_arrived`` and, unless 0, ``queue_excused``."""
+        verdict = super().check(run)
+        lost, facts = verdict.facts["queue_lost"], dict(verdict.facts)
+        facts["queue_arrived"] = facts["queue_acknowledged"] - lost
+        if 0 < lost <= facts["dequeues_crashed"] and not facts["queue_unexpected"]:
+            return Verdict(valid=True, facts=facts | {"queue_lost": 0, "queue_excused": lost})
+        return msgspec.structs.replace(verdict, facts=facts)

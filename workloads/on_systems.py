@@ -1,23 +1,22 @@
-"""The workloads on other systems: which method of a client carries out which operation.
+"""The workloads on other systems: their loads, endings and checkers there.
 
 The reference cluster has a client of its own for each workload. Any other system has one client,
-whose methods are called here; `ON_SYSTEMS` lists the methods that each workload needs. Load and
-checkers are those of the workload, except for checkers that need the trace of the reference
-cluster.
+whose methods `workloads.client_calls` calls; `ON_SYSTEMS` lists those that each workload needs.
+Checkers that need the trace of the reference cluster step aside.
 """
 
 from collections.abc import Callable, Collection, Mapping
-from contextlib import suppress
 from functools import partial
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.systems.system import System
 from harness.check.run_checker import LinearizableObject
 from harness.checkers.checker import Checker
-from harness.checkers.objects.bank import balances_of
 from harness.checkers.objects.fenced_lock import FencedLock
+from harness.checkers.objects.last_values import LastValues
 from harness.checkers.objects.revisions import Revisions
 from harness.checkers.objects.seen_appends import SeenAppends
 from harness.checkers.objects.watch import Watch
@@ -25,17 +24,18 @@ from harness.checkers.raft.unexpected_exits import UnexpectedExits
 from harness.checkers.run.assertions import Assertions
 from harness.checkers.run.availability import Availability
 from harness.checkers.run.circumstances import WithCircumstances
+from harness.checkers.run.client_doubts import ClientDoubts
 from harness.checkers.run.crash_facts import CrashFacts
 from harness.checkers.run.logged_errors import LoggedErrors
 from harness.checkers.run.node_agreement import NodeAgreement
-from harness.checkers.run.recovery import Recovery
+from harness.checkers.run.read_back import ReadBack
+from harness.checkers.run.recovery import LockRecovery, Recovery
 from harness.checkers.run.rejoin import Rejoin
 from harness.checkers.run.stats import Stats
 from harness.checkers.run.stuck_keys import StuckKeys
 from harness.checkers.run.wrong_answers import WrongAnswers
 from harness.errors import UserMistake
 from harness.generator import (
-    SECOND_NS,
     Generatorish,
     delay,
     each_thread,
@@ -48,21 +48,31 @@ from harness.generator import (
 from harness.history.operation import (
     BESIDE_THE_LOAD,
     COMPARE,
-    REVISION,
     SPARE_DELETE,
-    SPARE_WRITE,
-    Operation,
 )
-from harness.runner.client import WrongAnswer
 from harness.runner.test import Workload
 from harness.runner.timeouts import ClientTimeouts, RecoveryLimits, recovery_limits
 from workloads import bank, watch
+from workloads.acknowledged import Acknowledged
+from workloads.client_calls import (
+    carry_append,
+    carry_bank,
+    carry_counter,
+    carry_lock,
+    carry_queue,
+    carry_register,
+    carry_set,
+    carry_set_of_keys,
+    carry_with_hooks,
+)
 from workloads.drain import drain
+from workloads.ending import LAST_READS_NS, RETRY_NS, Patience, all_lists, ending
+from workloads.joint import FIRST_LIST
 from workloads.lock import load_with_old_tokens, load_without_writes
-from workloads.old_tokens import KEEP, LastOldToken
+from workloads.old_tokens import LastOldToken
 from workloads.operation_mix import NumbersUsed
-from workloads.stuck_keys import KeyWrites
-from workloads.system_client import Carry, Clients, NodeCaller, SystemClient, Unsuccessful
+from workloads.stuck_keys import KeyWrites, LastWrite
+from workloads.system_client import Carry, Clients, SystemClient
 from workloads.system_loads import (
     RetiringRegisters,
     counter_load,
@@ -70,7 +80,15 @@ from workloads.system_loads import (
     set_load,
     with_spares,
 )
-from workloads.system_promises import CONSTANT_TOTAL, PROMISES, isolation, one_of
+from workloads.system_promises import (
+    CONSTANT_TOTAL,
+    MAY_BE_STALE,
+    PROMISES,
+    isolation,
+    one_of,
+    with_newest_rules,
+)
+from workloads.user_operations import with_answers_of, with_argument_for_none
 
 __all__ = [
     "ANY_METHODS",
@@ -83,141 +101,11 @@ __all__ = [
     "variant_for",
 ]
 
-RETRY_NS = SECOND_NS // 5
-"""Time between two attempts of a final read."""
-LAST_READS_NS = 2 * SECOND_NS
-"""How much longer final reads are tried than a system may take to recover."""
+_MAY_BE_REFUSED = ("cas", "release", "compact", SPARE_DELETE)
+"""Operations that a correct system refuses now and then, but not always."""
 
 _REPLACED = (Availability, CrashFacts, Stats, UnexpectedExits, WrongAnswers)
 """Every run of a system has its own form of these, also if a user's workload lists them."""
-
-
-async def _register(caller: NodeCaller, operation: Operation) -> Any:
-    key, value = operation.value
-    if operation.f == "read":
-        return [key, _as_written(await caller.ask("read", key, reads=True), "read")]
-    if operation.f == "write":
-        await caller.ask("write", key, value)
-    elif await caller.ask("cas", key, *value) is False:
-        raise Unsuccessful("fail", "another value was found")
-    return operation.value
-
-
-def _as_written(value: Any, method: str) -> Any:
-    """Return a value that was read. Raises TypeError if the client did not turn it back into a
-    number.
-    """
-    if value is None or isinstance(value, int):
-        return value
-    raise TypeError(
-        f"the client's method {method} returned {value!r}, a {type(value).__name__}; "
-        "it must return what "
-        "was written, an int"
-    )
-
-
-async def _set(caller: NodeCaller, operation: Operation) -> Any:
-    if operation.f == "add":
-        await caller.ask("add", operation.value)
-        return operation.value
-    found = await caller.ask("elements", reads=True) or []
-    return [_as_written(element, "elements") for element in found]
-
-
-async def _set_of_keys(caller: NodeCaller, operation: Operation, *, any_value: bool = False) -> Any:
-    """Carry out an operation on a set whose elements are keys. Each key must hold its element,
-    unless `any_value` will do.
-    """
-    element = operation.value
-    if operation.f == "add":
-        caller.tried.sent[element] = None
-        try:
-            await caller.ask("write", f"e{element}", element)
-        except Unsuccessful as outcome:
-            if outcome.kind == "fail":
-                del caller.tried.sent[element]
-                caller.tried.refused.append(element)
-            raise
-        return element
-    asked = [*caller.tried.sent, *caller.tried.refused]
-    seen = await caller.read_all([f"e{element}" for element in asked])
-    found = {one: value for one, value in zip(asked, seen, strict=True) if value is not None}
-    for element, value in found.items():
-        # Here a client may also return the text in which it has stored the number.
-        is_text = not isinstance(value, int) and str(element) in str(value)
-        if not (any_value or is_text) and _as_written(value, "read") != element:
-            raise WrongAnswer(
-                f"{caller.node} returned {value} for the key e{element}, where nobody wrote that"
-            )
-    return [*found]
-
-
-async def _append(caller: NodeCaller, operation: Operation) -> Any:
-    reads = all(f == "r" for f, _, _ in operation.value)
-    return [list(one) for one in await caller.ask("txn", operation.value, reads=reads)]
-
-
-async def _counter(caller: NodeCaller, operation: Operation) -> Any:
-    if operation.f == "add":
-        await caller.ask("increment", operation.value)
-        return operation.value
-    return await caller.ask("count", reads=True) or 0
-
-
-async def _queue(caller: NodeCaller, operation: Operation) -> Any:
-    if operation.f == "enqueue":
-        await caller.ask("enqueue", operation.value)
-        return operation.value
-    return await caller.ask("dequeue")
-
-
-async def _bank(caller: NodeCaller, operation: Operation) -> Any:
-    """Carry out an operation on accounts that begin at 0, so that none has to be created."""
-    value = operation.value
-    if operation.f == "transfer":
-        await caller.ask("transfer", value["from"], value["to"], value["amount"])
-        return value
-    found = balances_of(await caller.ask("balances", reads=True) or {})
-    return dict.fromkeys(value, 0) | {key: _as_written(found[key], "balances") for key in found}
-
-
-async def _lock(caller: NodeCaller, operation: Operation) -> Any:
-    if operation.f != "acquire":
-        call = ["release", operation.value]
-        method, *arguments = (
-            call if operation.f == "release" else ["fenced_write", *operation.value]
-        )
-        if await caller.ask(method, *arguments) is False:
-            raise Unsuccessful("fail", "the token was refused")
-        return operation.value
-    token = await caller.ask("acquire")
-    if token is None or token is False:
-        raise Unsuccessful("fail", "the lock is held")
-    if type(token) is not int:
-        raise TypeError(f"the client's method acquire returned {token!r}, not a token, an int")
-    if caller.is_final and operation.value != KEEP:  # the clients of the other nodes wait for it
-        with suppress(Unsuccessful):
-            await caller.ask("release", token)
-    return token
-
-
-async def _any(caller: NodeCaller, operation: Operation) -> Any:
-    """Carry out an operation of a user's workload: the method has its name, the value is given."""
-    arguments = () if operation.value is None else (operation.value,)
-    result = await caller.ask(operation.f, *arguments)
-    return operation.value if result is None else result
-
-
-async def _or_hook(carry: Carry, caller: NodeCaller, operation: Operation) -> Any:
-    """Carry out an operation that optional methods add to a workload, or one of its own."""
-    if operation.f == COMPARE:
-        return await caller.compare()
-    if operation.f == REVISION:
-        return await caller.ask("newest_revision", reads=True)
-    if operation.f in (SPARE_WRITE, SPARE_DELETE):
-        await caller.ask("write" if operation.f == SPARE_WRITE else "delete", *operation.value)
-        return operation.value
-    return await carry(caller, operation)
 
 
 class OnSystem(msgspec.Struct, frozen=True, kw_only=True):
@@ -248,14 +136,16 @@ class OnSystem(msgspec.Struct, frozen=True, kw_only=True):
     writes_keys: bool = False
     epilogue: Generatorish = None
     first_rules: Mapping[str, Any] = {}
+    reads: tuple[str, ...] = ()
+    """The operations that a user's workload declares as reads."""
 
 
-ANY_METHODS = OnSystem(methods=(), carry=_any)
+ANY_METHODS = OnSystem(methods=(), carry=with_argument_for_none)
 """How a user's workload runs: each operation is the method with its name."""
 
 _REGISTER = OnSystem(
     methods=("read", "write", "cas"),
-    carry=_register,
+    carry=carry_register,
     **one_of(PROMISES["register"]),
     stimuli={"operations_judged": 1},
     may_fail=("cas",),
@@ -265,7 +155,7 @@ _REGISTER = OnSystem(
 
 _SET = OnSystem(
     methods=("add", "elements"),
-    carry=_set,
+    carry=carry_set,
     **one_of(PROMISES["set"]),
     stimuli={"elements_stable": 1},
     load=set_load,
@@ -275,7 +165,7 @@ _ONLY_TOKENS = {**one_of({"fencing-tokens": FencedLock}), "epilogue": None}
 
 _LOCK = OnSystem(
     methods=("acquire", "release", "fenced_write"),
-    carry=_lock,
+    carry=carry_lock,
     **one_of(PROMISES["lock"]),
     stimuli={"lock_grants": 2},
     fixed={"break_percent": 0},
@@ -301,7 +191,7 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
     "append": (
         OnSystem(
             methods=("txn",),
-            carry=_append,
+            carry=carry_append,
             promise="strict-serializable",
             checker=lambda promise: SeenAppends(isolation(promise)),
             first_rules={"checker": isolation},
@@ -312,7 +202,7 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
     "counter": (
         OnSystem(
             methods=("increment", "count"),
-            carry=_counter,
+            carry=carry_counter,
             **one_of(PROMISES["counter"]),
             stimuli={"counter_reads": 1},
             load=counter_load,
@@ -321,7 +211,7 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
     "queue": (
         OnSystem(
             methods=("enqueue", "dequeue"),
-            carry=_queue,
+            carry=carry_queue,
             **one_of(PROMISES["queue"]),
             stimuli={"queue_delivered": 1},
             final=drain,
@@ -329,24 +219,22 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
     ),
     "register": (
         _REGISTER,
-        msgspec.structs.replace(
-            _REGISTER, methods=("read", "write"), fixed={"cas_percent": 0}, least={}
-        ),
+        replace(_REGISTER, methods=("read", "write"), fixed={"cas_percent": 0}, least={}),
     ),
     "set": (
         _SET,
-        msgspec.structs.replace(
+        replace(
             _SET,
             methods=("read", "write"),
-            carry=_set_of_keys,
+            carry=carry_set_of_keys,
             fixed={"read_percent": 0},
-            first_rules={"carry": partial(_set_of_keys, any_value=True)},
+            first_rules={"carry": partial(carry_set_of_keys, any_value=True)},
         ),
     ),
     "bank": (
         OnSystem(
             methods=("transfer", "balances"),
-            carry=_bank,
+            carry=carry_bank,
             **one_of(PROMISES["bank"]),
             load=partial(bank.load, first_only_pays=True),
             first_rules={**one_of(CONSTANT_TOTAL), "load": None},
@@ -355,7 +243,7 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
     ),
     "lock": (
         _LOCK,
-        msgspec.structs.replace(
+        replace(
             _LOCK,
             methods=("acquire", "release"),
             load=load_without_writes,
@@ -366,7 +254,7 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
     "watch": (
         _WATCH,
         *(
-            msgspec.structs.replace(
+            replace(
                 _WATCH,
                 methods=tuple(one for one in _WATCH.methods if one not in lacking),
                 fixed={f"{one}_percent": 0 for one in lacking},
@@ -381,7 +269,7 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
 def _with_stale_reads(variant: OnSystem, options: Mapping[str, Any]) -> OnSystem:
     """Return a variant of ``register`` for the promise ``durable``."""
     load = RetiringRegisters(options, NumbersUsed())
-    return msgspec.structs.replace(
+    return replace(
         variant,
         load=lambda _: load,
         final=lambda _: load.final_reads(),
@@ -437,48 +325,112 @@ def on_system(
     the time of its first start. With `clients` the workload gets readers, and what their methods
     allow.
     """
-    if variant.carry is _register and promise == "durable":
+    if variant.carry is carry_register and promise == "durable":
         variant = _with_stale_reads(variant, workload.options)
     limits = limits or recovery_limits(System, first_start_ns)
     timeouts = ClientTimeouts(timeout_ns) if isinstance(timeout_ns, int) else timeout_ns
     final = workload.final_generator if variant.final is None else variant.final(timeouts.final_ns)
     aside = tuple(one.name for one in workload.checkers if _needs_trace(one))
-    stimuli = variant.stimuli or workload.stimuli
-    if variant.checker is None:
-        own = [
-            one for one in workload.checkers if not _needs_trace(one) and type(one) not in _REPLACED
-        ]
-    else:
-        of_promise = variant.checker(promise)
-        own = [WithCircumstances(of_promise)]
-        if isinstance(of_promise, LinearizableObject):  # whatever the object is
-            stimuli = {"operations_judged": 1}
+    reads_back = clients is not None and clients.read_back
+    own, stimuli = _own_checkers(workload, variant, promise, reads_back=reads_back)
+    is_built_in = variant.checker is not None
     checkers = (
         *own,
-        Recovery(limits.serve_ns),
+        (LockRecovery if reads_back and is_built_in else Recovery)(limits.serve_ns),
         Stats((*variant.may_fail, *BESIDE_THE_LOAD), limits.serve_ns),
         WrongAnswers(),
+        *([ClientDoubts(_MAY_BE_REFUSED if is_built_in else ())] if reads_back else ()),
         *node_checkers(limits, may_exit=may_exit),
     )
     first = clients.first if clients else 0
     last_readers = range(first, first + nodes)
-    adapted = msgspec.structs.replace(
+    adapted = replace(
         workload,
         client=SystemClient(variant.carry, timeouts),
         checkers=checkers,
         final_generator=generator(_last_reads(final, last_readers, limits.serve_ns, timeouts)),
         stimuli=stimuli,
     )
-    if clients is None or variant.checker is None:
+    if reads_back and not is_built_in:
+        client = SystemClient(with_answers_of(variant.reads, final), timeouts)
+        return replace(adapted, client=client), aside
+    if clients is None or not is_built_in:
         return adapted, aside
-    reads = final if variant.final is None and workload.options.get("read_percent") else None
-    if variant.writes_keys:
-        writes = KeyWrites(variant.carry, limits.serve_ns)
-        variant = msgspec.structs.replace(variant, carry=writes)
-        adapted = msgspec.structs.replace(
-            adapted, epilogue=writes.epilogue(), checkers=(*adapted.checkers, StuckKeys())
+    variant = replace(variant, carry=partial(carry_with_hooks, variant.carry))
+    if reads_back:
+        patience = Patience(
+            timeouts=timeouts,
+            recovery_ns=limits.serve_ns,
+            settle_ns=clients.settle_ns,
+            may_be_stale=promise in MAY_BE_STALE,
         )
+        adapted = replace(adapted, final_generator=final)
+        adapted, variant = _with_ending(adapted, variant, clients, last_readers, patience)
+    elif variant.writes_keys:
+        writes = KeyWrites(variant.carry, limits.serve_ns)
+        variant = replace(variant, carry=writes)
+        adapted = replace(adapted, epilogue=writes.epilogue(), checkers=(*checkers, StuckKeys()))
+    reads = final if variant.final is None and workload.options.get("read_percent") else None
     return _with_hooks(adapted, variant, clients, timeouts, reads=reads, nodes=nodes), aside
+
+
+def _own_checkers(
+    workload: Workload, variant: OnSystem, promise: str, *, reads_back: bool
+) -> tuple[list[Checker], Mapping[str, int]]:
+    """Return the checkers of the workload's data, and the stimuli of a pass."""
+    stimuli = variant.stimuli or workload.stimuli
+    if variant.checker is None:
+        own = [one for one in workload.checkers if not _needs_trace(one)]
+        return [one for one in own if type(one) not in _REPLACED], stimuli
+    checker = variant.checker(promise)
+    if isinstance(checker, LinearizableObject):  # whatever the object is
+        stimuli = {"operations_judged": 1}
+    if reads_back:
+        checker = with_newest_rules(workload.name, promise, checker)
+    return [WithCircumstances(checker)], stimuli
+
+
+def _with_ending(
+    workload: Workload, variant: OnSystem, clients: Clients, threads: range, patience: Patience
+) -> tuple[Workload, OnSystem]:
+    """Return `workload` and its `variant` with `workloads.ending` and its checkers."""
+    known, limit_ns = Acknowledged(workload.name, variant.carry), patience.recovery_ns
+    final = workload.final_generator
+    if workload.name == "append":
+        final = all_lists(known, FIRST_LIST if clients.is_joint else 0)
+    writes = (
+        KeyWrites(known, limit_ns, always=True)
+        if variant.writes_keys
+        else LastWrite(known, limit_ns)
+    )
+    deletes = {"write", "delete"} <= _spare_methods(workload.name, clients)
+    reads_keys = "read" in clients.methods and (deletes or workload.name == "watch")
+    checkers = [*workload.checkers, *([WithCircumstances(LastValues())] if reads_keys else [])]
+    if workload.name != "lock":  # it has nothing to read, and its final acquire is a write
+        checkers += [ReadBack(limit_ns), StuckKeys(must_write=True)]
+    last_reads = ending(final, known, threads, patience, reads_keys=reads_keys)
+    # In a joint run, its steps must not wait for the threads of the other workloads.
+    own_threads = range(clients.first, max(threads.stop, clients.first + clients.threads))
+    ended = replace(
+        workload,
+        final_generator=on_threads(own_threads, last_reads),
+        epilogue=writes.epilogue(),
+        checkers=tuple(checkers),
+    )
+    return ended, replace(variant, carry=writes)
+
+
+def _spare_methods(workload: str, clients: Clients) -> frozenset[str]:
+    """Return the methods for the spare operations of `workload`. In a joint run only one has any.
+
+    Without revisions or states to compare, that is ``register``: beside another workload, further
+    keys might show among its data.
+    """
+    if clients.methods.isdisjoint(("local_state", "newest_revision")):
+        has_spares = workload == "register" and "delete" in clients.methods
+    else:
+        has_spares = not clients.first
+    return clients.methods if has_spares else frozenset()
 
 
 def _needs_trace(checker: Checker) -> bool:
@@ -515,14 +467,21 @@ def _with_hooks(
     checkers: list[Checker] = [NodeAgreement()] if compares else []
     if "newest_revision" in methods:
         checkers.append(WithCircumstances(Revisions()))
-    clients = msgspec.structs.replace(clients, readers=0 if reads is None else nodes)
+    clients = replace(clients, readers=0 if reads is None else nodes)
+    spares = methods if checkers else frozenset()
+    if clients.read_back:
+        spares = _spare_methods(workload.name, clients)
+        # The ending has a thread at each node, also where the load has fewer.
+        clients = replace(
+            clients, period=clients.period or max(clients.threads + clients.readers, nodes)
+        )
     threads = range(clients.first, clients.first + clients.threads)
     beside = on_threads(range(threads.stop, threads.stop + nodes), readers(reads, clients.slower))
     epilogue = [variant.epilogue or workload.epilogue, *([{"f": COMPARE}] if compares else [])]
-    return msgspec.structs.replace(
+    return replace(
         workload,
-        client=SystemClient(partial(_or_hook, variant.carry), timeouts, clients=clients),
-        generator=on_threads(threads, with_spares(load, methods) if checkers else load),
+        client=SystemClient(variant.carry, timeouts, clients=clients),
+        generator=on_threads(threads, with_spares(load, spares) if spares else load),
         readers=workload.readers if reads is None else beside,
         epilogue=on_threads([clients.first], epilogue),
         checkers=(*workload.checkers, *checkers),
@@ -532,7 +491,7 @@ def _with_hooks(
 def _last_reads(
     final: Generatorish, threads: range, recovery_ns: int, timeouts: ClientTimeouts
 ) -> Generatorish:
-    """Return the final operations for the `threads`, one at each node.
+    """Return the final operations of a user's workload, or under earlier rules, for `threads`.
 
     They are repeated until one succeeds, because the system may still recover, and then once more.
     """

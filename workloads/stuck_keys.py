@@ -1,5 +1,6 @@
 """The operation ``write-again``: after the final reads of registers or lists, it writes each key
 that once took a write, but not its last one. `harness.checkers.run.stuck_keys` judges the result.
+If no key is in doubt, and in the other workloads, it makes one write: a system may be read-only.
 
 No read follows, so these writes are no part of the workload's model.
 """
@@ -14,6 +15,7 @@ from typing import Any, Final
 from harness.checkers.run.rejoin import broken_at
 from harness.generator import SECOND_NS, Generator, numbered
 from harness.history.operation import WRITE_AGAIN, Operation
+from workloads.acknowledged import Acknowledged
 from workloads.node_states import client_nodes, given_up
 from workloads.system_client import Carry, NodeCaller, Unsuccessful
 
@@ -30,8 +32,9 @@ class KeyWrites:
     A key is stuck if it takes no write for `limit_ns`.
     """
 
-    def __init__(self, carry: Carry, limit_ns: int) -> None:
-        self._carry, self._limit_ns = carry, limit_ns
+    def __init__(self, carry: Carry, limit_ns: int, *, always: bool = False) -> None:
+        """With `always`, the newest key is written if none is in doubt."""
+        self._carry, self._limit_ns, self._always = carry, limit_ns, always
         self._taken: dict[Any, bool] = {}
         """Keys that took a write -> whether they took their last."""
         self._values = count(_FIRST_VALUE)
@@ -54,7 +57,8 @@ class KeyWrites:
         return value
 
     def _doubted(self) -> list[Any]:
-        return [key for key, taken in self._taken.items() if not taken][:KEYS_MAX]
+        doubted = [key for key, taken in self._taken.items() if not taken][:KEYS_MAX]
+        return doubted or ([*self._taken][-1:] if self._always else [])
 
     async def _write_again(self, caller: NodeCaller) -> dict[str, Any]:
         """Write the keys in doubt until all have taken it, or the limit is over.
@@ -63,8 +67,7 @@ class KeyWrites:
         trouble is not that of single keys. Nor is it if a node need not serve: it may own them.
         """
         world = caller.world
-        if broken_at(world.trace()) or given_up(world):
-            raise Unsuccessful("fail", "a node need not serve, and may own the keys")
+        _require_all_nodes(caller)
         keys, unused, began_ns = self._doubted(), _unused(self._taken), world.now_ns()
         stuck, refused = dict.fromkeys(keys, ""), ""
         with ExitStack() as opened:
@@ -105,6 +108,55 @@ class KeyWrites:
                 callers.insert(0, callers.pop(callers.index(caller)))
                 return ""
         return error
+
+
+class LastWrite:
+    """Carries out ``write-again`` for the other workloads, and all else as `known` does."""
+
+    def __init__(self, known: Acknowledged, limit_ns: int) -> None:
+        self._known, self._limit_ns = known, limit_ns
+
+    def epilogue(self) -> Generator:
+        """Return the generator of ``write-again``, which is left out if no write has succeeded."""
+        known = self._known
+        return numbered(lambda done: {"f": WRITE_AGAIN} if not done and known.has_written else None)
+
+    async def __call__(self, caller: NodeCaller, operation: Operation) -> Any:
+        """See `Carry`."""
+        if operation.f != WRITE_AGAIN:
+            return await self._known(caller, operation)
+        _require_all_nodes(caller)
+        world, began_ns = caller.world, caller.world.now_ns()
+        while (error := await self._error(caller)) and world.now_ns() - began_ns < self._limit_ns:
+            await world.sleep(_AGAIN_NS)
+        return {
+            "written": int(not error),
+            "stuck": [["", error]] if error else [],
+            "refused": error,
+            "waited_s": round((world.now_ns() - began_ns) / SECOND_NS, 1),
+        }
+
+    async def _error(self, caller: NodeCaller) -> str:
+        """Write at one node after the other; return the first error, or ``""`` at a success."""
+        error = ""
+        for node in client_nodes(caller.world):
+            write = self._known.further_write()
+            assert write is not None
+            with closing(caller.at(node)) as there:
+                try:
+                    await self._known(there, write)
+                except Unsuccessful as outcome:
+                    error = error or f"{outcome} at {node}"
+                else:
+                    return ""
+        return error
+
+
+def _require_all_nodes(caller: NodeCaller) -> None:
+    if broken_at(caller.world.trace()) or given_up(caller.world):
+        raise Unsuccessful("fail", "a node need not serve, and may own the keys")
+    if caller.tried.is_silent:
+        raise Unsuccessful("fail", "nothing was answered after the faults, which is reported")
 
 
 def _written(operation: Operation) -> Iterator[Any]:

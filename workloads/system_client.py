@@ -13,12 +13,14 @@ from typing import TYPE_CHECKING, Any, cast
 import msgspec
 
 from cluster.requests import BAD_REPLY
+from cluster.trace import Fault, Stopped
 from cluster.worlds.world import Mailbox, World
 from harness.checkers.run.rejoin import broken_at, damaged_nodes
 from harness.generator import SECOND_NS
 from harness.history.operation import WRONG_ANSWER, Operation
 from harness.runner.client import WrongAnswer
 from harness.runner.timeouts import ClientTimeouts
+from harness.scenario import FIRST_RULES, NEWEST_RULES, READ_BACK_RULES
 from workloads.node_states import client_nodes, compare_nodes, given_up
 
 if TYPE_CHECKING:
@@ -67,9 +69,17 @@ class Clients(msgspec.Struct, frozen=True, kw_only=True):
     first: int = 0
     period: int = 0
     slower: int = 1
+    settle_ns: int = 0
+    is_joint: bool = False
+    rules: int = NEWEST_RULES
+
+    @property
+    def read_back(self) -> bool:
+        """Whether their run has the ending of `workloads.ending`, and its rules for answers."""
+        return self.rules >= READ_BACK_RULES
 
 
-_PLAIN = Clients()
+_PLAIN = Clients(rules=FIRST_RULES)
 
 
 class Unsuccessful(Exception):
@@ -90,6 +100,9 @@ class _Tried:
         self.refused: deque[Any] = deque(maxlen=REFUSED_READ)
         self.revisions: list[int] = []
         self.failures: Counter[str] = Counter()
+        self.read_at_first: dict[str, bool] = {}
+        """Node -> whether its first answer to a read came before the first fault."""
+        self.final_calls = self.final_answers = 0
         self._newest = ""
         self._successes = self._changes = 0
 
@@ -97,6 +110,11 @@ class _Tried:
         self._successes += 1
         self._changes += node != self._newest
         self._newest, self.failures[node] = node, 0
+
+    @property
+    def is_silent(self) -> bool:
+        """Whether all calls after the load have failed."""
+        return self.final_calls > 0 and not self.final_answers
 
     def only_server(self) -> str:
         """Return the node that serves, if the others refuse clients as followers may;
@@ -176,6 +194,8 @@ class NodeCaller:
         """
         node, is_final = self.node, self._timeouts.is_final
         server = self.tried.only_server()
+        if is_final and all(map(self.tried.read_at_first.get, client_nodes(self.world))):
+            server = ""  # all nodes serve reads, so each must answer for itself
         if server and (is_final or (self._was_refused and not self._stays())):
             node = self._home if node == server else server
         lost = [*damaged_nodes(self.world.trace()), *given_up(self.world)] if is_final else []
@@ -235,6 +255,8 @@ class NodeCaller:
         reply = await connection.invoke(method, arguments, timeout_ns)
         took_ns = self._now_ns() - began_ns
         self._timeouts.record(self.node, took_ns, succeeded=reply.status == "ok")
+        if self._clients.read_back:
+            self._note_call(reads=reads, succeeded=reply.status == "ok")
         if reply.status == "ok":
             self.tried.succeeded(self.node)
             return reply.value
@@ -246,6 +268,15 @@ class NodeCaller:
             await self.world.sleep(BACKOFF_NS)
         definite = reply.definite or reads
         raise Unsuccessful("fail" if definite else "info", f"{reply.code}: {reply.message}")
+
+    def _note_call(self, *, reads: bool, succeeded: bool) -> None:
+        tried = self.tried
+        if self.is_final:
+            tried.final_calls += 1
+            tried.final_answers += succeeded
+        elif reads and succeeded and self.node not in tried.read_at_first:
+            had_fault = any(isinstance(one, Fault | Stopped) for one in self.world.trace())
+            tried.read_at_first[self.node] = not had_fault
 
     def _connect(self) -> SystemConnection:
         connection = cast("SystemConnection", self.world.connect(self.node))

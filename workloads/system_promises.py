@@ -13,11 +13,17 @@ from harness.checkers.checker import Checker
 from harness.checkers.objects.bank import Bank
 from harness.checkers.objects.counter_sums import CounterSums
 from harness.checkers.objects.fenced_lock import FencedWrites
+from harness.checkers.objects.further_rules import (
+    WithRule,
+    balances_within_reach,
+    mismatches_are_true,
+    set_at_each_node,
+)
 from harness.checkers.objects.last_balances import LastBalances
 from harness.checkers.objects.set_full import SetFull
 from harness.checkers.objects.watch import Watch
 from harness.errors import UserMistake, allowed_names
-from workloads.drain import DrainedQueue
+from workloads.drain import AcknowledgedQueue, DrainedQueue
 
 Promises = Mapping[str, Callable[[], Checker]]
 
@@ -42,6 +48,24 @@ PROMISES: Final[Mapping[str, Promises]] = {
     },
 }
 """By workload. Those of ``append`` are the models of `isolation`."""
+
+
+MAY_BE_STALE: Final = ("durable", "at-least-once")
+"""The promises under which data may take ``settle_s`` to show."""
+
+
+def with_newest_rules(workload: str, promise: str, checker: Checker) -> Checker:
+    """Return the `checker` of a promise as it is from `harness.scenario.READ_BACK_RULES` on."""
+    match workload, promise:
+        case "bank", _:
+            return WithRule(checker, balances_within_reach)
+        case "queue", "at-least-once":
+            return AcknowledgedQueue()
+        case "register", "linearizable":
+            return WithRule(checker, mismatches_are_true)
+        case "set", "durable":
+            return WithRule(checker, set_at_each_node)
+    return checker
 
 
 def isolation(promise: str) -> Checker:

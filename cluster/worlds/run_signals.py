@@ -18,6 +18,8 @@ class RunSignals(msgspec.Struct):
     """Whether the nemesis waits for a failover or a start, and how many such waits have begun."""
     has_failed: bool = False
     """Whether the history so far is invalid, so that further faults would only cost time."""
+    recovery_ns: int = 0
+    """How long clients may be refused after an episode has undone its faults; 0: for any time."""
 
 
 def signals_of(world: World) -> RunSignals:

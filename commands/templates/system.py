@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from reprise import BadReply, Node, System, decoding
+from reprise import BadReply, Fail, Node, System, decoding
 
 SERVER = Path(__file__).with_name("new_name_server.py")
 
@@ -53,7 +53,9 @@ class Client:
 
     def write(self, key: str, value: int) -> None:
         """Set `key`."""
-        self.ask("write", key, value)
+        stored = self.ask("write", key, value)
+        if not isinstance(stored, int):
+            raise BadReply(stored)  # any other reply would count as an acknowledgement
 
     def ask(self, *request: Any) -> Any:
         """Send a request and return the answer."""
@@ -63,7 +65,10 @@ class Client:
         if not line.endswith("\n"):
             raise ConnectionError("the connection was lost")
         with decoding(line):  # an error in here is a BadReply
-            return json.loads(line)
+            answer = json.loads(line)
+        if isinstance(answer, dict) and "error" in answer:
+            raise Fail(answer["error"])  # right only if such a request certainly had no effect
+        return answer
 
     def close(self) -> None:
         """Close the connection."""

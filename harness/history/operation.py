@@ -18,8 +18,8 @@ WRONG_ANSWER = "wrong answer: "
 """How the error of an operation begins to which a node gave an answer that has no meaning."""
 
 SPARE_WRITE, SPARE_DELETE, REVISION, COMPARE = "spare-write", "spare-delete", "revision", "compare"
-WRITE_AGAIN = "write-again"
-BESIDE_THE_LOAD = (SPARE_WRITE, SPARE_DELETE, REVISION, COMPARE, WRITE_AGAIN)
+WRITE_AGAIN, READ_BACK = "write-again", "read-back"
+BESIDE_THE_LOAD = (SPARE_WRITE, SPARE_DELETE, REVISION, COMPARE, WRITE_AGAIN, READ_BACK)
 """The operations that the run of a system adds to a workload, most for optional methods of the
 client. No read of the workload sees them, so models that do not know them leave them out.
 """
@@ -45,6 +45,11 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     error: str = ""
     node: str = ""
     revision: int = 0
+
+    @property
+    def is_wrong_answer(self) -> bool:
+        """Whether a node gave an answer that has no meaning."""
+        return self.error.startswith(WRONG_ANSWER)
 
     def completed(
         self, kind: Kind, value: Any = None, *, error: str = "", node: str = ""

@@ -16,18 +16,20 @@ from cluster.worlds.damage import DamageImpossible
 from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import DiskFaults, FileDamage, FileFaults, MemberChanges, Programs, World
+from harness.checkers.run.rejoin import broken_at
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
 from nemesis.episodes.faults import MS_NS, Faults
 from nemesis.episodes.reference_steps import ReferenceSteps
+from nemesis.episodes.refusals import Refusals, Refused
 from nemesis.episodes.steps import EPISODE, FULL, check_steps
 from nemesis.episodes.waits import Clients, Patience, wait_until
 from nemesis.fault_arguments import Arguments, FaultKind
 from nemesis.package import ListedNemesis
 from nemesis.partition import between, star
-from nemesis.ready import until_ready
+from nemesis.ready import ReadyChecks, until_ready
 
 FIRST_PATIENCE_NS: Final = {True: 15 * SECOND_NS, False: 4 * SECOND_NS}
 WORK_NS: Final = {True: 3 * SECOND_NS, False: SECOND_NS}
@@ -57,7 +59,20 @@ class EpisodeNemesis(ListedNemesis):
         self._clients = Clients()
         self._runners: dict[str, _Runner] = {}
         """Each service has its own leaders, crash points and times."""
-        self.watchers = (self._clients.see,)
+        self._refusals: Refusals | None = None
+        """Only runs that judge them pay for following them."""
+        self.watchers = (self._see,)
+
+    async def setup(self, world: World) -> None:
+        """See `Nemesis`."""
+        await super().setup(world)
+        if signals_of(world).recovery_ns:
+            self._refusals = Refusals()
+
+    def _see(self, event: Operation) -> None:
+        self._clients.see(event)
+        if self._refusals is not None:
+            self._refusals.see(event)
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Carry out the `steps`. The completion has them as they can be repeated, the `nodes` that
@@ -65,7 +80,7 @@ class EpisodeNemesis(ListedNemesis):
         """
         service = service_of(operation.value.get("order", world.nodes)[0])
         if service not in self._runners:
-            self._runners[service] = _Runner(world, self._clients)
+            self._runners[service] = _Runner(world, self._clients, self._refusals)
         done = await self._runners[service].run(operation.value)
         return operation.completed("info", {**operation.value, **done})
 
@@ -80,8 +95,8 @@ class _Runner:
     of its role and then its other words.
     """
 
-    def __init__(self, world: World, clients: Clients) -> None:
-        self._world, self._clients = world, clients
+    def __init__(self, world: World, clients: Clients, refusals: Refusals | None = None) -> None:
+        self._world, self._clients, self._refusals = world, clients, refusals
         self._faults = Faults(world)
         is_program = isinstance(world, Programs)
         self._crashes = (
@@ -101,7 +116,7 @@ class _Runner:
         """Carry out one episode and return what happened."""
         faults = self._faults
         await faults.begin(value.get("order", self._world.nodes), value.get("group", 0))
-        if self._done.get("not_ready"):  # further episodes would only hide why a node is not back
+        if self._is_stuck():  # further episodes would only hide why, or cure it
             return {"nodes": []}
         self._done = {"steps": [], "seen": [], "counts": Counter(), "struck": {}}
         done = self._done
@@ -114,7 +129,7 @@ class _Runner:
                 continue
             done["steps"].append(text)
             await self._step(*shlex.split(text))
-            if done.get("not_ready"):
+            if self._is_stuck():
                 break
         await self.undo()
         done["counts"]["files replaced"], self._crashes.replaced = self._crashes.replaced, 0
@@ -124,6 +139,9 @@ class _Runner:
         """Undo all faults."""
         await self._crashes.disarm()
         await self._faults.undo()
+
+    def _is_stuck(self) -> bool:
+        return bool(self._done.get("not_ready") or self._done.get("refused"))
 
     async def _step(self, verb: str, *words: str) -> None:
         arguments: list[Any] = [*words]
@@ -371,16 +389,47 @@ class _Runner:
             )
             if self._done["not_ready"]:
                 return
+        calm_ns, serving = self._world.now_ns(), whole if self._serve_everywhere else []
+        if self._refusals is not None:
+            self._refusals.count_from(calm_ns)
         await self.await_writes(str(CALM_WRITES))
-        if self._serve_everywhere:
-            await self._let_catch_up(lambda: all(node in clients.served_at for node in whole))
+
+        def all_serve() -> bool:
+            return all(node in clients.served_at for node in serving)
+
+        await self._let_catch_up(all_serve, self._patience.limit_ns)
+        if self._refusals is not None:
+            await self._outlast(self._refusals, serving, calm_ns)
         self._crashes.enter(faults.members)
 
-    async def _let_catch_up(self, served: Callable[[], bool]) -> None:
+    async def _outlast(self, refusals: Refusals, nodes: list[str], calm_ns: int) -> None:
+        """Wait until clients are refused no more; record what lasts for the recovery timeout."""
+        world, signals = self._world, signals_of(self._world)
+        # Held writes and calls that hang leave gaps between the attempts of clients.
+        gap_ns = self._work_ns + round(2 * cast("Any", world).system.timeout_s * SECOND_NS)
+
+        def lasting() -> dict[Refused, str]:
+            return {} if signals.has_failed else refusals.lasting(nodes, world.now_ns() - gap_ns)
+
+        def is_served() -> bool:
+            return self._clients.writes > 0 and self._clients.served_at.keys() >= {*nodes}
+
+        if not is_served() and not signals.has_failed:
+            self._saw("clients were not served, with no fault in force", "waits in vain")
+            # Calls that hang have not failed yet.
+            await wait_until(world, lambda: is_served() or lasting(), gap_ns)
+        if not lasting() or broken_at(world.trace()):  # a broken node may own the data
+            return
+        limit_ns = signals.recovery_ns + cast("ReadyChecks", world).grace_ns(signals.recovery_ns)
+        await self._let_catch_up(lambda: not lasting(), calm_ns + limit_ns - world.now_ns())
+        if refused := lasting():
+            self._done["refused"] = [[*what, error] for what, error in refused.items()]
+
+    async def _let_catch_up(self, served: Callable[[], bool], limit_ns: int) -> None:
         """Wait until all nodes have `served`. If that takes long, writes are mostly held: clients
         write as fast as the other nodes apply, so a node that is behind would never gain on them.
         """
-        world, limit_ns = self._world, self._patience.limit_ns
+        world = self._world
         if "hold-writes" not in world.capabilities or limit_ns <= self._work_ns:
             await wait_until(world, served, limit_ns)
             return

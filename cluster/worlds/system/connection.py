@@ -10,12 +10,13 @@ from __future__ import annotations
 import asyncio
 import inspect
 import time
+import traceback
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
 from cluster.masking.in_force import masked
-from cluster.requests import BAD_REPLY, Reply, Request, ok, refused, unknown
+from cluster.requests import BAD_REPLY, FAILED_ASSERT, Reply, Request, ok, refused, unknown
 from cluster.systems.replies import BadReply, check_result
 from cluster.systems.system import Fail, Node, Service, System
 from cluster.systems.user_code import is_user_code
@@ -93,6 +94,11 @@ class SystemConnection:
         except Exception as error:  # noqa: BLE001 - a user's client may raise anything
             self._forget()
             self._raise_defect(error)
+            if isinstance(error, AssertionError) and self._is_clients_own(error):
+                place = traceback.extract_tb(error.__traceback__)[-1]
+                return unknown(
+                    FAILED_ASSERT, _one_line(error) if error.args else masked(f"{place.line}")
+                )
             return unknown(type(error).__name__, _one_line(error))
 
     def close(self) -> None:
@@ -126,14 +132,15 @@ class SystemConnection:
             if self._crashed is not None:
                 self._crashed(error)
             raise error
-        if not isinstance(error, _DEFECTS) or error.__traceback__ is None:
-            return
-        last = error.__traceback__
-        while last.tb_next is not None:
-            last = last.tb_next
-        frame = last.tb_frame
-        if is_user_code(frame) or frame.f_globals.get("__name__") == type(self._system).__module__:
+        if isinstance(error, _DEFECTS) and self._is_clients_own(error):
             raise error
+
+    def _is_clients_own(self, error: Exception) -> bool:
+        """Return whether the file of the system, or one beside it, has raised `error`."""
+        return any(
+            is_user_code(frame) or frame.f_globals.get("__name__") == type(self._system).__module__
+            for frame, _ in [*traceback.walk_tb(error.__traceback__)][-1:]
+        )
 
 
 _closing: set[asyncio.Task[None]] = set()

@@ -26,7 +26,7 @@ from commands.campaign.project.private_files import is_named_like_a_key
 from commands.campaign.project.systems import absolute_paths, is_file, load_system
 from harness.errors import UserMistake
 from harness.records.project import COPIES, Project, has_project, read_project
-from harness.scenario import FIRST_RULES, WORKLOAD_RULES, Scenario
+from harness.scenario import FIRST_RULES, NEWEST_RULES, WORKLOAD_RULES, Scenario
 from harness.store import NotARunFolder, RunFolder
 
 _FILES_OF_A_RUN: Final = ("scenario.toml", "results.json", "nodes", "hosts", "project.json", COPIES)
@@ -104,8 +104,8 @@ class ProgramCopy(msgspec.Struct, frozen=True, kw_only=True):
         """
         recorded = read_project(run.path)
         options = scenario.options
-        if _predates_workload_rules(run):
-            options = {WORKLOAD_RULES: FIRST_RULES, **options}
+        if (rules := _rules_of(run)) < NEWEST_RULES:
+            options = {WORKLOAD_RULES: rules, **options}
         if recorded is not None and self.root is not None and self.root != Path(recorded.root):
             options = absolute_paths(relative_paths(options, recorded.root), self.root)
         return msgspec.structs.replace(
@@ -289,13 +289,15 @@ def relative_paths(options: Any, root: str) -> Any:
     return without_folder(options, root)
 
 
-def _predates_workload_rules(run: RunFolder) -> bool:
-    """Return whether `run` checked the promise of a system without saying by which rules."""
+def _rules_of(run: RunFolder) -> int:
+    """Return the rules by which `run` was checked."""
     try:
         results = run.read_results()
     except NotARunFolder:
-        return False  # its scenario can still run
-    return bool(results.promise) and not results.workload_rules
+        return NEWEST_RULES  # its scenario can still run
+    return results.workload_rules or (
+        FIRST_RULES if results.promise or results.disk_rule else NEWEST_RULES
+    )
 
 
 def _system_of(run: RunFolder) -> str:

@@ -186,7 +186,9 @@ def reload(
 def _add_workload(name: str, module: ModuleType) -> None:
     WORKLOADS[name] = entry_of(module)
     methods = tuple(getattr(module, "METHODS", ()))
-    ON_SYSTEMS[name] = (msgspec.structs.replace(ANY_METHODS, methods=methods),)
+    reads = getattr(module, "READS", ())
+    reads = (reads,) if isinstance(reads, str) else tuple(reads)
+    ON_SYSTEMS[name] = (msgspec.structs.replace(ANY_METHODS, methods=methods, reads=reads),)
 
 
 def _load(file: Path) -> ModuleType:

@@ -34,6 +34,7 @@ from harness.checkers.run.unused_disks import UnusedDisks
 from harness.checkers.run.wall_clocks import WallClocks
 from harness.errors import UserMistake
 from harness.generator import NOTHING, SECOND_NS, Generator, sleep
+from harness.history.joint import JOINABLE
 from harness.runner.test import OVERTIME_NS, Workload
 from harness.runner.timeouts import (
     ClientTimeouts,
@@ -52,6 +53,7 @@ from harness.scenario import (
     Scenario,
     workloads_in,
 )
+from nemesis.episodes.steps import EPISODE
 from nemesis.old_options import OLD_OPTIONS
 from nemesis.ready import ReadyNemesis
 from workloads.antithesis import TEST_COMMANDS
@@ -180,20 +182,14 @@ def plan_system(
     limits = recovery_limits(system, first_start_ns)
     final_ns = final_timeout_ns(system, scenario.time_limit_s)
     timeouts = ClientTimeouts(round(system.timeout_s * SECOND_NS), final_ns)
-    clients = Clients(
-        methods=frozenset(methods),
-        threads=scenario.concurrency,
-        key_bytes=system.value_bytes,
-        agree_ns=limits.rejoin_ns + round(system.settle_s * SECOND_NS),
-    )
+    clients = _clients(scenario, system, methods, limits)
     make_load = partial(_load, tape=tape, system=system, timeouts=timeouts, limits=limits)
-    is_joint = len(workloads_in(scenario.workload)) > 1
     asked = client_nodes(system, scenario.nodes)
     burst = (BURST not in system.options and scenario.options.get(BURST)) or scenario.drawn.burst
     has_commands = scenario.workload == TEST_COMMANDS
     if has_commands:
         load = _command_load(scenario, tape, system, timeouts, limits)
-    elif is_joint:
+    elif clients.is_joint:
         load = _joint_load(scenario, clients, make_load, len(asked), burst)
     else:
         load = make_load(scenario, clients)
@@ -201,8 +197,8 @@ def plan_system(
     is_drawn = bool(scenario.kind)  # a search has other seeds to spend its time on
     ready = ReadyNemesis(lambda lost: timeouts.end_load(hopeless=lost and is_drawn))
     faults = system_faults(scenario, system, ready)
-    # A stronger promise leaves no time to agree.
-    settle_s = system.settle_s if "durable" in load.promises.values() else 0
+    if signals and clients.read_back and _is_calm_between_episodes(scenario):
+        signals.recovery_ns = limits.rejoin_ns
     package = faults.package
     if scenario.kind == TRIAL:
         package = msgspec.structs.replace(package, outlasts=True)
@@ -223,7 +219,7 @@ def plan_system(
         listed=listed,
         signals=signals,
         before_faults=[] if has_commands else [{"f": AWAIT_SERVICE}],
-        after_healing=[{"f": CATCH_UP}, sleep(round(settle_s * SECOND_NS))],
+        after_healing=[{"f": CATCH_UP}, sleep(_pause_ns(load, clients))],
     )
     overtime_ns = _overtime_ns(scenario, system, limits.rejoin_ns, timeouts.final_ns)
     test = msgspec.structs.replace(
@@ -233,6 +229,39 @@ def plan_system(
     return SystemPlan(
         scenario=scenario, test=test, drawn=drawn, promise=load.promise, aside=load.aside
     )
+
+
+def _clients(
+    scenario: Scenario, system: System, methods: Collection[str], limits: RecoveryLimits
+) -> Clients:
+    settle_ns = round(system.settle_s * SECOND_NS)
+    return Clients(
+        methods=frozenset(methods),
+        threads=scenario.concurrency,
+        key_bytes=system.value_bytes,
+        agree_ns=limits.rejoin_ns + settle_ns,
+        settle_ns=settle_ns,
+        is_joint=len(workloads_in(scenario.workload)) > 1,
+        rules=scenario.options.get(WORKLOAD_RULES, NEWEST_RULES),
+    )
+
+
+def _pause_ns(load: _Load, clients: Clients) -> int:
+    """Return how long the run waits between the faults and the final operations."""
+    if not clients.read_back:  # a stronger promise leaves no time to agree
+        return clients.settle_ns if "durable" in load.promises.values() else 0
+    # Built-in workloads poll instead. Nothing tells when the answer of another one has settled.
+    return clients.settle_ns if load.promises.keys() - {*JOINABLE} else 0
+
+
+def _is_calm_between_episodes(scenario: Scenario) -> bool:
+    """Return whether the load must succeed once an episode has undone its faults.
+
+    Other faults may then still be in force. A lock may be held, and a user's workload may have
+    reasons of its own to fail.
+    """
+    has_known_load = bool({*workloads_in(scenario.workload)} & {*JOINABLE} - {"lock"})
+    return has_known_load and all(fault.f == EPISODE for fault in scenario.faults)
 
 
 def all_methods(workload: str) -> frozenset[str]:
@@ -268,9 +297,10 @@ def _load(
         limits=limits,
         clients=clients,
     )
+    threads = scenario.concurrency + (0 if workload.readers is NOTHING else asked)
     return _Load(
         workload=workload,
-        threads=scenario.concurrency + (0 if workload.readers is NOTHING else asked),
+        threads=max(threads, asked) if clients.read_back and variant.checker else threads,
         drawn={name: value for name, value in options.items() if name != "nodes"},
         promises={scenario.workload: promise},
         aside=aside,
@@ -343,8 +373,10 @@ def _overtime_ns(scenario: Scenario, system: System, rejoin_ns: int, final_ns: i
     """Return how long after the load a run counts as stuck: longer than all its waits may take."""
     reads_s = LAST_READS_SHARE * scenario.nodes * scenario.time_limit_s
     # A rolling upgrade waits for each node; the first fault, the catch-up and the final reads once;
-    # the comparison of the nodes up to twice for each.
-    waits_ns = (3 * scenario.nodes + 5) * rejoin_ns + FINAL_OPERATIONS_MAX * final_ns
+    # the comparison of the nodes up to twice for each; the last episode and each last write once.
+    waits_ns = (
+        3 * scenario.nodes + 6 + len(workloads_in(scenario.workload))
+    ) * rejoin_ns + FINAL_OPERATIONS_MAX * final_ns
     return OVERTIME_NS + waits_ns + round((reads_s + system.settle_s) * SECOND_NS)
 
 

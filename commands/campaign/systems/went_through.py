@@ -142,7 +142,11 @@ def went_through(
     ]
     rows += [
         (what, episodes[fact], Never(""))
-        for what, fact in (("crashes in recovery",) * 2, ("disk errors met", "disk errors"))
+        for what, fact in (
+            ("crashes in recovery",) * 2,
+            ("disk errors met", "disk errors"),
+            ("waits in vain with no fault in force", "waits in vain"),
+        )
         if episodes.get(fact)
     ]
     if not system.maintenance:

@@ -12,7 +12,7 @@ from itertools import accumulate
 from harness.history.operation import NEMESIS, Operation
 from harness.history.paired import NEVER, Paired
 
-_ADVICE = " (a system that compacts by itself promises retained-events)"
+_ADVICE = " (a system that compacts by itself, or after compact returns, promises retained-events)"
 
 
 def false_compactions(

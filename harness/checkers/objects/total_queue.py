@@ -41,7 +41,7 @@ class _Counts:
         for operation in operations:
             if operation.f == "enqueue":
                 self._enqueue(operation)
-            elif operation.ok:
+            elif operation.ok and operation.f in ("dequeue", "drain"):
                 self._deliver(operation)
             elif operation.possible:
                 self.dequeues_crashed += operation.f == "dequeue"

@@ -17,10 +17,15 @@ import msgspec
 from cluster.node_names import is_majority, service_of
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding, obstructed, untested
-from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS, Availability
+from harness.checkers.run.availability import (
+    CATCH_UP,
+    RECOVERY_LIMIT_NS,
+    Availability,
+    healed_at_ns,
+)
 from harness.checkers.run.rejoin import broken_at, damaged_nodes
 from harness.checkers.traits import Traits
-from harness.history.operation import COMPARE, NEMESIS, WRITE_AGAIN, Operation
+from harness.history.operation import COMPARE, NEMESIS, READ_BACK, WRITE_AGAIN, Operation
 
 AWAIT_SERVICE = "await-service"
 """The wait of the nemesis before its first fault."""
@@ -41,7 +46,7 @@ class Recovery:
 
     def check(self, run: Run) -> Verdict:
         # Nodes tell what they hold also if the system does not serve.
-        history = [one for one in run.history if one.f not in (COMPARE, WRITE_AGAIN)]
+        history = [one for one in run.history if one.f not in (COMPARE, WRITE_AGAIN, READ_BACK)]
         run = msgspec.structs.replace(run, history=history)
         verdict = Availability(self._limit_ns).check(run)
         if verdict.facts["recovered_after_ns"] >= 0:
@@ -77,11 +82,7 @@ class Recovery:
         """Yield a finding for each node with good disks at which such operations failed for the
         whole limit.
         """
-        calm = takewhile(lambda one: one.process != NEMESIS or one.f == AWAIT_SERVICE, run.history)
-        served = {(one.node, one.f) for one in calm if one.type == "ok"}
-        asked = {service_of(one.node) for one in run.history if one.process != NEMESIS}
-        nodes = [node for node in run.nodes if service_of(node) in asked]
-        everywhere = {f for _, f in served if all((node, f) in served for node in nodes)}
+        nodes, everywhere = _nodes_with_clients(run), served_everywhere(run)
         last = [one for one in run.history if one.time_ns >= healed_ns and one.type != "invoke"]
         for node in sorted({*nodes} - broken_at(run.trace)):
             tried = [one for one in last if one.node == node and one.f in everywhere]
@@ -94,6 +95,59 @@ class Recovery:
                     f"{tried[-1].error}"
                 )
                 yield finding(self.name, "cluster-recovers", what, node=node, time_ns=healed_ns)
+
+
+class LockRecovery:
+    """Judges like `Recovery`, but a lock that may still be held is no finding."""
+
+    name, traits = Recovery.name, Recovery.traits
+
+    def __init__(self, limit_ns: int) -> None:
+        self._recovery = Recovery(limit_ns)
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`."""
+        # That the last holder could give the lock back does not show that anybody can get it.
+        history = [one for one in run.history if one.f != "release"]
+        verdict = self._recovery.check(msgspec.structs.replace(run, history=history))
+        if verdict.valid is not False or not _may_be_held(run.history):
+            return verdict
+        what = (
+            "the lock was refused after the last fault, but it may still be held: an acquire or a "
+            "release got no answer; let recovery_timeout_s be longer than its lease"
+        )
+        return untested(self.name, verdict.facts, what)
+
+
+def _may_be_held(history: Sequence[Operation]) -> bool:
+    """Return whether the load may have left the lock with a holder."""
+    held: set[int | None] = set()
+    for one in history:
+        if (one.f, one.type) == ("acquire", "ok"):
+            # One of unknown outcome may have waited behind this one.
+            held = {one.value} | (held & {None})
+        elif (one.f, one.type) == ("acquire", "info"):
+            held.add(None)
+        elif (one.f, one.type) == ("release", "ok"):
+            held.discard(one.value)
+    healed_ns = healed_at_ns(history)
+    granted = [one for one in history if (one.f, one.type) == ("acquire", "ok")]
+    return bool(held) and not (granted and granted[-1].time_ns > healed_ns)
+
+
+def served_everywhere(run: Run) -> set[str]:
+    """Return the operations that succeeded at every node before the first fault."""
+    calm = takewhile(lambda one: one.process != NEMESIS or one.f == AWAIT_SERVICE, run.history)
+    served, nodes = (
+        {(one.node, one.f) for one in calm if one.type == "ok"},
+        _nodes_with_clients(run),
+    )
+    return {f for _, f in served if all((node, f) in served for node in nodes)}
+
+
+def _nodes_with_clients(run: Run) -> list[str]:
+    asked = {service_of(one.node) for one in run.history if one.process != NEMESIS}
+    return [node for node in run.nodes if service_of(node) in asked]
 
 
 def _never_worked(history: Sequence[Operation], healed_ns: int) -> bool:

@@ -23,6 +23,12 @@ CANNOT_START = "it fails at every start"
 """The reason for a node that the run stopped waiting for before the limit."""
 
 _SECOND_NS = 1_000_000_000
+_REFUSED = {
+    "node": ("{} served no client", "a node serves no client"),
+    "key": ("the key {} took no write", "a key takes no write"),
+    "writes": ("no node took a write", "no node takes a write"),
+}
+"""What an episode saw refused -> the words of the finding, and the message of its signature."""
 
 
 def broken_at(trace: Sequence[Event], time_ns: float = inf) -> set[str]:
@@ -90,6 +96,7 @@ class Rejoin:
                 if operation.value.get("others_served") is False:
                     what = f"no other node served while {node} was down {_after(operation, where)}"
                     yield operation, node, what, {"message": "no other node serves"}
+            yield from self._refusals(operation)
             waiting = _table(operation, "behind" if operation.f == CATCH_UP else "not_ready")
             for node, reason in waiting.items():
                 if node not in down:
@@ -101,6 +108,18 @@ class Rejoin:
                     more = {"message": message, "stays_down": node in down_in_the_end}
                     yield operation, node, what, more
             down |= {*waiting}
+
+    def _refusals(self, episode: Operation) -> Iterator[tuple[Operation, str, str, dict[str, Any]]]:
+        """Yield what clients were refused after an episode, see `nemesis.episodes.refusals`."""
+        refused = episode.value.get("refused", ()) if episode.f == "episode" else ()
+        for kind, name, error in refused:
+            words, message = _REFUSED[kind]
+            what = (
+                f"{words.format(name)} for {self._limit_s:.0f} s, with no fault in force; "
+                f"the last error: {error}"
+            )
+            more = {"message": message, "stays_down": True}
+            yield episode, name if kind == "node" else "", what, more
 
 
 def _after(operation: Operation, where: str) -> str:

@@ -12,10 +12,14 @@ from harness.history.operation import WRITE_AGAIN
 
 
 class StuckKeys:
-    """Reports keys that take no write while another does; unknown if none does."""
+    """Reports keys that take no write while another does, and a system that takes none."""
 
     name = "keys"
     traits = Traits(promise="progress", judges_part=True, time_may_settle=False, scope="the run")
+
+    def __init__(self, *, must_write: bool = False) -> None:
+        """Without `must_write`, a system that takes no write at all is only unknown."""
+        self._must_write = must_write
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; fact ``keys_written_again``."""
@@ -35,7 +39,13 @@ class StuckKeys:
         ]
         facts = {"keys_written_again": sum(one.value["written"] for one in done)}
         for one in done:
-            if not evidence and one.value["stuck"]:
+            if self._must_write and one.value["stuck"] and one.value["refused"]:
+                what = (
+                    f"no node took a write for {one.value['waited_s']:.0f} s after the last fault; "
+                    f"the last error: {one.value['refused']}"
+                )
+                evidence.append(finding(self.name, "takes-writes", what, time_ns=one.time_ns))
+            elif not evidence and one.value["stuck"]:
                 what = (
                     f"no key took a write for {one.value['waited_s']:.0f} s after the last fault, "
                     f"not even an unused one; the last error: {one.value['refused']}"

@@ -18,7 +18,7 @@ class WrongAnswers:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; fact ``wrong_answers``."""
-        wrong = [operation for operation in run.history if operation.error.startswith(WRONG_ANSWER)]
+        wrong = [operation for operation in run.history if operation.is_wrong_answer]
         evidence = [
             finding(
                 self.name,

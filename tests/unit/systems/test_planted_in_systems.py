@@ -165,7 +165,9 @@ def test_nothing_is_tried_again_when_most_nodes_have_not_come_back() -> None:
 
 def test_a_node_that_misses_deletes_is_named() -> None:
     """No read of the workload shows it."""
-    [(checker, what)] = failing(judged(Nodes("keeps deleted"))).items()
+    found = failing(judged(Nodes("keeps deleted")))
+    assert "but its delete was acknowledged" in found.pop("last values")
+    [(checker, what)] = found.items()
     assert checker == "nodes"
     assert what.startswith("n3 differs from n1, n2 in the end")
     assert what.endswith("on n3 and missing on n1")

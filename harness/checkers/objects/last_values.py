@@ -1,0 +1,81 @@
+"""Checks the keys that a workload writes and deletes but does not read: those of ``watch``, and the
+spare ones. In the end each node must have what the last change of a key has left.
+
+The operation ``read-back`` [key, value] reads them after the faults. It is repeated while a node
+may lag, so only the last answer of each node counts.
+"""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.evidence import concluded, finding
+from harness.checkers.run.rejoin import broken_at
+from harness.checkers.traits import Tick, Traits
+from harness.history.joint import plain_name, workload_of
+from harness.history.operation import READ_BACK, SPARE_DELETE, SPARE_WRITE
+from harness.history.paired import NEVER, Paired, paired, shown
+
+_CHANGES = ("write", "delete", SPARE_WRITE, SPARE_DELETE)
+
+
+class Change(NamedTuple):
+    """A write, or with the value None a delete. One of unknown outcome has `NEVER` returned."""
+
+    value: Any
+    called: int
+    returned: int
+
+
+def possible_values(changes: Sequence[Change]) -> list[Any]:
+    """Return what a key can hold after `changes`: no acknowledged one began after such a value."""
+    newest = max((one.called for one in changes if one.returned != NEVER), default=-1)
+    values = [one.value for one in changes if one.returned > newest]
+    return values if newest >= 0 else [*values, None]
+
+
+class LastValues:
+    """Reports a key that has lost its last write, or has come back after its delete."""
+
+    name = "last values"
+    traits = Traits(
+        scope="the run",
+        ticks=(Tick("overwrites and deletes lasted", "{keys_read_back:key}"),),
+    )
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`; fact ``keys_read_back``."""
+        changes: defaultdict[Any, list[Paired]] = defaultdict(list)
+        last: dict[tuple[str, Any], Paired] = {}
+        may_lag = broken_at(run.trace)
+        for one in paired(run.history):
+            if plain_name(one.f) in _CHANGES and one.possible:
+                changes[one.argument[0]].append(one)
+            elif one.f == READ_BACK and one.ok and run.history[one.returned].node not in may_lag:
+                last[run.history[one.returned].node, one.argument[0]] = one
+        evidence = [
+            self._finding(node, read, changes[key])
+            for (node, key), read in last.items()
+            if read.result[1] not in possible_values([*map(_change, changes[key])])
+        ]
+        facts = {"keys_read_back": len({key for _, key in last})}
+        return concluded(self.name, facts, evidence, idle="")
+
+    def _finding(self, node: str, read: Paired, changes: Sequence[Paired]) -> dict[str, Any]:
+        key, value = read.result
+        newest = [one for one in changes if one.ok][-1:]
+        if value not in (None, *(_change(one).value for one in changes)):
+            message, reason = "unexpected", "no client wrote that"
+        elif (due := _change(newest[0]).value) is None:
+            message, reason = "delete lost", "its delete was acknowledged"
+        else:
+            message, reason = "write lost", f"a later write of {due!r} was acknowledged"
+        what = f"in the end {node} has {value!r} for the key {key}, but {reason}"
+        workload = workload_of(changes[0].f) if changes else ""
+        fields = {"message": message, "key": key, "workload": workload, **shown(*newest, read)}
+        return finding(self.name, "acknowledged-survives", what, **fields)
+
+
+def _change(operation: Paired) -> Change:
+    return Change([*operation.argument, None][1], operation.called, operation.returned)

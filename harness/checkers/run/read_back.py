@@ -1,0 +1,100 @@
+"""Checks that every final read got an answer: data that cannot be read has not survived.
+
+The ending of a run repeats each read for the recovery timeout (`workloads.ending`). One that still
+fails is a finding if no node answers it, or if all nodes served before the first fault. A system
+or a node that answers nothing at all is reported by `harness.checkers.run.recovery`.
+"""
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.evidence import concluded, finding
+from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.run.recovery import served_everywhere
+from harness.checkers.run.rejoin import broken_at
+from harness.checkers.traits import Tick, Traits
+from harness.history.joint import plain_name, workload_of
+from harness.history.operation import READ_BACK, Operation
+from harness.history.shown import brief
+
+_READS: Final = ("read", "txn", "watch", "dequeue", READ_BACK)
+
+
+def end_of_faults(history: Sequence[Operation]) -> int:
+    """Return the position after which the ending of a run begins."""
+    return max((at for at, one in enumerate(history) if one.f == CATCH_UP), default=len(history))
+
+
+class _FinalReads:
+    """The outcome of each final read, which is known by its name and its argument."""
+
+    def __init__(self, history: Sequence[Operation]) -> None:
+        self.answers: list[Operation] = []
+        self.complete: set[str] = set()
+        self.failures: dict[tuple[str, str], list[Operation]] = {}
+        """By read and node: the failures since its last answer there."""
+        asked: dict[int, str] = {}
+        for one in history[end_of_faults(history) :]:
+            if plain_name(one.f) not in _READS:
+                continue
+            if one.type == "invoke":
+                asked[one.process] = f"{one.f} {one.value}"
+            elif one.type != "ok":
+                self.failures.setdefault((asked[one.process], one.node), []).append(one)
+            else:
+                self.answers.append(one)
+                self.failures.pop((asked[one.process], one.node), None)
+                if plain_name(one.f) != "dequeue" or one.value is None:
+                    self.complete.add(asked[one.process])
+
+
+class ReadBack:
+    """Reports what stays unreadable for `limit_ns`."""
+
+    name = "read-back"
+    traits = Traits(
+        promise="progress",
+        scope="the run",
+        ticks=(Tick("the data was read back after the faults", "{final_reads:read}"),),
+    )
+
+    def __init__(self, limit_ns: int) -> None:
+        self._limit_ns = limit_ns
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`; fact ``final_reads``."""
+        reads, broken = _FinalReads(run.history), broken_at(run.trace)
+        serving = {(one.node, one.f) for one in reads.answers}
+        answered = {f for _, f in serving}
+        everywhere = served_everywhere(run) if reads.failures else set()
+        evidence, idle = [], ""
+        for (read, node), failures in reads.failures.items():
+            last = failures[-1]
+            if last.time_ns - failures[0].time_ns < self._limit_ns or node in broken:
+                continue
+            if read in reads.complete:
+                # A node gets to the further keys only when it has answered the workload's reads.
+                is_due = (last.f in everywhere or last.f == READ_BACK) and (node, last.f) in serving
+            else:
+                is_due = last.f in answered or last.f == READ_BACK
+            if is_due and broken:
+                idle = f"{_words(last)} kept failing, but a node with a broken disk may own that"
+            elif is_due:
+                evidence.append(self._finding(last))
+        dequeued = [one.value for one in reads.answers if plain_name(one.f) == "dequeue"]
+        if dequeued and None not in dequeued:
+            idle = "the queue was never found empty; a slow one needs a longer final_timeout_s"
+        return concluded(self.name, {"final_reads": len(reads.answers)}, evidence, idle=idle)
+
+    def _finding(self, last: Operation) -> dict[str, Any]:
+        what = (
+            f"{_words(last)} failed at {last.node} for {self._limit_ns / 1e9:.0f} s after the last "
+            f"fault, although other reads succeeded; the last error: {last.error}"
+        )
+        found = finding(self.name, "data-is-readable", what, time_ns=last.time_ns)
+        return found | {"workload": workload_of(last.f)}
+
+
+def _words(read: Operation) -> str:
+    return read.f if read.value is None else f"{read.f} {brief(read.value)}"

@@ -1,0 +1,114 @@
+"""`Acknowledged`: what the clients of one workload were promised, for the ending of their run.
+
+The ending is planned before the load, and a shrunk run lists its operations in place of the load.
+So only the client can tell what there is to read back. Nothing here judges: checkers do that, from
+the history.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from itertools import count
+from typing import Any
+
+from msgspec.structs import replace
+
+from harness.checkers.objects.last_values import Change, possible_values
+from harness.history.operation import READ_BACK, SPARE_DELETE, SPARE_WRITE, Operation
+from harness.history.paired import NEVER
+from workloads.system_client import Carry, NodeCaller, Unsuccessful
+
+_CHANGES = ("write", "cas", "delete", SPARE_WRITE, SPARE_DELETE)
+
+
+class Acknowledged:
+    """Carries out the operations of `workload` as `carry` does, and remembers their effects."""
+
+    def __init__(self, workload: str, carry: Carry) -> None:
+        self._workload, self._carry = workload, carry
+        self._steps = count()
+        self._changes: defaultdict[str, list[Change]] = defaultdict(list)
+        self._elements: set[Any] = set()
+        self._delivered: set[Any] = set()
+        self._balances: Counter[str] = Counter()
+        self._highest = 0
+        self._last_write: Operation | None = None
+        self.lists: dict[Any, None] = {}
+        """The keys of the lists that took an append."""
+        self.further_keys: dict[str, None] = {}
+        """The keys that were written or deleted, but which the workload itself never reads."""
+        self.grant: tuple[int, int] | None = None
+        """The process that got the lock under load and has not given it back, and its token."""
+
+    async def __call__(self, caller: NodeCaller, operation: Operation) -> Any:
+        """See `Carry`."""
+        called = next(self._steps)
+        if operation.f in ("add", "enqueue") and isinstance(operation.value, int):
+            self._highest = max(self._highest, operation.value)
+        try:
+            result = await self._carry(caller, operation)
+        except Unsuccessful as outcome:
+            if outcome.kind == "info":
+                self._note_change(operation, called, NEVER)
+            raise
+        self._note_change(operation, called, next(self._steps))
+        self._note_success(operation, result, is_final=caller.is_final)
+        return result
+
+    def _note_change(self, operation: Operation, called: int, returned: int) -> None:
+        is_spare = operation.f in (SPARE_WRITE, SPARE_DELETE)
+        if is_spare or (operation.f in _CHANGES and self._workload != "lock"):
+            key, value = [*operation.value, None][:2]
+            value = value[1] if operation.f == "cas" else value
+            self._changes[key].append(Change(value, called, returned))
+            if is_spare or self._workload == "watch":
+                self.further_keys[key] = None
+
+    def _note_success(self, operation: Operation, result: Any, *, is_final: bool) -> None:
+        value = operation.value
+        match self._workload, operation.f:
+            case ("set", "add") | ("queue", "enqueue"):
+                self._elements.add(value)
+            case "set", "read":  # an element that was seen must stay, acknowledged or not
+                self._elements.update(result)
+            case "queue", "dequeue" if isinstance(result, int):
+                self._delivered.add(result)
+            case "bank", "transfer":
+                self._balances[value["from"]] -= value["amount"]
+                self._balances[value["to"]] += value["amount"]
+            case "append", "txn":
+                self.lists.update({key: None for f, key, _ in value if f != "r"})
+            case "lock", "acquire" if not is_final:
+                self.grant = (operation.process, result)
+            case "lock", "release" if self.grant and self.grant[1] == value:
+                self.grant = None
+        if operation.f in ("add", "enqueue", "transfer", "write") and self._workload != "lock":
+            self._last_write = operation
+
+    def is_settled(self, read: Operation) -> bool:
+        """Return whether a final read shows all that is due, so that waiting can change nothing."""
+        if read.f == READ_BACK:
+            return read.value[1] in possible_values(self._changes[read.value[0]])
+        match self._workload:
+            case "register":
+                # Where several values are possible, the nodes must also agree on one.
+                return [read.value[1]] == possible_values(self._changes[read.value[0]])
+            case "set":
+                return self._elements <= {*read.value}
+            case "bank":
+                return Counter(read.value) == self._balances
+            case "queue":
+                return read.value is not None or self._elements <= self._delivered
+        return True
+
+    def further_write(self) -> Operation | None:
+        """Return a write like one that has succeeded under load; None if none has."""
+        if self._last_write is None or self._workload not in ("set", "queue"):
+            return self._last_write
+        self._highest += 1  # a store may refuse an element that it has
+        return replace(self._last_write, value=self._highest)
+
+    @property
+    def has_written(self) -> bool:
+        """Whether there is a `further_write`."""
+        return self._last_write is not None

@@ -1,0 +1,149 @@
+"""The calls of a system's client that make up each operation; every function is a `Carry`."""
+
+from contextlib import suppress
+from typing import Any
+
+from cluster.requests import MISMATCH
+from harness.checkers.objects.bank import balances_of
+from harness.history.operation import (
+    COMPARE,
+    READ_BACK,
+    REVISION,
+    SPARE_DELETE,
+    SPARE_WRITE,
+    Operation,
+)
+from harness.runner.client import WrongAnswer
+from workloads.old_tokens import KEEP
+from workloads.system_client import Carry, NodeCaller, Unsuccessful
+
+
+async def carry_register(caller: NodeCaller, operation: Operation) -> Any:
+    """Carry out an operation on a register."""
+    key, value = operation.value
+    if operation.f in ("read", READ_BACK):
+        return [key, _as_written(await caller.ask("read", key, reads=True), "read")]
+    if operation.f == "write":
+        await caller.ask("write", key, value)
+    elif await caller.ask("cas", key, *value) is False:
+        raise Unsuccessful("fail", MISMATCH)
+    return operation.value
+
+
+def _as_written(value: Any, method: str) -> Any:
+    """Return a value that was read. Raises TypeError if the client did not turn it back into a
+    number.
+    """
+    if value is None or isinstance(value, int):
+        return value
+    raise TypeError(
+        f"the client's method {method} returned {value!r}, a {type(value).__name__}; "
+        "it must return what "
+        "was written, an int"
+    )
+
+
+async def carry_set(caller: NodeCaller, operation: Operation) -> Any:
+    """Carry out an operation on a set."""
+    if operation.f == "add":
+        await caller.ask("add", operation.value)
+        return operation.value
+    found = await caller.ask("elements", reads=True) or []
+    return [_as_written(element, "elements") for element in found]
+
+
+async def carry_set_of_keys(
+    caller: NodeCaller, operation: Operation, *, any_value: bool = False
+) -> Any:
+    """Carry out an operation on a set whose elements are keys. Each key must hold its element,
+    unless `any_value` will do.
+    """
+    element = operation.value
+    if operation.f == "add":
+        caller.tried.sent[element] = None
+        try:
+            await caller.ask("write", f"e{element}", element)
+        except Unsuccessful as outcome:
+            if outcome.kind == "fail":
+                del caller.tried.sent[element]
+                caller.tried.refused.append(element)
+            raise
+        return element
+    asked = [*caller.tried.sent, *caller.tried.refused]
+    seen = await caller.read_all([f"e{element}" for element in asked])
+    found = {one: value for one, value in zip(asked, seen, strict=True) if value is not None}
+    for element, value in found.items():
+        # Here a client may also return the text in which it has stored the number.
+        is_text = not isinstance(value, int) and str(element) in str(value)
+        if not (any_value or is_text) and _as_written(value, "read") != element:
+            raise WrongAnswer(
+                f"{caller.node} returned {value} for the key e{element}, where nobody wrote that"
+            )
+    return [*found]
+
+
+async def carry_append(caller: NodeCaller, operation: Operation) -> Any:
+    """Carry out an operation on lists."""
+    reads = all(f == "r" for f, _, _ in operation.value)
+    return [list(one) for one in await caller.ask("txn", operation.value, reads=reads)]
+
+
+async def carry_counter(caller: NodeCaller, operation: Operation) -> Any:
+    """Carry out an operation on a counter."""
+    if operation.f == "add":
+        await caller.ask("increment", operation.value)
+        return operation.value
+    return await caller.ask("count", reads=True) or 0
+
+
+async def carry_queue(caller: NodeCaller, operation: Operation) -> Any:
+    """Carry out an operation on a queue."""
+    if operation.f == "enqueue":
+        await caller.ask("enqueue", operation.value)
+        return operation.value
+    return await caller.ask("dequeue")
+
+
+async def carry_bank(caller: NodeCaller, operation: Operation) -> Any:
+    """Carry out an operation on accounts that begin at 0, so that none has to be created."""
+    value = operation.value
+    if operation.f == "transfer":
+        await caller.ask("transfer", value["from"], value["to"], value["amount"])
+        return value
+    found = balances_of(await caller.ask("balances", reads=True) or {})
+    return dict.fromkeys(value, 0) | {key: _as_written(found[key], "balances") for key in found}
+
+
+async def carry_lock(caller: NodeCaller, operation: Operation) -> Any:
+    """Carry out an operation on a lock."""
+    if operation.f != "acquire":
+        call = ["release", operation.value]
+        method, *arguments = (
+            call if operation.f == "release" else ["fenced_write", *operation.value]
+        )
+        if await caller.ask(method, *arguments) is False:
+            raise Unsuccessful("fail", "the token was refused")
+        return operation.value
+    token = await caller.ask("acquire")
+    if token is None or token is False:
+        raise Unsuccessful("fail", "the lock is held")
+    if type(token) is not int:
+        raise TypeError(f"the client's method acquire returned {token!r}, not a token, an int")
+    if caller.is_final and operation.value != KEEP:  # the clients of the other nodes wait for it
+        with suppress(Unsuccessful):
+            await caller.ask("release", token)
+    return token
+
+
+async def carry_with_hooks(carry: Carry, caller: NodeCaller, operation: Operation) -> Any:
+    """Carry out an operation that optional methods add to a workload, or one of its own."""
+    if operation.f == COMPARE:
+        return await caller.compare()
+    if operation.f == READ_BACK:
+        return await carry_register(caller, operation)
+    if operation.f == REVISION:
+        return await caller.ask("newest_revision", reads=True)
+    if operation.f in (SPARE_WRITE, SPARE_DELETE):
+        await caller.ask("write" if operation.f == SPARE_WRITE else "delete", *operation.value)
+        return operation.value
+    return await carry(caller, operation)

@@ -1,0 +1,163 @@
+"""The one ending of the built-in workloads on systems, once all faults are undone.
+
+1. The client that still holds the lock gives it back.
+2. One thread at each node reads all that was acknowledged. It repeats a read that fails for the
+   recovery timeout, and one that may only be stale for ``settle_s``.
+3. A write must succeed at some node (`workloads.stuck_keys`).
+
+The reads are ordinary operations of the history. The workload's checker judges their answers, and
+`harness.checkers.run.read_back` those that got none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.generator import (
+    NOTHING,
+    PENDING,
+    SECOND_NS,
+    Answer,
+    Context,
+    Generator,
+    Generatorish,
+    each_thread,
+    generator,
+    limit,
+    numbered,
+    on_threads,
+    phases,
+)
+from harness.history.operation import READ_BACK, Operation
+from harness.runner.timeouts import ClientTimeouts
+from workloads.acknowledged import Acknowledged
+
+RETRY_NS: Final = SECOND_NS // 5
+"""Time between two attempts of a final read."""
+LAST_READS_NS: Final = 2 * SECOND_NS
+"""How much longer final reads are tried than a system may take to recover."""
+
+_RELEASES_MAX: Final = 3
+"""The first may only find that its connection is gone."""
+_LISTS_AT_ONCE: Final = 8
+"""Some systems limit the size of a transaction."""
+
+
+class Patience(msgspec.Struct, frozen=True, kw_only=True):
+    """How long final reads are repeated. The workload's own reads are polled only if they
+    `may_be_stale`: under a stronger promise the first answer counts.
+    """
+
+    timeouts: ClientTimeouts
+    recovery_ns: int
+    settle_ns: int
+    may_be_stale: bool
+
+
+def ending(
+    final: Generatorish,
+    known: Acknowledged,
+    threads: range,
+    patience: Patience,
+    *,
+    reads_keys: bool,
+) -> Generator:
+    """Return steps 1 and 2, with the `final` operations of the workload on each of `threads`."""
+
+    def further_keys() -> Generatorish:
+        return [{"f": READ_BACK, "value": [key, None]} for key in known.further_keys if reads_keys]
+
+    reads = _Insisting(generator([final, _when_due(further_keys)]), known, patience)
+    return phases(limit(_RELEASES_MAX, _Release(known)), on_threads(threads, each_thread(reads)))
+
+
+def all_lists(known: Acknowledged, first_key: int) -> Generator:
+    """Return transactions that read every list. A joint run adds `first_key` to their keys."""
+
+    def transactions() -> Generatorish:
+        keys = [key - first_key if first_key else key for key in known.lists] or [0]
+        return [
+            {"f": "txn", "value": [["r", key, None] for key in keys[at : at + _LISTS_AT_ONCE]]}
+            for at in range(0, len(keys), _LISTS_AT_ONCE)
+        ]
+
+    return _when_due(transactions)
+
+
+def _when_due(make: Callable[[], Generatorish]) -> Generator:
+    """Return the generator that `make` returns after the load."""
+    return numbered(lambda done: None if done else make())
+
+
+class _Release(msgspec.Struct, frozen=True):
+    """Releases the lock on the thread that got it, whose client may hold its lease."""
+
+    known: Acknowledged
+
+    def operation(self, context: Context) -> Answer:
+        if self.known.grant is None:
+            return None
+        holder, token = self.known.grant
+        process = context.processes[context.thread_of(holder)]
+        if not context.is_free(process):
+            return PENDING if context.has(process) else None
+        return Operation(time_ns=context.time_ns, process=process, f="release", value=token), self
+
+    def update(self, context: Context, event: Operation) -> Generator:
+        return self
+
+
+class _Insisting(msgspec.Struct, frozen=True):
+    """For one thread: repeats each operation of `inner` until it has an answer that stands."""
+
+    inner: Generator
+    known: Acknowledged
+    patience: Patience
+    unanswered: Operation | None = None
+    """With the time of its next attempt."""
+    began_ns: int = -1
+    failing_since_ns: int = -1
+
+    def operation(self, context: Context) -> Answer:
+        process = context.some_free_process()
+        if process is None:
+            return PENDING
+        if self.unanswered is not None:
+            time_ns = max(context.time_ns, self.unanswered.time_ns)
+            return replace(self.unanswered, process=process, time_ns=time_ns), self
+        answer = self.inner.operation(context)
+        if answer is None or answer is PENDING:
+            return answer
+        item, inner = answer
+        assert isinstance(item, Operation), "the final generators of workloads do not sleep"
+        began_ns = item.time_ns if self.began_ns < 0 else self.began_ns
+        return item, replace(self, inner=inner, unanswered=item, began_ns=began_ns)
+
+    def update(self, context: Context, event: Operation) -> Generator:
+        if self.unanswered is None or event.type == "invoke":
+            return self
+        if event.type != "ok":
+            since_ns = event.time_ns if self.failing_since_ns < 0 else self.failing_since_ns
+            is_late = event.time_ns - since_ns >= self.patience.recovery_ns + LAST_READS_NS
+            # A wrong answer has made the run invalid; further ones would add nothing.
+            if is_late or self.patience.timeouts.is_hopeless or event.is_wrong_answer:
+                return NOTHING
+            again = replace(self.unanswered, time_ns=event.time_ns + RETRY_NS)
+            return replace(self, unanswered=again, failing_since_ns=since_ns)
+        settled_ns = self.began_ns + self.patience.settle_ns
+        may_be_stale = self.patience.may_be_stale or event.f == READ_BACK
+        if (
+            may_be_stale
+            and self.unanswered.time_ns < settled_ns
+            and not self.known.is_settled(event)
+        ):
+            # The pauses double, or a long wait would fill the history with large reads.
+            pause_ns = max(RETRY_NS, event.time_ns - self.began_ns)
+            again = replace(self.unanswered, time_ns=min(event.time_ns + pause_ns, settled_ns))
+            return replace(self, unanswered=again, failing_since_ns=-1)
+        inner = self.inner.update(context, event)
+        return replace(self, inner=inner, unanswered=None, failing_since_ns=-1)
