@@ -151,6 +151,8 @@ class Drawn(
     """The highest rate while the run waits for a failover or a start; 0: no limit."""
     ends_early: bool = False
     """Whether a simulation makes no further faults once its history is invalid."""
+    lasting_exits: tuple[str, ...] = ()
+    """The messages of exits that have kept a node of an earlier seed down for the whole timeout."""
 
 
 class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):

@@ -10,15 +10,19 @@ from typing import Protocol, cast, runtime_checkable
 
 from cluster.node_names import is_majority
 from cluster.systems.system import System
-from cluster.worlds.run_signals import outage
+from cluster.trace import Stopped
+from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.world import Programs, World
+from harness.checkers.exits import message_of
 from harness.checkers.run.availability import CATCH_UP
+from harness.checkers.run.paired_faults import faults_in_force
 from harness.checkers.run.recovery import AWAIT_SERVICE
 from harness.checkers.run.rejoin import CANNOT_START, broken_at
 from harness.history.operation import Operation
 from harness.runner.timeouts import RecoveryLimits, recovery_limits
 
 _POLL_NS = 50_000_000
+_SAME_EXITS = 3
 
 
 @runtime_checkable
@@ -87,11 +91,32 @@ async def until_ready(world: World, names: Sequence[str] = ()) -> Mapping[str, s
         if all(map(checks.is_given_up, waiting)):
             checks.awaited = {}
             return dict.fromkeys(waiting, CANNOT_START)
+        if await _exit_as_in_an_earlier_seed(world, waiting, began_ns):
+            waiting = dict.fromkeys(waiting, CANNOT_START)
+            break
         await world.sleep(_POLL_NS)
     checks.awaited = {}
     if isinstance(world, Programs):
         world.give_up(waiting)
     return waiting
+
+
+async def _exit_as_in_an_earlier_seed(
+    world: World, nodes: Mapping[str, str], since_ns: int
+) -> bool:
+    """Return whether `nodes` exit again and again with a message that the search has waited for in
+    vain, while nothing else is wrong.
+    """
+    if not (known := signals_of(world).lasting_exits):
+        return False
+    ends = [one for one in world.trace() if isinstance(one, Stopped) and one.at_ns >= since_ns]
+    for node in nodes:
+        last = [one for one in ends if one.node == node][-_SAME_EXITS:]
+        messages = [message_of(one, world.nodes) for one in last]
+        if not any(messages == [message] * _SAME_EXITS for message in known):
+            return False
+    not_ready = await cast("ReadyChecks", world).not_ready()
+    return not_ready.keys() == nodes.keys() and not faults_in_force(world.trace())
 
 
 class ReadyNemesis:

@@ -20,6 +20,8 @@ class RunSignals(msgspec.Struct):
     """Whether the history so far is invalid, so that further faults would only cost time."""
     recovery_ns: int = 0
     """How long clients may be refused after an episode has undone its faults; 0: for any time."""
+    lasting_exits: tuple[str, ...] = ()
+    """See `harness.scenario.Drawn`."""
 
 
 def signals_of(world: World) -> RunSignals:

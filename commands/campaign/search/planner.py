@@ -24,6 +24,7 @@ from commands.campaign.search.steering import Steering
 from commands.campaign.seeds.kinds_of_run import CRASH, FULL_SPEED, QUIET
 from commands.campaign.seeds.seed_plan import Place, plan_trial
 from commands.campaign.subjects.catalogue import subject_of
+from harness.checkers.finding import Finding
 from harness.records.coverage import Cell
 from harness.scenario import Scenario, workloads_in
 
@@ -89,6 +90,7 @@ class Planner:
         self._workloads: dict[int, str] = {}
         self._trials: list[str] = []
         self._had_all_workloads = bool(earlier)
+        self._lasting_exits: dict[str, None] = {}
 
     def next_attempt(self, left_s: float = inf) -> Attempt | None:
         """Return the next attempt, whose load may last `left_s`. None means that there is none
@@ -109,6 +111,9 @@ class Planner:
         if workload:
             self._workloads[self._number] = workload
         self._number += 1
+        if self._lasting_exits:
+            drawn = replace(fresh.scenario.drawn, lasting_exits=tuple(self._lasting_exits))
+            fresh = replace(fresh, scenario=replace(fresh.scenario, drawn=drawn))
         return self.steering.attempt(fresh) if self.mode.steered else fresh
 
     def attempt_of(self, record: RunRecord) -> Attempt:
@@ -127,6 +132,15 @@ class Planner:
         scenario, has_passed = result.attempt.scenario, result.record.valid is True
         if has_passed:
             self.passed[scenario.workload] = result.checkers
+        else:
+            found = [
+                Finding.of(one)
+                for each in result.checkers.values()
+                for one in each.get("evidence", ())
+            ]
+            # Where an exit is a finding itself, the run has not waited in the first place.
+            lasting = [one.message for one in found if one.stays_down and not one.is_consequence]
+            self._lasting_exits |= dict.fromkeys(lasting)
         if scenario.kind not in (CRASH, FULL_SPEED, QUIET):  # these run only one of the workloads
             self._had_all_workloads = True
         plan = result.plan if has_passed else None

@@ -197,6 +197,8 @@ def plan_system(
     is_drawn = bool(scenario.kind)  # a search has other seeds to spend its time on
     ready = ReadyNemesis(lambda lost: timeouts.end_load(hopeless=lost and is_drawn))
     faults = system_faults(scenario, system, ready)
+    if signals:
+        signals.lasting_exits = scenario.drawn.lasting_exits
     if signals and clients.read_back and _is_calm_between_episodes(scenario):
         signals.recovery_ns = limits.rejoin_ns
     package = faults.package
