@@ -20,6 +20,7 @@ from harness.checkers.composition import HARNESS, OWN, STIMULI, Added, free_name
 from harness.checkers.consequences import mark_consequences
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import finding_kinds
+from harness.checkers.run.circumstances import with_earlier_losses
 from harness.checkers.signature import cause_in
 from harness.checkers.stored_traits import as_stored
 from harness.checkers.traits import DEFAULT_TRAITS, PROMISES, Promise, Traits, traits_of
@@ -86,7 +87,7 @@ def judge(
     for checker in checkers:
         if checker.name in verdicts or checker.name in OWN:
             raise FactCollision(f"two checkers are called {checker.name!r}")
-        verdicts[checker.name] = check_safely(checker, run)
+        verdicts[checker.name] = with_earlier_losses(check_safely(checker, run), run.trace)
     if run.options.get("groups", 1) > 1:
         _name_groups(verdicts.values())
     traits = {checker.name: traits_of(checker) for checker in checkers}

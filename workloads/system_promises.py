@@ -14,6 +14,7 @@ from harness.checkers.objects.bank import Bank
 from harness.checkers.objects.counter_sums import CounterSums
 from harness.checkers.objects.fenced_lock import FencedWrites
 from harness.checkers.objects.further_rules import (
+    AfterFinalRead,
     WithRule,
     balances_within_reach,
     mismatches_are_true,
@@ -64,7 +65,7 @@ def with_newest_rules(workload: str, promise: str, checker: Checker) -> Checker:
         case "register", "linearizable":
             return WithRule(checker, mismatches_are_true)
         case "set", "durable":
-            return WithRule(checker, set_at_each_node)
+            return WithRule(AfterFinalRead(checker), set_at_each_node)
     return checker
 
 

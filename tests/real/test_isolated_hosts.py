@@ -299,6 +299,25 @@ def test_a_torn_write_keeps_only_its_first_sectors(tmp_path: Path, record: int, 
     asyncio.run(run())
 
 
+@pytest.mark.parametrize("flag", ["O_DSYNC", "O_SYNC"])
+def test_a_synchronous_write_can_tear(tmp_path: Path, flag: str) -> None:
+    """The write before it has returned, and stays whole."""
+    program = (
+        f"import os; log = os.open('log', os.O_WRONLY | os.O_CREAT | os.{flag}); "
+        "os.write(log, b'a' * 4096); os.write(log, b'b' * 4096)"
+    )
+
+    async def run() -> None:
+        async with opened(tmp_path, "n1") as hosts:
+            host = hosts.hosts["n1"]
+            host.arm(DiskCrash("write", number=2, after=True, power=True, torn=True))
+            host.start([sys.executable, "-c", program], ended=lambda *_: None)
+            assert await host.wait(60) == -9
+            assert (host.data / "log").read_text() == "a" * 4096 + "b" * 3584
+
+    asyncio.run(run())
+
+
 def test_a_crash_that_is_disarmed_while_it_strikes_is_carried_out(tmp_path: Path) -> None:
     """The program would otherwise get an error of its disk that no fault explains."""
     is_held, is_disarmed = threading.Event(), threading.Event()

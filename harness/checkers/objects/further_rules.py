@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.requests import MISMATCH
 from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.evidence import capped, finding
+from harness.checkers.evidence import capped, finding, untested
 from harness.checkers.objects.bank import balances_of
 from harness.checkers.run.read_back import end_of_faults
 from harness.checkers.run.rejoin import broken_at
@@ -34,6 +34,24 @@ class WithRule:
         if verdict.valid is not False and (evidence := [*self._rule(self.name, run)]):
             return replace(verdict, valid=False, evidence=capped(evidence))
         return verdict
+
+
+class AfterFinalRead:
+    """Lets a `checker` of reads that may be stale find a loss only if one came after the faults."""
+
+    def __init__(self, checker: Checker) -> None:
+        self.name, self.traits = checker.name, traits_of(checker)
+        self._checker = checker
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`."""
+        ending = run.history[end_of_faults(run.history) :]
+        if run.is_cut_off or any(one.f == "read" and one.type == "ok" for one in ending):
+            return self._checker.check(run)
+        verdict = self._checker.check(replace(run, is_cut_off=True))
+        if verdict.valid is False:
+            return verdict
+        return untested(self.name, verdict.facts, "nothing was read after the last fault")
 
 
 def set_at_each_node(name: str, run: Run) -> Iterator[dict[str, Any]]:

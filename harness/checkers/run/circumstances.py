@@ -1,9 +1,9 @@
 """Adds to the findings about a system where their operations ran, and which faults lay between
 them.
 
-Files that were not fsynced are named only if they can explain the finding: a majority of the nodes
-lost changes with their power after the data was last seen and before it was missed, or a node fails
-after a power loss that took changes from it.
+Of the files that were not fsynced, those are named that explain the finding best: a majority of the
+nodes lost changes with their power after the data was last seen and before it was missed, or a node
+fails after a power loss that took changes from it. Any other finding gets `with_earlier_losses`.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -52,6 +52,24 @@ class WithCircumstances:
         operations = {end: one for one in paired(run.history) for end in (one.called, one.index)}
         evidence = [{**one, **_circumstances(one, operations, run)} for one in verdict.evidence]
         return msgspec.structs.replace(verdict, evidence=evidence)
+
+
+def with_earlier_losses(verdict: Verdict, trace: Sequence[Event]) -> Verdict:
+    """Return the verdict of any checker. Each violation that names no unsynced files yet gets all
+    from which a power loss had taken something by then.
+    """
+    if verdict.valid is not False:
+        return verdict
+    losses = [event for event in trace if isinstance(event, WorkLost)]
+
+    def with_files(found: dict[str, Any]) -> dict[str, Any]:
+        at_ns = found.get("time_ns", -1)
+        earlier = [one for one in losses if at_ns in (None, -1) or one.at_ns <= at_ns]
+        names = [name for one in earlier for name in one.names]
+        files = found.get(UNSYNCED) or [*dict.fromkeys([*_files(earlier), *names])]
+        return {**found, UNSYNCED: files} if files else found
+
+    return msgspec.structs.replace(verdict, evidence=[*map(with_files, verdict.evidence)])
 
 
 def steps_of_loss(found: Mapping[str, Any], history: Sequence[Operation]) -> list[int]:

@@ -14,10 +14,13 @@ from harness.checkers.objects.counter_bounds import CounterBounds
 from harness.checkers.objects.counter_sums import CounterSums
 from harness.checkers.objects.revisions import Revisions
 from harness.checkers.objects.set_full import SetFull
+from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.circumstances import WithCircumstances
 from harness.checkers.run.logged_errors import LoggedErrors
 from harness.checkers.run.node_agreement import NodeAgreement, differences
-from harness.history.operation import Operation
+from harness.history.operation import NEMESIS, Operation
+from harness.verdict import judge
+from workloads.system_promises import with_newest_rules
 
 NODES = ("n1", "n2", "n3")
 
@@ -251,3 +254,37 @@ def test_the_circumstances_name_the_read_that_is_wrong() -> None:
     events = [*done(1, "write", 6), *done(0, "read", 5), *done(2, "read", 6)]
     [found] = WithCircumstances(Stale()).check(run_of(events, *power_loss(35, *NODES))).evidence
     assert (found["circumstances"], found["unsynced"]) == ("write at n2, then read at n1", [])
+
+
+@pytest.mark.parametrize(
+    ("fields", "unsynced"),
+    [
+        ({}, ["log"]),
+        ({"time_ns": 50}, ["log"]),
+        ({"time_ns": 5}, None),
+        ({"unsynced": ["heap"]}, ["heap"]),
+    ],
+)
+def test_any_finding_names_the_files_of_earlier_power_losses(fields: Any, unsynced: Any) -> None:
+    """A user's checker knows nothing of disks, and may give no time."""
+
+    class Mine:
+        name = "mine"
+
+        def check(self, run: Run) -> Verdict:
+            return Verdict(valid=False, evidence=[{"what": "a job never ran", **fields}])
+
+    judgement = judge([Mine()], run_of([], *power_loss(15, "n1")), stimuli={}, harness_facts={})
+    assert judgement.verdicts["mine"].evidence[0].get("unsynced") == unsynced
+
+
+@pytest.mark.parametrize(("last", "valid"), [(None, "unknown"), ([], False), ([7], True)])
+def test_only_a_read_after_the_faults_shows_a_loss_if_reads_may_be_stale(
+    last: Any, valid: Any
+) -> None:
+    """The read before the end of the faults lacks the element."""
+    events = [*done(0, "add", 7), *done(1, "read", [])]
+    events += [Operation(process=NEMESIS, type="info", f=CATCH_UP)] * 2
+    events += [] if last is None else done(1, "read", last)
+    checker = with_newest_rules("set", "durable", SetFull(linearizable=False))
+    assert checker.check(run_of(events)).valid == valid

@@ -26,7 +26,7 @@ import traceback
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial, wraps
-from typing import Any, ParamSpec, TypeVar
+from typing import Any, ParamSpec, TypeVar, cast
 
 import mfusepy  # type: ignore[import-untyped]  # it has no types
 import msgspec
@@ -88,6 +88,9 @@ def _operation(method: Callable[P, R]) -> Callable[P, R]:
         if crash is not None and not crash.after:
             self.gate.hold(kind, paths[-1])
         try:
+            if crash is not None and crash.torn:
+                # Without its flags: a synchronous write is cut short before it gets to its sync.
+                return cast("Callable[..., R]", guarded)(*arguments[:5], os.O_WRONLY)
             return guarded(*arguments, **keywords)
         finally:
             if crash is not None and crash.after:
