@@ -67,6 +67,7 @@ EDGES = {
     "cluster/worlds/host/loop_disk.py": "mounts real file systems",
     "cluster/worlds/host/short_path.py": "a real folder, with a name that no other run has",
     "cluster/worlds/host/sparse_files.py": "real files",
+    "cluster/worlds/host/written_files.py": "real files, and those that real processes have open",
     "cluster/worlds/host/power_disk/__main__.py": "a real process begins here",
     "cluster/worlds/host/power_disk/assertion_file.py": "notes the real time of each write",
     "cluster/worlds/host/power_disk/backing.py": "real files",

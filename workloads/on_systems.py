@@ -26,6 +26,7 @@ from harness.checkers.run.availability import Availability
 from harness.checkers.run.circumstances import WithCircumstances
 from harness.checkers.run.client_doubts import ClientDoubts
 from harness.checkers.run.crash_facts import CrashFacts
+from harness.checkers.run.dead_replies import DeadReplies
 from harness.checkers.run.logged_errors import LoggedErrors
 from harness.checkers.run.node_agreement import NodeAgreement
 from harness.checkers.run.read_back import ReadBack
@@ -88,7 +89,7 @@ from workloads.system_promises import (
     one_of,
     with_newest_rules,
 )
-from workloads.user_operations import with_answers_of, with_argument_for_none
+from workloads.user_operations import answering_operations, with_answers_of, with_argument_for_none
 
 __all__ = [
     "ANY_METHODS",
@@ -340,6 +341,7 @@ def on_system(
         Stats((*variant.may_fail, *BESIDE_THE_LOAD), limits.serve_ns),
         WrongAnswers(),
         *([ClientDoubts(_MAY_BE_REFUSED if is_built_in else ())] if reads_back else ()),
+        *([DeadReplies(_needing_replies(variant, promise, final))] if reads_back else ()),
         *node_checkers(limits, may_exit=may_exit),
     )
     first = clients.first if clients else 0
@@ -372,6 +374,17 @@ def on_system(
         adapted = replace(adapted, epilogue=writes.epilogue(), checkers=(*checkers, StuckKeys()))
     reads = final if variant.final is None and workload.options.get("read_percent") else None
     return _with_hooks(adapted, variant, clients, timeouts, reads=reads, nodes=nodes), aside
+
+
+def _needing_replies(variant: OnSystem, promise: str, final: Generatorish) -> set[str]:
+    """Return the operations that no correct client can complete by itself.
+
+    It may have fetched events and elements of a queue ahead, and may cache what can be stale.
+    """
+    if variant.checker is None:
+        return answering_operations(variant.reads, final)
+    writes = {"acquire", "add", "cas", "enqueue", "transfer", "txn", "write"}
+    return writes if promise in MAY_BE_STALE else {*writes, "read"}
 
 
 def _own_checkers(

@@ -16,12 +16,17 @@ async def with_argument_for_none(caller: NodeCaller, operation: Operation) -> An
     return operation.value if result is None else result
 
 
+def answering_operations(reads: Collection[str], final: Generatorish) -> set[str]:
+    """Return the operations that are known to get an answer from the system."""
+    return {*reads, *_names_in(final)}
+
+
 def with_answers_of(reads: Collection[str], final: Generatorish) -> Carry:
     """Return a `Carry` for which None is an answer of the `reads` and of the `final` operations.
 
     With its argument in that place, a lookup that found nothing would look like one that did.
     """
-    answering = {*reads, *_names_in(final)}
+    answering = answering_operations(reads, final)
 
     async def carry(caller: NodeCaller, operation: Operation) -> Any:
         if caller.is_final or operation.f in answering:

@@ -23,6 +23,7 @@ from harness.checkers.finding_order import alike, is_cause
 from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.invariant_names import named_cause
 from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, ZEROS
+from harness.checkers.run.crash_facts import in_vain
 from harness.checkers.run.shared_data import DISTURBED
 from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
 from harness.records.failure_cause import Cause
@@ -137,7 +138,8 @@ def _sharing_hint(summary: Summary) -> list[str]:
 
 
 def _went_through(summary: Summary) -> list[str]:
-    others = [words for words in summary.never if words not in summary.never_yet]
+    never = summary.never or in_vain(summary.facts)  # a single run has no such list
+    others = [words for words in never if words not in summary.never_yet]
     return [
         *_wrapped("  faults:    ", faults_phrase([summary])),
         *_wrapped("  rests on:  ", happened_phrase(summary.happened)),

@@ -10,10 +10,11 @@ from a thread.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 
 import msgspec
 
+from cluster.worlds.errors import WorldFailed
 from cluster.worlds.host.links import Drops, Matrix
 from cluster.worlds.host.links_rates import has_netem, is_held, overtakable, shape, uses_netem
 from cluster.worlds.host.links_table import LinksTable
@@ -113,6 +114,24 @@ class HostNetwork:
     def drops(self) -> Drops:
         """Return the packets dropped by cuts and plain loss."""
         return self._table.drops()
+
+    def peers(self) -> dict[str, list[str]]:
+        """Return for each node the others that it has tried to reach, as far as that is known.
+
+        A cut has dropped packets for them, or the node's kernel has asked for their addresses.
+        """
+        dropped, found = self.drops().cut, {}
+        for node, place in self._nodes.items():
+            run = LocalRunner(place.namespace)
+            with suppress(WorldFailed):
+                if run.is_elsewhere():
+                    neighbours = run(["cat", "/proc/net/arp"]).split()
+                    found[node] = [
+                        peer
+                        for peer, other in self._nodes.items()
+                        if other.address in neighbours or dropped.get((node, peer))
+                    ]
+        return found
 
     def packets(self) -> Counts:
         return self._queue.counts()

@@ -25,12 +25,14 @@ from zlib import crc32
 import msgspec
 
 from cluster.command_name import CALLED
+from cluster.effects import Written
 from cluster.worlds.assertion_writes import MOUNTED_FILE, Write, read_record, take_record
 from cluster.worlds.errors import WorldFailed, WorldMissing
 from cluster.worlds.host.limits import limit_open_files
 from cluster.worlds.host.power_disk.device import DeviceFault
 from cluster.worlds.host.power_disk.messages import LostWork, Strike
 from cluster.worlds.host.power_disk.power_disk import NameRule, PowerDisk
+from cluster.worlds.host.written_files import WrittenFiles
 from cluster.worlds.images.node_files import NodeFiles
 from cluster.worlds.isolated.process import RunningProgram
 from cluster.worlds.isolated.program_clock import ProgramClock
@@ -82,6 +84,7 @@ class ProgramHost(ABC):
         self.data = self.folder / "data"
         self.log = folder / "node.log"
         self.disk = PowerDisk(folder / "disk", folder / "data", name_rule=name_rule, zeros=zeros)
+        self._written = WrittenFiles(folder, folder / "disk" / "files")
         self.files: NodeFiles | None = None
         """Those of its container, if it is a node of a compose file."""
         self.struck: list[Struck] = []
@@ -314,6 +317,14 @@ class ProgramHost(ABC):
     async def lost_work(self) -> LostWork:
         return (await asyncio.to_thread(self.disk.status)).lost
 
+    async def watch_files(self) -> None:
+        """Note the files on the disk and beside it, for `written_files`."""
+        await asyncio.to_thread(self._written.begin, self._processes())
+
+    async def written_files(self) -> Written:
+        """Return where the programs have written since."""
+        return await asyncio.to_thread(self._written.since_begin, self._processes())
+
     async def settle(self) -> None:
         """Make everything durable that is on the disk now.
 
@@ -416,6 +427,9 @@ class ProgramHost(ABC):
     def _cut_power(self) -> None:
         self.disk.power_loss(next(self._tears), in_order=True)
         self.boot_id = uuid4()
+
+    def _processes(self) -> list[int]:
+        return [] if self._program is None else self._program.members()
 
     def _is_paused(self) -> bool:
         return self._paused

@@ -15,6 +15,7 @@ from pathlib import Path
 from random import Random
 from typing import NamedTuple
 
+from cluster.effects import Written
 from cluster.ledger import LedgerRecord, legible
 from cluster.worlds.host.power_disk.backing import Backing, Losable
 from cluster.worlds.host.power_disk.crash_gate import CrashGate
@@ -25,6 +26,7 @@ from cluster.worlds.host.power_disk.recorder import Recorder
 from cluster.worlds.host.power_disk.spans import Span
 from cluster.worlds.host.power_disk.syncs import Sync
 from cluster.worlds.host.power_disk.volume import Volume
+from cluster.worlds.host.written_files import WrittenFiles
 from cluster.worlds.lockstep.closes import Closes
 from cluster.worlds.lockstep.fixed_world import HIDDEN, RUN, memory_folder
 from cluster.worlds.lockstep.guests import Node, Thread
@@ -150,6 +152,7 @@ class Disk:
     ) -> None:
         self.node = node
         self.data = f"{RUN}/nodes/{node.name}/data"
+        self._written = WrittenFiles(Path(self.data).parent, Path(self.data))
         source = f"{HIDDEN}/disks/{node.name}"
         self.number = memory_folder(source)
         """That of its device."""
@@ -334,7 +337,8 @@ class Disk:
 
     def heal(self) -> None:
         """Remove all faults of the device, and its limit."""
-        self.volume.device = Device()
+        self.volume.device.faults.clear()
+        self.volume.device.room_bytes = 0
 
     def limit(self, room_bytes: int) -> None:
         """Limit the size of all files; 0: no limit."""
@@ -344,8 +348,18 @@ class Disk:
         """Return the records after number `since`."""
         return self.volume.recorder.since(since, with_data=with_data)
 
+    def watch_files(self) -> None:
+        """See `ProgramHost`."""
+        self._written.begin(self.node.processes)
+
+    def written_files(self) -> Written:
+        """See `ProgramHost`."""
+        return self._written.since_begin(self.node.processes)
+
     def status(self) -> StatusReply:
         """Return the state of the disk."""
         volume, lost = self.volume, lost_work(*self.volume.lost, self.volume.zeroed)
         newest, errors = volume.recorder.newest, volume.device.errors
-        return StatusReply(False, volume.losses, volume.written_back, newest, lost, errors)
+        return StatusReply(
+            False, volume.losses, volume.written_back, newest, lost, errors, volume.file_syncs
+        )

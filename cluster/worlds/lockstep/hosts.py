@@ -18,6 +18,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from cluster.effects import Written
 from cluster.node_names import OWN
 from cluster.systems.compose.deployment import Container
 from cluster.worlds.assertion_writes import Write
@@ -124,6 +125,13 @@ class SimulatedHost(ProgramHost):
 
     async def settle(self) -> None:
         self.disk.settle()
+
+    async def watch_files(self) -> None:
+        self.disk.watch_files()
+
+    async def written_files(self) -> Written:
+        written: Written = self.disk.written_files()
+        return written
 
     async def set_realtime(self, offset_ns: int, drift_ppm: int) -> None:
         SUPERVISOR.set_clock(self.name, "set_wall", offset_ns, drift_ppm)

@@ -30,7 +30,9 @@ def retry_ns(attempt: int) -> int:
 class Links:
     """The links between all nodes, with the faults of `cluster.worlds.host.network.HostNetwork`."""
 
-    def __init__(self, draw: Callable[[], float]) -> None:
+    def __init__(self, draw: Callable[[], float], nodes: Sequence[str] = ()) -> None:
+        self._nodes = nodes
+        self._used: set[Link] = set()
         self._draw = draw
         self._cut: Sequence[Link] = ()
         self._shut: Sequence[Link] = ()
@@ -62,6 +64,13 @@ class Links:
         """Undo all faults."""
         self._cut, self._shut, self._faults, self._busy_until_ns = (), (), {}, {}
 
+    def peers(self) -> dict[str, list[str]]:
+        """Return for each node the others that it has sent something to."""
+        return {
+            node: [peer for peer in self._nodes if peer != node and (node, peer) in self._used]
+            for node in self._nodes
+        }
+
     def loses(self, link: Link) -> bool:
         """Return whether a packet that should arrive now is lost, so that it must be sent again."""
         if self.is_cut(link):
@@ -74,6 +83,7 @@ class Links:
 
     def arrival_ns(self, link: Link, now_ns: int, size: int) -> int:
         """Return when `size` bytes arrive that are sent now."""
+        self._used.add(link)
         if link[0] == link[1]:
             return now_ns + _LOCAL_NS
         delay_ns = _DELAY_MIN_NS + self._draw() * (_DELAY_MAX_NS - _DELAY_MIN_NS)

@@ -157,7 +157,7 @@ class Supervisor:
             node.network = make_network(node.address)
             world.add_device(self.disks[name].number)
         self.prepared = Prepared(simulation.archive, logs.outside, self.disks, page.clock)
-        self.links = Links(self._draws("network"))
+        self.links = Links(self._draws("network"), simulation.nodes)
         self._clients = Node(CLIENTS, BRIDGE_ADDRESS, simulation.seed)
         self.processor_time = ProcessorTime(self._clients, self._nodes.values())
         self.network = Network(scheduler, self.links, [self._clients, *self._nodes.values()])

@@ -359,6 +359,10 @@ class RemoteNetwork:
         if self._shut:
             self.cut_clients(())
 
+    def peers(self) -> dict[str, list[str]]:
+        """Tell of no node: the hosts may talk for other reasons, and through routers."""
+        return {}
+
     def _apply(self) -> None:
         addresses = {host.name: host.address for host in self._hosts.values()}
         faults = [(*link, msgspec.to_builtins(fault)) for link, fault in self._faults.items()]

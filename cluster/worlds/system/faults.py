@@ -73,6 +73,7 @@ class HostFaults(NodeProcesses):
     async def disk_fault(self, node: str, fault: DiskFault) -> None:
         """See `DiskFaults`. It is recorded first, because it excuses only what comes later."""
         self._fault(f"disk-{fault.kind}", node)
+        self.effects.disk_fails(node, f"disk-{fault.kind}")
         if fault.kind != "slow":
             self._slots[node].mark_log(self._trace[-1].at_ns)
         await self._slots[node].host.disk_fault(fault)
@@ -80,6 +81,8 @@ class HostFaults(NodeProcesses):
     async def arm_disk(self, node: str, crash: DiskCrash | None) -> None:
         """See `DiskCrashes`."""
         slot = self._slots[node]
+        if crash is not None and crash.torn:
+            self.effects.of[node].tears_armed += 1
         await asyncio.to_thread(slot.host.arm, crash)
         if crash is None and slot.running and slot.host.killed_by:  # it struck in the last moment
             await slot.host.wait(STRIKE_TIMEOUT_S)
@@ -95,15 +98,18 @@ class HostFaults(NodeProcesses):
     async def disk_heal(self, node: str) -> None:
         """See `DiskFaults`."""
         await self._slots[node].host.disk_heal()
+        self.effects.disk_healed(node)
         self._fault("disk-heal", node)
 
     async def limit_disk(self, node: str, disk_bytes: int) -> None:
         """See `DiskLimits`."""
         if disk_bytes:
             self._fault("disk-small", node)
+            self.effects.disk_fails(node, "disk-small")
             self._slots[node].mark_log(self._trace[-1].at_ns)
         await self._slots[node].host.limit_disk(disk_bytes)
         if not disk_bytes:
+            self.effects.disk_healed(node, ["disk-small"])
             self._fault("disk-heal", node)
 
     async def damage(self, node: str, damage: FileDamage) -> dict[str, Any]:

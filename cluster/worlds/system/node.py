@@ -37,6 +37,8 @@ class Incarnation(msgspec.Struct):
     ended_ns: int = -1
     before_disk_fault: tuple[int, int] | None = None
     """The size of the log just before its disk first failed, and that time."""
+    began_ns: int = 0
+    """CLOCK_MONOTONIC just before it was launched."""
 
     def log_parts(self, end: int) -> list[tuple[int, int]]:
         """Return where each part of its log ends, and by when that part was written."""
@@ -117,8 +119,9 @@ class NodeSlot:
         """Begin the next incarnation and return its number."""
         self.running, self.paused, self.intent, self.exit_code = True, False, "", None
         self.served, self.stays_down, self.began_ns = False, False, time.monotonic_ns()
-        self.incarnations.append(Incarnation(len(self.incarnations) + 1, self.log_end()))
-        return len(self.incarnations)
+        number = len(self.incarnations) + 1
+        self.incarnations.append(Incarnation(number, self.log_end(), began_ns=self.began_ns))
+        return number
 
     def is_given_up(self) -> bool:
         """Return whether waiting for the node is in vain; some exit while they wait for peers."""

@@ -24,6 +24,7 @@ from cluster.worlds.process.node import error_in, log_tail
 from cluster.worlds.process.timeline import WallTimeline
 from cluster.worlds.system import readiness
 from cluster.worlds.system.calls import CallThread, call
+from cluster.worlds.system.effect_watch import EffectWatch
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.node import NodeSlot, started
 from cluster.worlds.system.programs import command_of, note_command
@@ -49,6 +50,7 @@ class NodeProcesses(WallTimeline):
         self.system = system
         self._hosts = hosts
         self._slots: dict[str, NodeSlot] = {}
+        self.effects = EffectWatch(self._slots, hosts)
         self._trace: list[Event] = []
         self._is_up = False
         """Whether the first start is over; until then, a node that ends fails the run."""
@@ -142,7 +144,7 @@ class NodeProcesses(WallTimeline):
                 return  # it was removed while this start was waiting
             slot.starved = self._is_up and not slot.served
             if slot.host.killed_by is not None and slot.host.killed_by.crash.power:
-                await self._record_lost_work(slot)
+                await self._record_lost_work(slot, torn=slot.host.killed_by.crash.torn)
             slot.node.version = changes.get("version", slot.node.version)
             command = command_of(service, slot.node)
             environment = dict(service.environment(slot.node))
@@ -269,9 +271,11 @@ class NodeProcesses(WallTimeline):
                 await slot.host.lose_power()
                 await self._record_lost_work(slot)
 
-    async def _record_lost_work(self, slot: NodeSlot) -> None:
+    async def _record_lost_work(self, slot: NodeSlot, *, torn: bool = False) -> None:
         lost = await slot.host.lost_work()
         node, incarnation = slot.node.name, len(slot.incarnations)
+        if torn and lost.files:
+            self.effects.of[node].writes_torn += 1
         if lost.files or lost.names:
             files, names = tuple(lost.files), tuple(lost.names)
             self._record(WorkLost(node=node, incarnation=incarnation, files=files, names=names))

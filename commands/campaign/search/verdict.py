@@ -15,7 +15,7 @@ from commands.campaign.run.plan import ALWAYS
 from commands.campaign.search.accounts import is_stuck
 from commands.campaign.search.run_record import COUNTED, ERROR, NOT_STARTED, RunRecord
 from harness.checkers.checker import Valid
-from harness.checkers.run.crash_facts import KINDS_OF_FAULT, struck_kinds
+from harness.checkers.run.crash_facts import KINDS_OF_FAULT, kinds_without_effect, struck_kinds
 from harness.checkers.run.episode_facts import LAST_EPISODE
 
 UNKNOWN_SHARE_MAX: Final = 0.01
@@ -69,9 +69,12 @@ def judge_search(records: Sequence[RunRecord], demands: Demands, wall_s: float) 
     facts = summed_facts(seeds)
     struck = struck_kinds(facts)
     missing = [one for one in KINDS_OF_FAULT if one in demands.kinds_of_fault and one not in struck]
+    in_vain = kinds_without_effect(facts)
     reasons = []
     if workloads := ", ".join(demands.untested_workloads):
         reasons.append(f"no seed of {workloads} has ended; search longer (--budget {budget})")
+    elif missing and not struck and in_vain:
+        reasons.append(f"no fault had an effect ({', '.join(in_vain)}); choose another --nemesis")
     elif missing and not struck and not facts.get("crash_points_hit"):
         reasons.append(f"no run with faults has ended; search longer (--budget {budget})")
     reasons += [
@@ -87,6 +90,7 @@ def judge_search(records: Sequence[RunRecord], demands: Demands, wall_s: float) 
         )
     if reasons:
         return SearchVerdict("unknown", reasons=reasons)
+    missing = [one for one in missing if one not in in_vain]  # more time is no remedy
     return SearchVerdict(True, thin={"missing": missing, "budget": budget} if missing else {})
 
 

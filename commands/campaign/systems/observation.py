@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from cluster.effects import EFFECTS
 from cluster.trace import Event
 from cluster.worlds.errors import SystemMistake
 from cluster.worlds.system.programs import noted_commands
@@ -24,7 +25,7 @@ from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
 from harness.errors import SystemFailed
 from harness.history.journal import Journal
 from harness.runner.interpreter import run as interpret
-from harness.scenario import TRIAL, Scenario
+from harness.scenario import NEWEST_RULES, READ_BACK_RULES, TRIAL, WORKLOAD_RULES, Scenario
 from harness.store import RunFolder
 from workloads import antithesis
 
@@ -89,17 +90,7 @@ def observe(
                 scenario, tape, world.system, methods, world.first_start_ns, signals=world.signals
             )
             planned(plan)
-            has_commands = scenario.workload == antithesis.TEST_COMMANDS
-            goes_on = not has_commands or await antithesis.begin(plan.test, world, journal)
-            folder.begin()
-            world.begin()
-            if not goes_on:
-                return
-            _end_early_if_it_fails(plan, world, journal)
-            watching = asyncio.create_task(beside(world)) if beside is not None else None
-            await interpret(plan.test, world, journal, tape.stream("generator"))
-            if watching is not None:
-                await watching
+            await _carry_out(plan, world, journal, folder=folder, tape=tape, beside=beside)
         finally:
             wait = _wait_of(world) if is_up else Wait("the first start", world.now_ns())
             await world.down()
@@ -129,6 +120,35 @@ def observe(
         is_cut_off=is_cut_off,
         wait=wait,
     )
+
+
+async def _carry_out(
+    plan: SystemPlan,
+    world: SystemWorld,
+    journal: Journal,
+    *,
+    folder: RunFolder,
+    tape: Tape,
+    beside: Beside | None,
+) -> None:
+    """Run load, faults and ending on nodes that have started."""
+    scenario = plan.scenario
+    has_commands = scenario.workload == antithesis.TEST_COMMANDS
+    goes_on = not has_commands or await antithesis.begin(plan.test, world, journal)
+    watches_effects = scenario.options.get(WORKLOAD_RULES, NEWEST_RULES) >= READ_BACK_RULES
+    if watches_effects:
+        await world.effects.begin()
+    folder.begin()
+    world.begin()
+    if not goes_on:
+        return
+    _end_early_if_it_fails(plan, world, journal)
+    watching = asyncio.create_task(beside(world)) if beside is not None else None
+    await interpret(plan.test, world, journal, tape.stream("generator"))
+    if watching is not None:
+        await watching
+    if watches_effects:
+        await world.effects.end(world.trace(), world.start_ns, world.now_ns())
 
 
 async def _client_methods(world: SystemWorld) -> frozenset[str]:
@@ -175,6 +195,8 @@ def _final_state(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
     state: dict[str, Any] = {name: {"0": {FILES: _has_files(disks[name])}} for name in disks}
     for name, files in world.out_of_reach.items():
         state[name]["0"][OUT_OF_REACH] = files
+    for name, effects in world.effects.complete.items():
+        state[name]["0"][EFFECTS] = effects
     for name in world.late_jobs:
         state[name]["0"][ENDED_LATE] = True
     return state

@@ -208,10 +208,11 @@ def plan_system(
         workload = msgspec.structs.replace(workload, generator=NOTHING, readers=NOTHING)
     checkers = excusing_exits(workload.checkers, system, scenario.nodes)
     jobs = [LateJobs()] if containers_of(system) else []
+    disks = UnusedDisks(has_state=not load.promises.keys().isdisjoint(JOINABLE))
     trial = [SharedData()] if scenario.kind == TRIAL else []
     test = make_test(
         scenario,
-        msgspec.structs.replace(workload, checkers=(*checkers, UnusedDisks(), *jobs, *trial)),
+        msgspec.structs.replace(workload, checkers=(*checkers, disks, *jobs, *trial)),
         package,
         nodes=all_nodes(system, scenario.nodes),
         strikes=faults.strikes,

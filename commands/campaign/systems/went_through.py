@@ -8,8 +8,9 @@ from typing import Any, Final, NamedTuple
 from cluster.systems.system import System, changes_members
 from commands.campaign.systems.faults import faults_left_out
 from harness.checkers.run.assertions import never_met
-from harness.checkers.run.crash_facts import struck_kinds
+from harness.checkers.run.crash_facts import in_vain, kinds_without_effect, struck_kinds
 from harness.checkers.run.exit_codes import never_ended
+from harness.checkers.run.fault_effects import WRITES_TORN
 from harness.scenario import ALL_NEMESES, SURVIVABLE, Scenario
 from nemesis.episodes.schedule import EPISODES
 from workloads.on_systems import ON_SYSTEMS
@@ -69,6 +70,8 @@ def left_out(
         counts["a clean stop"] = ("kill", faults.get("clean-stop"))
         counts["a crash in a recovery"] = ("kill", episodes.get("crashes in recovery"))
         counts["an error of its disk"] = ("disk", episodes.get("disk errors"))
+    idle = kinds_without_effect(facts)  # `went_through` lists these
+    counts = {what: one for what, one in counts.items() if one[0] not in idle}
     soon, never = [], []
     if missed := [what for what, (name, count) in counts.items() if name in drawn and not count]:
         soon.append(_not_yet(f"no node had {_listed(missed)}: search longer"))
@@ -149,6 +152,9 @@ def went_through(
         )
         if episodes.get(fact)
     ]
+    rows += [("", 0, Never(words)) for words in in_vain(facts)]
+    if torn := facts.get(WRITES_TORN):
+        rows.append(("torn writes", torn, Never("")))
     if not system.maintenance:
         no_names = "no maintenance ran: the system names none (attribute maintenance)"
         rows.append(("", 0, Never(no_names)))

@@ -25,6 +25,14 @@ from cluster.trace import (
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.raft.memberships import joined_by_change
 from harness.checkers.raft.trace_views import rare_events
+from harness.checkers.run.fault_effects import (
+    TEAR,
+    WITHOUT_EFFECT,
+    WRITES_TORN,
+    effects_of,
+    idle_cuts,
+    without_effect,
+)
 from harness.checkers.traits import Traits
 
 _EXIT_FACTS = {
@@ -48,6 +56,11 @@ KINDS_OF_FAULT = {
     "damage": ("disk-flip",),
 }
 """Nemesis -> the facts, or entries of the fact ``faults``, that count its kind of fault."""
+_IN_VAIN = {
+    "partition": "no partition had an effect: the nodes that were cut apart never talk",
+    "disk": "no call got an error of its disk: nothing was written or synced while it failed",
+    TEAR: "no write was torn: none across two sectors came in time (option value_bytes)",
+}
 
 
 def struck_kinds(facts: Mapping[str, Any]) -> set[str]:
@@ -57,6 +70,24 @@ def struck_kinds(facts: Mapping[str, Any]) -> set[str]:
     counts = {**facts, **facts.get("faults", {})}
     seen = {name for name, own in KINDS_OF_FAULT.items() if any(map(counts.get, own))}
     return seen | {name for name, count in facts.get("named_faults", {}).items() if count}
+
+
+def kinds_without_effect(facts: Mapping[str, Any]) -> list[str]:
+    """Return the nemeses whose kind of fault was made, but never with an effect."""
+    idle, faults = facts.get(WITHOUT_EFFECT, {}), facts.get("faults", {})
+    return [
+        name
+        for name, own in KINDS_OF_FAULT.items()
+        if any(map(idle.get, own)) and not any(map(faults.get, own))
+    ]
+
+
+def in_vain(facts: Mapping[str, Any]) -> list[str]:
+    """Return in words the kinds of fault that were tried, and never had an effect."""
+    kinds = kinds_without_effect(facts)
+    if facts.get(WITHOUT_EFFECT, {}).get(TEAR) and not facts.get(WRITES_TORN):
+        kinds.append(TEAR)
+    return [_IN_VAIN[kind] for kind in kinds]
 
 
 def failed_stops(trace: Iterable[Event]) -> Iterator[Fault]:
@@ -128,7 +159,21 @@ class CrashFacts:
         facts: dict[str, Any] = dict(counts)
         facts["crash_points_hit"] = dict(sorted(points.items()))
         facts["faults"] = dict(sorted(faults.items()))
-        return Verdict(valid=True, facts=facts)
+        return Verdict(valid=True, facts=_by_effect(facts, run))
+
+
+def _by_effect(facts: dict[str, Any], run: Run) -> dict[str, Any]:
+    """Return `facts` with the faults that had no effect in a table of their own."""
+    if torn := sum(one.writes_torn for one in effects_of(run).values()):
+        facts = {**facts, WRITES_TORN: torn}
+    if not (idle := without_effect(run)):
+        return facts
+    return {
+        **facts,
+        "faults": dict(Counter(facts["faults"]) - idle),
+        "links_cut": facts["links_cut"] - sum(len(one.target.split()) for one in idle_cuts(run)),
+        WITHOUT_EFFECT: dict(sorted(idle.items())),
+    }
 
 
 _FACTS = (

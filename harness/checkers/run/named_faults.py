@@ -1,7 +1,8 @@
 """Checks that every nemesis that the user named has made a fault.
 
 A pass after `--nemesis kill,partition` says that the system survives both. If one of them never
-made one, the verdict is unknown and names it.
+made one, the verdict is unknown and names it. So it is if its faults cannot have an effect on this
+system. One that had none by chance is only left out of the count.
 """
 
 from collections.abc import Collection, Mapping
@@ -9,6 +10,8 @@ from collections.abc import Collection, Mapping
 from cluster.trace import HitPoint
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import finding
+from harness.checkers.run.crash_facts import KINDS_OF_FAULT
+from harness.checkers.run.fault_effects import effects_of, may_use_disk, without_effect
 from harness.checkers.traits import Traits
 from harness.history.operation import NEMESIS, Operation
 
@@ -48,9 +51,26 @@ class NamedFaults:
             for name, count in counts.items()
             if not count
         ]
+        idle = without_effect(run)
+        for name in self._faults:
+            if missed := sum(idle[action] for action in KINDS_OF_FAULT.get(name, ())):
+                counts[name] = max(0, counts[name] - missed)
+                if not counts[name] and (why := _why_in_vain(name, run)):
+                    what = f"the nemesis {name!r} was asked for and had no effect: {why}"
+                    evidence.append(finding(self.name, "stimulus", what))
         return Verdict(
             valid="unknown" if evidence else True, facts={"named_faults": counts}, evidence=evidence
         )
+
+
+def _why_in_vain(name: str, run: Run) -> str:
+    """Return why no fault of a nemesis could have had an effect; ``""`` if another one might."""
+    effects = effects_of(run).values()
+    if name == "partition" and all(one.peers == [] for one in effects):
+        return "the nodes never talk over the network; let them use node.address, or leave it out"
+    if name == "disk" and not any(map(may_use_disk, effects)):
+        return "no node writes its data to its disk; let them use node.data, or leave it out"
+    return ""
 
 
 def _hit(operation: Operation) -> bool:

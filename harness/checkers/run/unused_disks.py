@@ -1,4 +1,4 @@
-"""Checks that power losses could take something: some node has written a file to its disk.
+"""Checks that power losses could take something: the nodes keep their data on their disks.
 
 A program that keeps its files elsewhere loses nothing when its disk does, so a pass would mean
 nothing.
@@ -6,9 +6,10 @@ nothing.
 
 from collections import Counter
 
-from cluster.trace import Stopped, WorkLost
+from cluster.trace import Fault, Stopped, WorkLost
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import untested
+from harness.checkers.run.fault_effects import effects_of, may_use_disk
 from harness.checkers.traits import Traits
 
 NOT_FSYNCED = "not_fsynced"
@@ -18,6 +19,7 @@ FILES = "files"
 """In the final state of a node: whether its disk has a file that is not empty."""
 OUT_OF_REACH = "out_of_reach"
 """There too, if it has any: the files that it had changed beside its disk at a power loss."""
+_FILES_SHOWN = 3
 
 
 class UnusedDisks:
@@ -29,13 +31,19 @@ class UnusedDisks:
     name = "disks"
     traits = Traits(promise="none", time_may_settle=False)
 
+    def __init__(self, *, has_state: bool = False) -> None:
+        """`has_state`: the workload is known to store data, so some node must keep it."""
+        self._has_state = has_state
+
     def check(self, run: Run) -> Verdict:
         losses = Counter(
             path for event in run.trace if isinstance(event, WorkLost) for path, _, _ in event.files
         )
         lost_power = any(isinstance(one, Stopped) and one.cause == "power" for one in run.trace)
         facts = {NOT_FSYNCED: dict(losses)} if losses else {}
-        if what := _out_of_reach(run):
+        if what := _out_of_reach(run) or _data_outside(run):
+            return untested(self.name, facts, what)
+        if lost_power and self._has_state and (what := _only_diagnostics(run)):
             return untested(self.name, facts, what)
         if losses:
             return Verdict(valid=True, facts=facts)
@@ -60,3 +68,48 @@ def _out_of_reach(run: Run) -> str:
                 "which no power loss reaches; give that folder a volume"
             )
     return ""
+
+
+def _data_outside(run: Run) -> str:
+    """Return which files beside its disk hold the data of a node whose disk had a fault.
+
+    If some disk is in use, the node may have no state, and only an open database counts.
+    """
+    effects = effects_of(run)
+    is_any_used = any(map(may_use_disk, effects.values()))
+    hit = {
+        one.node
+        for one in run.trace
+        if (isinstance(one, Stopped) and one.cause == "power")
+        or (isinstance(one, Fault) and one.action.startswith("disk-") and one.action != "disk-heal")
+    }
+    for node, one in effects.items():
+        if node not in hit or one.written is None:
+            continue
+        if files := one.written.databases if is_any_used else one.written.outside:
+            return (
+                f"{node} keeps data outside its disk, where no power loss or disk fault reaches "
+                f"it: {_listed(files)}; let the program keep it in {{data}} (node.data)"
+            )
+    return ""
+
+
+def _only_diagnostics(run: Run) -> str:
+    files: set[str] = set()
+    for one in effects_of(run).values():
+        # Records with a time of day look like messages, but a program syncs them.
+        if one.written is None or one.written.only_diagnostics is None or may_use_disk(one):
+            return ""
+        files.update(one.written.only_diagnostics)
+    if not files:
+        return ""
+    return (
+        "nodes lost their power, but their disks have only diagnostic messages: "
+        f"{_listed(sorted(files))}; let the program keep its data in {{data}} (node.data); "
+        "if it keeps everything in memory, choose --nemesis kill"
+    )
+
+
+def _listed(files: list[str]) -> str:
+    more = f" and {len(files) - _FILES_SHOWN:,} more" if files[_FILES_SHOWN:] else ""
+    return ", ".join(files[:_FILES_SHOWN]) + more

@@ -125,6 +125,7 @@ class Control:
                         volume.recorder.newest,
                         lost_work(*volume.lost, volume.zeroed),
                         volume.device.errors,
+                        volume.file_syncs,
                     )
         return None
 

@@ -39,7 +39,7 @@ class Device:
         self.room_bytes = 0
         """Limit of the total size of all files; 0: none. Existing files are kept."""
         self.errors = 0
-        """How many writes and fsyncs one of `faults` has failed."""
+        """How many writes and fsyncs one of `faults` or the limit has failed."""
 
     def fsync_fails(self, path: str) -> bool:
         """Return whether an fsync of `path` fails with EIO."""
@@ -73,6 +73,7 @@ class Device:
         if not self.room_bytes or growth_bytes <= 0:
             return growth_bytes
         left = self.room_bytes - used_bytes
+        self.errors += left < growth_bytes
         if left <= 0:
             raise OSError(errno.ENOSPC, "no space left on the disk", path)
         return min(growth_bytes, left)

@@ -105,7 +105,7 @@ class StatusReply(msgspec.Struct, frozen=True):
     `off`: a crash point has cut the power. `losses` counts power losses. `written_back` counts how
     often un-synced work exceeded the limits of `unsynced_bytes`. `newest` is the number of the
     ledger's newest record. `lost` is what the last power loss took. `errors` rises whenever a fault
-    of the device fails a write or an fsync.
+    of the device fails a write or an fsync. `syncs` counts those of files that succeeded.
     """
 
     off: bool
@@ -114,6 +114,7 @@ class StatusReply(msgspec.Struct, frozen=True):
     newest: int = 0
     lost: LostWork = LostWork()
     errors: int = 0
+    syncs: int = 0
 
 
 class Reply(msgspec.Struct, frozen=True):

@@ -61,7 +61,7 @@ class Volume:
         self.off = False
         self.must_tear = False
         """Whether the next power loss cuts what was not synced short, whatever it would draw."""
-        self.losses = 0
+        self.losses = self.file_syncs = 0
         self.lost: tuple[list[tuple[str, int, int]], list[tuple[str, str]]] = ([], [])
         """What was not synced at the last power loss, see `unsynced`."""
         self.zeroed: list[str] = []
@@ -201,6 +201,7 @@ class Volume:
             self.recorder.record(f"{kind}_failed", self._visible_name(path), inode=inode)
             raise OSError(errno.EIO, "fsync failed", path)
         self._store(sync)
+        self.file_syncs += not sync.is_directory
         self.recorder.record(kind, self._visible_name(path), inode=inode)
 
     def cancel_sync(self, sync: Sync) -> None:

@@ -1,0 +1,35 @@
+"""`Effects`: what the faults of a run could do to one node of a system, as its world has seen."""
+
+import msgspec
+
+EFFECTS = "effects"
+"""Their key in the final state of a node. Runs under earlier rules, or cut off, have none."""
+
+
+class Written(msgspec.Struct, frozen=True, kw_only=True):
+    """The files of a node at the end of a run."""
+
+    data_bytes: int
+    """The size of the files on its disk that have changed, and may hold data."""
+    only_diagnostics: list[str] | None
+    """The files on its disk that are not empty; None if one of them may hold data."""
+    outside: list[str]
+    """The files beside its disk that have changed, and may hold data."""
+    databases: list[str]
+    """Those of them that it has open, and that are named like the files of a database."""
+
+
+class Effects(msgspec.Struct, kw_only=True):
+    """None stands for what the world cannot see, or had no reason to look at."""
+
+    down_ns: list[tuple[int, int]] = []
+    """From the end of each process to just before the launch of the next."""
+    peers: list[str] | None = None
+    """The nodes that it has tried to reach over the network."""
+    unmet: list[str] = []
+    """The action of each fault of its disk that failed no call."""
+    tears_armed: int = 0
+    writes_torn: int = 0
+    syncs: int = 0
+    """Of files on its disk, since the load began."""
+    written: Written | None = None

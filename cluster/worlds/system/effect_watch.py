@@ -1,0 +1,75 @@
+"""Collects the `Effects` of a run's faults from disks, network and processes."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Collection, Mapping, Sequence
+from itertools import pairwise
+
+from cluster.effects import Effects
+from cluster.trace import Event, Fault, Stopped
+from cluster.worlds.isolated.program_host import ProgramHost
+from cluster.worlds.system.hosts import SystemHosts
+from cluster.worlds.system.node import NodeSlot
+
+DISK_ERRORS = ("disk-eio", "disk-full", "disk-small")
+
+
+class EffectWatch:
+    """It asks no host before `begin`."""
+
+    def __init__(self, slots: Mapping[str, NodeSlot], hosts: SystemHosts) -> None:
+        self._slots, self._hosts = slots, hosts
+        self.of: defaultdict[str, Effects] = defaultdict(Effects)
+        self.complete: dict[str, Effects] = {}
+        """Those of all nodes, after `end`."""
+        self._here: dict[str, ProgramHost] = {}
+        """The hosts whose disks are on this machine."""
+        self._syncs_before: dict[str, int] = {}
+        """Of the nodes whose files are watched. Those of a compose file have no folder."""
+        self._failing: defaultdict[str, list[tuple[str, int]]] = defaultdict(list)
+        """Node -> each fault of its disk that is in force, and the errors before it."""
+
+    async def begin(self) -> None:
+        """Note the state before the load."""
+        for node, slot in self._slots.items():
+            if isinstance(slot.host, ProgramHost):
+                self._here[node] = slot.host
+                if slot.container is None:
+                    self._syncs_before[node] = slot.host.disk.status().syncs
+                    await slot.host.watch_files()
+
+    def disk_fails(self, node: str, action: str) -> None:
+        """Note that a fault of a disk is about to begin."""
+        if node in self._here and action in DISK_ERRORS:
+            self._failing[node].append((action, self._here[node].disk.status().errors))
+
+    def disk_healed(self, node: str, actions: Collection[str] = DISK_ERRORS) -> None:
+        """Note that these faults of a disk have ended."""
+        for action, before in [one for one in self._failing[node] if one[0] in actions]:
+            self._failing[node].remove((action, before))
+            if self._here[node].disk.status().errors == before:
+                self.of[node].unmet.append(action)
+
+    async def end(self, trace: Sequence[Event], start_ns: int, now_ns: int) -> None:
+        """Complete the effects. The nodes must still run, and have their files open."""
+        faults = [one for one in trace if isinstance(one, Fault)]
+        if any(one.action == "cut" for one in faults):
+            for node, peers in (await asyncio.to_thread(self._hosts.network.peers)).items():
+                self.of[node].peers = peers
+        has_hit_disks = any(one.action.startswith("disk-") for one in faults) or any(
+            isinstance(one, Stopped) and one.cause == "power" for one in trace
+        )
+        for node, slot in self._slots.items():
+            effects = self.of[node]
+            self.disk_healed(node)
+            effects.down_ns = [
+                (one.ended_ns, following.began_ns - start_ns if following else now_ns)
+                for one, following in pairwise([*slot.incarnations, None])
+                if one and one.ended_ns >= 0
+            ]
+            if has_hit_disks and node in self._syncs_before:
+                effects.syncs = self._here[node].disk.status().syncs - self._syncs_before[node]
+                effects.written = await self._here[node].written_files()
+        self.complete = {node: self.of[node] for node in self._slots}

@@ -1,0 +1,51 @@
+"""Reads from the final state of a run which of its faults had no effect (`cluster.effects`)."""
+
+from collections import Counter
+
+from cluster.effects import EFFECTS, Effects
+from cluster.trace import Fault
+from harness.checkers.checker import Run
+
+WITHOUT_EFFECT, WRITES_TORN = "faults_without_effect", "writes_torn"
+"""Facts: a table by action, and a count."""
+TEAR = "tear"
+
+_SYNCS_OF_A_START, _BYTES_OF_A_START = 4, 256
+"""So much may go into an identity or a count of starts, while the data is elsewhere."""
+
+
+def effects_of(run: Run) -> dict[str, Effects]:
+    """Return the effects by node, if the run has watched them."""
+    states = {node: groups.get("0") or {} for node, groups in run.final_state.items()}
+    return {node: state[EFFECTS] for node, state in states.items() if EFFECTS in state}
+
+
+def may_use_disk(effects: Effects) -> bool:
+    """Return whether the load may have gone to the disk of a node."""
+    return (
+        effects.written is None
+        or effects.written.data_bytes > _BYTES_OF_A_START
+        or effects.syncs > _SYNCS_OF_A_START * len(effects.down_ns)
+    )
+
+
+def idle_cuts(run: Run) -> list[Fault]:
+    """Return the cuts that only separated nodes which never talk."""
+    peers = {node: one.peers for node, one in effects_of(run).items() if one.peers is not None}
+    if not peers:
+        return []
+
+    def talk(first: str, second: str) -> bool:
+        return second in peers.get(first, [second]) or first in peers.get(second, [first])
+
+    cuts = [one for one in run.trace if isinstance(one, Fault) and one.action == "cut"]
+    return [one for one in cuts if not any(talk(*link.split(">")) for link in one.target.split())]
+
+
+def without_effect(run: Run) -> Counter[str]:
+    """Return how many faults had no effect, by their action or as `TEAR`."""
+    counts = Counter(cut=len(idle_cuts(run)))
+    for effects in effects_of(run).values():
+        counts.update(effects.unmet)
+        counts[TEAR] += effects.tears_armed - effects.writes_torn
+    return +counts

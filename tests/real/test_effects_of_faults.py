@@ -1,0 +1,88 @@
+"""The worlds see where nodes write, whom they talk to, and when they are dead."""
+
+from __future__ import annotations
+
+import pytest
+
+import reprise
+from harness.store import RunFolder
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+SYSTEM = '''
+import reprise
+
+SCRIPT = """
+echo "12:00:00 started" | tee -a messages >>../server.log
+echo $$ >../server.pid
+printf %0100d 0 >>../scratch.tmp
+printf %0100d 0 >>../records
+exec 3>>../../$0.wal
+printf %0100d 0 >&3
+[ $0 = n1 ] && echo hello >/dev/udp/n2/9
+touch ../settings
+echo >../ready
+while [ $0 = n2 ]; do echo 12:00:01 alive >>messages; sleep 0.1; done
+exec sleep 1000
+"""
+
+
+class Client:
+    values = {}
+
+    async def read(self, key):
+        return self.values.get(key)
+
+    async def write(self, key, value):
+        self.values[key] = value
+
+
+class Careless(reprise.System):
+    nodes = 3
+
+    def prepare(self, node):
+        node.write("settings", "0" * 100)
+
+    def command(self, node):
+        (node.folder / "ready").unlink(missing_ok=True)
+        return ["bash", "-c", SCRIPT, node.name]
+
+    async def ready(self, node):
+        (node.folder / "ready").stat()
+
+    async def client(self, node):
+        return Client()
+'''
+STEPS = [
+    *("cut n2", "restore n2", "cut n3", "restore n3"),
+    *("fail-disk n2 full '*'", "await-error"),
+    *("fail-disk n3 eio '*'", "power all", "sleep 400", "restore all", "await-writes 9"),
+]
+
+
+def results_of(folder, world, **options):
+    (folder / "careless.py").write_text(SYSTEM)
+    episode = {"f": "episode", "value": {"steps": STEPS}, "when": {"kind": "at", "time_s": 0.3}}
+    load = {"time_limit_s": 2, "rate": 50, "seed": 1, "faults": [episode], "options": options}
+    system = str(folder / "careless.py")
+    result = reprise.run("register", system=system, world=world, store=folder / "store", **load)
+    return RunFolder(result.folder).read_results()
+
+
+@pytest.mark.parametrize("world", ["local", "sim"])
+def test_faults_that_reach_nothing_earn_no_pass(tmp_path, world):
+    """The data is beside the disks, the client asks no node, and only n1 and n2 talk."""
+    results = results_of(tmp_path, world)
+
+    reasons = {found["checker"]: found["what"] for found in results.evidence}
+    assert (results.valid, reasons.keys()) == ("unknown", {"disks", "replies"})
+    assert "/n1.wal, {folder}/records; " in reasons["disks"]
+    assert results.facts["faults"]["cut"] == results.facts["faults"]["disk-full"] == 1
+    assert results.facts["faults_without_effect"] == {"cut": 1, "disk-eio": 1}
+
+
+def test_earlier_rules_count_every_fault(tmp_path):
+    """A stored run keeps its verdict."""
+    results = results_of(tmp_path, "sim", workload_rules=2)
+
+    assert (results.valid, results.facts["faults"]["cut"]) == (True, 2)

@@ -1,0 +1,117 @@
+"""A fault counts by its effect."""
+
+import pytest
+from system_runs import MS, NODES, crash, fault
+
+from cluster.effects import EFFECTS, Effects, Written
+from cluster.worlds.host.file_roles import is_diagnostic, is_named_as_no_data
+from harness.checkers.checker import Run
+from harness.checkers.run.crash_facts import CrashFacts, in_vain
+from harness.checkers.run.dead_replies import DeadReplies
+from harness.checkers.run.named_faults import NamedFaults
+from harness.checkers.run.unused_disks import FILES, UnusedDisks
+from harness.history.operation import NEMESIS, Operation
+
+
+def run_with(*effects, trace=(), history=()):
+    nodes = NODES[: len(effects)]
+    state = {
+        node: {"0": {FILES: True, EFFECTS: one}} for node, one in zip(nodes, effects, strict=True)
+    }
+    return Run(nodes=nodes, history=history, trace=[*trace], options={}, final_state=state)
+
+
+def wrote(syncs=0, **fields):
+    nothing = {"data_bytes": 0, "only_diagnostics": None, "outside": [], "databases": []}
+    return Effects(down_ns=[(1, 2)], syncs=syncs, written=Written(**nothing | fields))
+
+
+@pytest.mark.parametrize(
+    ("nodes", "has_state", "named"),
+    [
+        ([wrote(outside=["/x/log"])], False, "/x/log"),
+        ([wrote(outside=["/x/log"], data_bytes=8, syncs=2)], True, "/x/log"),
+        ([wrote(outside=["/x/log"], data_bytes=8, syncs=50)], True, ""),
+        ([wrote(outside=["/x/log"]), wrote(data_bytes=999)], True, ""),
+        ([wrote(outside=["/a.wal"], databases=["/a.wal"], data_bytes=999)], True, "/a.wal"),
+        ([wrote(only_diagnostics=["redis.log"])], True, "redis.log"),
+        ([wrote(only_diagnostics=["redis.log"])], False, ""),
+        ([wrote(only_diagnostics=["records"], syncs=50)], True, ""),
+        ([Effects()], True, ""),
+    ],
+)
+def test_a_power_loss_must_reach_the_data(nodes, has_state, named):
+    """A node without state may have files beside its disk, and a world may not see any."""
+    run = run_with(*nodes, trace=crash(1, 2, "n1", "power"))
+    verdict = UnusedDisks(has_state=has_state).check(run)
+    assert verdict.valid == ("unknown" if named else True)
+    assert named in str(verdict.evidence)
+
+
+@pytest.mark.parametrize(
+    ("name", "sample", "expected"),
+    [
+        ("redis.log", b"2:M 29 Dec 2026 10:54:22.001 * DB loaded\n\0\0\0", True),
+        ("log", b'{"level": "info"}\n  at a\n  at b\n', True),
+        ("debug.txt", b"conn 5\n", True),
+        ("server.pid", b"7\n", True),
+        ("log", b'["add", 1]\n', False),
+        ("000003.log", b"\x01\x02 info", False),
+        ("events.wal", b"10:54:22 set k 1\n", False),
+        ("heap", bytes(99), False),
+    ],
+)
+def test_messages_are_told_from_records(name, sample, expected):
+    """Both may be called a log."""
+    assert is_diagnostic(name, sample) is expected
+
+
+def test_names_tell_what_a_program_can_do_without():
+    """A folder for temporary files may still be where the data is."""
+    spare = ["/tmp/hsperfdata_root/7", "/tmp/tmpab12", "{folder}/cache.db", "/x/access.log"]
+    data = ["/tmp/tmpab12/log", "{folder}/dump.rdb", "/x/blocks", "/x/state.json"]
+    assert [*filter(is_named_as_no_data, spare + data)] == spare
+
+
+@pytest.mark.parametrize(
+    ("f", "begin", "end", "valid"),
+    [
+        ("write", 21, 29, "unknown"),
+        ("write", 19, 29, True),
+        ("write", 21, 31, True),
+        ("watch", 21, 29, True),
+    ],
+)
+def test_no_reply_can_come_while_all_nodes_are_dead(f, begin, end, valid):
+    """Both are dead from 20 to 30 ms."""
+    history = [
+        Operation(process=0, type=kind, f=f, value=1, time_ns=ms * MS)
+        for kind, ms in (("invoke", begin), ("ok", end))
+    ]
+    nodes = [Effects(down_ns=[(1, 2), (ms * MS, (ms + 20) * MS)]) for ms in (10, 20)]
+    assert DeadReplies({"write"}).check(run_with(*nodes, history=history)).valid == valid
+
+
+@pytest.mark.parametrize(
+    ("peers", "count", "valid"),
+    [([], 0, "unknown"), (["n3"], 0, True), (["n1"], 1, True), (None, 1, True)],
+)
+def test_a_cut_counts_between_nodes_that_may_talk(peers, count, valid):
+    """The nemesis is in vain only if no nodes talk at all."""
+    history = [Operation(process=NEMESIS, type="info", f="cut", value={})] * 2
+    nodes = Effects(peers=[]), Effects(peers=peers), Effects(peers=[])
+    run = run_with(*nodes, trace=[fault(1, "cut", "n1>n2")], history=history)
+    facts, named = CrashFacts().check(run).facts, NamedFaults({"partition": ["cut"]}).check(run)
+    assert facts["faults"].get("cut", 0) == facts["links_cut"] == count
+    assert (named.valid, named.facts) == (valid, {"named_faults": {"partition": count}})
+    assert len(in_vain(facts)) == 1 - count
+
+
+@pytest.mark.parametrize(("met", "never"), [(0, 2), (1, 0)])
+def test_errors_and_tears_stand_under_never_until_one_has_had_an_effect(met, never):
+    """Each was tried twice."""
+    node = Effects(unmet=["disk-eio"] * (2 - met), tears_armed=2, writes_torn=met)
+    facts = CrashFacts().check(run_with(node, trace=[fault(1, "disk-eio", "n1")] * 2)).facts
+    assert facts["faults"].get("disk-eio", 0) == met
+    assert facts["faults_without_effect"] == {"disk-eio": 2 - met, "tear": 2 - met}
+    assert len(in_vain(facts)) == never
