@@ -42,7 +42,8 @@ class Client:
 
     def __init__(self, node: Node) -> None:
         self.socket = socket.create_connection((node.address, node.port))
-        self.lines = self.socket.makefile("rw", errors="backslashreplace")
+        # In text mode each request would discard what the server has sent beyond its last answer.
+        self.lines = self.socket.makefile("rwb")
 
     def read(self, key: str) -> Any:
         """Return the value of `key`, or None."""
@@ -59,9 +60,9 @@ class Client:
 
     def ask(self, *request: Any) -> Any:
         """Send a request and return the answer."""
-        self.lines.write(json.dumps(request) + "\n")
+        self.lines.write(json.dumps(request).encode() + b"\n")
         self.lines.flush()
-        line = self.lines.readline()
+        line = self.lines.readline().decode(errors="backslashreplace")
         if not line.endswith("\n"):
             raise ConnectionError("the connection was lost")
         with decoding(line):  # an error in here is a BadReply

@@ -299,3 +299,14 @@ def test_a_bad_reply_is_a_finding_of_every_workload(workload, f, value) -> None:
     assert connection.checks_types
     assert verdict.valid is False
     assert [(one["node"], one["what"]) for one in verdict.evidence] == [("n1", f"{f}: {JUNK}")]
+
+
+def test_the_template_does_not_discard_a_line_too_many() -> None:
+    """It is taken for the next answer."""
+
+    class ReadsTwice(CLIENTS["template"]):
+        def read(self, key: str) -> Any:
+            super().read(key)
+            return super().read(key)
+
+    assert called(ReadsTwice, READ, line(1) + line(JUNK), line(1)).code == BAD_REPLY
