@@ -96,11 +96,11 @@ def test_a_search_keeps_apart_what_collides(flaw: str, first: str, capsys) -> No
     [
         ("register", "key-is-stuck", False, "keys-take-writes"),
         ("append+set", "list-is-stuck", False, "keys-take-writes"),
-        ("register", "read-only", "unknown", "stimulus"),
+        ("register", "read-only", False, "takes-writes"),
     ],
 )
 def test_a_key_that_takes_no_write_while_others_do_is_found(workload, flaw, valid, found) -> None:
-    """If no key takes one, none is blamed, but that is no pass."""
+    """If no key takes one, the whole system is blamed."""
     results = results_of(f"run {workload} -o keys=2", flaw)
 
     assert [one["invariant"] for one in results["evidence"]] == [found]

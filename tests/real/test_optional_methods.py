@@ -52,7 +52,8 @@ def test_a_correct_system_passes_and_so_does_its_history(
     code = main([*words.split(), "--system", memory_system.__file__, "-o", f"without={without}"])
 
     assert code == 0, capsys.readouterr()
-    assert fs_in(Path("store/latest/history.jsonl")) & {*BESIDE_THE_LOAD} == ADDED[methods]
+    beside = fs_in(Path("store/latest/history.jsonl")) & {*BESIDE_THE_LOAD}
+    assert beside == {*ADDED[methods], WRITE_AGAIN}
     assert main(["convert", "store/latest", "--to", "edn", "--out", "run.edn"]) == 0
     assert main(["convert", "store/latest", "--to", "jsonl", "--out", "run.jsonl"]) == 0
     assert not any(f":f :{f}" in Path("run.edn").read_text() for f in BESIDE_THE_LOAD)

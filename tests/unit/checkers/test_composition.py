@@ -142,7 +142,8 @@ def test_wrong_data_is_found_in_a_run_that_is_cut_off(workload):
 @pytest.mark.slow
 def test_results_without_traits_are_read_like_those_with_them():
     """Earlier releases stored none."""
-    new = results(run_store(Store("honest"), "append+bank+counter+lock+register+set+watch")[0])
+    workloads = "append+bank+counter+lock+register+set+watch"
+    new = results(run_store(Store("honest"), workloads, workload_rules=2)[0])
     old = {name: {"valid": True, "facts": one.facts} for name, one in new.checkers.items()}
 
     assert guarantees([new.replace(checkers=old)]) == guarantees([new])
