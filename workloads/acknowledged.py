@@ -33,8 +33,8 @@ class Acknowledged:
         self._balances: Counter[str] = Counter()
         self._highest = 0
         self._last_write: Operation | None = None
-        self.lists: dict[Any, None] = {}
-        """The keys of the lists that took an append."""
+        self.lists: dict[Any, set[Any]] = {}
+        """The lists that took an append, by key, with the elements that were acknowledged."""
         self.further_keys: dict[str, None] = {}
         """The keys that were written or deleted, but which the workload itself never reads."""
         self.grant: tuple[int, int] | None = None
@@ -77,12 +77,13 @@ class Acknowledged:
                 self._balances[value["from"]] -= value["amount"]
                 self._balances[value["to"]] += value["amount"]
             case "append", "txn":
-                self.lists.update({key: None for f, key, _ in value if f != "r"})
+                for _, key, element in (step for step in value if step[0] != "r"):
+                    self.lists.setdefault(key, set()).add(element)
             case "lock", "acquire" if not is_final:
                 self.grant = (operation.process, result)
             case "lock", "release" if self.grant and self.grant[1] == value:
                 self.grant = None
-        if operation.f in ("add", "enqueue", "transfer", "write") and self._workload != "lock":
+        if operation.f in ("add", "enqueue", "transfer"):
             self._last_write = operation
 
     def is_settled(self, read: Operation) -> bool:
@@ -95,6 +96,9 @@ class Acknowledged:
                 return [read.value[1]] == possible_values(self._changes[read.value[0]])
             case "set":
                 return self._elements <= {*read.value}
+            case "append":
+                lists = self.lists
+                return all(lists.get(key, set()) <= {*(seen or ())} for _, key, seen in read.value)
             case "bank":
                 return Counter(read.value) == self._balances
             case "queue":

@@ -1,10 +1,11 @@
 """The calls of a system's client that make up each operation; every function is a `Carry`."""
 
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Any
 
 from cluster.requests import MISMATCH
 from harness.checkers.objects.bank import balances_of
+from harness.checkers.run.read_back import ALL_NODES_DID, READS_WORKED
 from harness.history.operation import (
     COMPARE,
     READ_BACK,
@@ -67,19 +68,50 @@ async def carry_set_of_keys(
             if outcome.kind == "fail":
                 del caller.tried.sent[element]
                 caller.tried.refused.append(element)
+                await _read_a_sample(caller)
             raise
+        caller.tried.sample = element
+        await _read_a_sample(caller)
         return element
     asked = [*caller.tried.sent, *caller.tried.refused]
-    seen = await caller.read_all([f"e{element}" for element in asked])
+    try:
+        seen = await caller.read_all([f"e{element}" for element in asked])
+    except Unsuccessful as outcome:
+        if not any(caller.tried.sampled.values()):
+            raise
+        remark = ALL_NODES_DID if caller.all_nodes_read else READS_WORKED
+        raise Unsuccessful(outcome.kind, f"{outcome}{remark}") from None
     found = {one: value for one, value in zip(asked, seen, strict=True) if value is not None}
     for element, value in found.items():
-        # Here a client may also return the text in which it has stored the number.
-        is_text = not isinstance(value, int) and str(element) in str(value)
-        if not (any_value or is_text) and _as_written(value, "read") != element:
-            raise WrongAnswer(
-                f"{caller.node} returned {value} for the key e{element}, where nobody wrote that"
-            )
+        if not any_value:
+            _require_element(caller.node, element, value)
     return [*found]
+
+
+def _require_element(node: str, element: Any, value: Any) -> None:
+    # Here a client may also return the text in which it has stored the number.
+    is_text = not isinstance(value, int) and str(element) in str(value)
+    if not is_text and _as_written(value, "read") != element:
+        raise WrongAnswer(
+            f"{node} returned {value} for the key e{element}, where nobody wrote that"
+        )
+
+
+async def _read_a_sample(caller: NodeCaller) -> None:
+    """Read one key of a set, once at each node. Its load has no other reads, so nothing else shows
+    that the client can read, and which nodes serve reads.
+    """
+    tried, node, element = caller.tried, caller.node, caller.tried.sample
+    if not caller.reads_back or caller.is_final or element is None or node in tried.sampled:
+        return
+    tried.sampled[node] = False
+    # With a caller of its own, this read does not count as a sign of where writes succeed.
+    with closing(caller.at(node)) as reader, suppress(Unsuccessful):
+        value = await reader.ask("read", f"e{element}", reads=True)
+        tried.read_at_first |= reader.tried.read_at_first
+        if value is not None:
+            _require_element(node, element, value)
+            tried.sampled[node] = True
 
 
 async def carry_append(caller: NodeCaller, operation: Operation) -> Any:

@@ -29,7 +29,7 @@ from harness.checkers.run.crash_facts import CrashFacts
 from harness.checkers.run.dead_replies import DeadReplies
 from harness.checkers.run.logged_errors import LoggedErrors
 from harness.checkers.run.node_agreement import NodeAgreement
-from harness.checkers.run.read_back import ReadBack
+from harness.checkers.run.read_back import FinalAnswers, ReadBack
 from harness.checkers.run.recovery import LockRecovery, Recovery
 from harness.checkers.run.rejoin import Rejoin
 from harness.checkers.run.stats import Stats
@@ -67,7 +67,7 @@ from workloads.client_calls import (
     carry_with_hooks,
 )
 from workloads.drain import drain
-from workloads.ending import LAST_READS_NS, RETRY_NS, Patience, all_lists, ending
+from workloads.ending import LAST_READS_NS, LISTS_SETTLE_NS, RETRY_NS, Patience, all_lists, ending
 from workloads.joint import FIRST_LIST
 from workloads.lock import load_with_old_tokens, load_without_writes
 from workloads.old_tokens import LastOldToken
@@ -355,16 +355,17 @@ def on_system(
     )
     if reads_back and not is_built_in:
         client = SystemClient(with_answers_of(variant.reads, final), timeouts)
-        return replace(adapted, client=client), aside
+        return replace(adapted, client=client, checkers=(*checkers, FinalAnswers())), aside
     if clients is None or not is_built_in:
         return adapted, aside
     variant = replace(variant, carry=partial(carry_with_hooks, variant.carry))
     if reads_back:
+        has_old_snapshots = workload.name == "append" and promise != variant.promise
         patience = Patience(
             timeouts=timeouts,
             recovery_ns=limits.serve_ns,
-            settle_ns=clients.settle_ns,
-            may_be_stale=promise in MAY_BE_STALE,
+            settle_ns=max(clients.settle_ns, LISTS_SETTLE_NS if has_old_snapshots else 0),
+            may_be_stale=promise in MAY_BE_STALE or has_old_snapshots,
         )
         adapted = replace(adapted, final_generator=final)
         adapted, variant = _with_ending(adapted, variant, clients, last_readers, patience)
@@ -413,7 +414,7 @@ def _with_ending(
         final = all_lists(known, FIRST_LIST if clients.is_joint else 0)
     writes = (
         KeyWrites(known, limit_ns, always=True)
-        if variant.writes_keys
+        if variant.writes_keys or workload.name == "watch"
         else LastWrite(known, limit_ns)
     )
     deletes = {"write", "delete"} <= _spare_methods(workload.name, clients)

@@ -1,5 +1,5 @@
-"""The operation ``write-again``: after the final reads of registers or lists, it writes each key
-that once took a write, but not its last one. `harness.checkers.run.stuck_keys` judges the result.
+"""The operation ``write-again``: after the final reads of keys or lists, it writes each key that
+once took a write, but not its last one. `harness.checkers.run.stuck_keys` judges the result.
 If no key is in doubt, and in the other workloads, it makes one write: a system may be read-only.
 
 No read follows, so these writes are no part of the workload's model.

@@ -102,6 +102,10 @@ class _Tried:
         self.failures: Counter[str] = Counter()
         self.read_at_first: dict[str, bool] = {}
         """Node -> whether its first answer to a read came before the first fault."""
+        self.sample: Any = None
+        """An element that was acknowledged."""
+        self.sampled: dict[str, bool] = {}
+        """Node -> whether a read under load has found such an element."""
         self.final_calls = self.final_answers = 0
         self._newest = ""
         self._successes = self._changes = 0
@@ -167,6 +171,16 @@ class NodeCaller:
         """Whether the load is over."""
         return self._timeouts.is_final
 
+    @property
+    def reads_back(self) -> bool:
+        """See `Clients.read_back`."""
+        return self._clients.read_back
+
+    @property
+    def all_nodes_read(self) -> bool:
+        """Whether every node has answered a read before the first fault."""
+        return all(map(self.tried.read_at_first.get, client_nodes(self.world)))
+
     def require_healthy_node(self) -> None:
         """Fail if the node need not catch up, so that waiting for it proves nothing."""
         excused = [*broken_at(self.world.trace()), *given_up(self.world)]
@@ -194,7 +208,7 @@ class NodeCaller:
         """
         node, is_final = self.node, self._timeouts.is_final
         server = self.tried.only_server()
-        if is_final and all(map(self.tried.read_at_first.get, client_nodes(self.world))):
+        if is_final and self.all_nodes_read:
             server = ""  # all nodes serve reads, so each must answer for itself
         if server and (is_final or (self._was_refused and not self._stays())):
             node = self._home if node == server else server

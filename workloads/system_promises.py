@@ -17,6 +17,7 @@ from harness.checkers.objects.further_rules import (
     AfterFinalRead,
     WithRule,
     balances_within_reach,
+    lists_at_each_node,
     mismatches_are_true,
     set_at_each_node,
 )
@@ -58,6 +59,8 @@ MAY_BE_STALE: Final = ("durable", "at-least-once")
 def with_newest_rules(workload: str, promise: str, checker: Checker) -> Checker:
     """Return the `checker` of a promise as it is from `harness.scenario.READ_BACK_RULES` on."""
     match workload, promise:
+        case "append", _:
+            return WithRule(checker, lists_at_each_node)
         case "bank", _:
             return WithRule(checker, balances_within_reach)
         case "queue", "at-least-once":

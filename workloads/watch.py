@@ -92,8 +92,11 @@ def _is_event(event: Any) -> bool:
 
 
 async def _all_events(caller: NodeCaller, newest: int) -> dict[str, Any]:
-    """Watch until revision `newest`; a watcher that is there already begins at the beginning."""
-    after = caller.watched = caller.watched if caller.watched < newest else 0
+    """Watch until revision `newest`, from the beginning: a node may have lost events that it once
+    sent. Under earlier rules, a watcher that is not yet there only goes on.
+    """
+    goes_on = caller.watched < newest and not caller.reads_back
+    after = caller.watched = caller.watched if goes_on else 0
     events: list[Any] = []
     told: dict[str, int] = {}
     waited_ns = 0

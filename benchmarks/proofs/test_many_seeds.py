@@ -45,6 +45,9 @@ from tests.unit.storage.conftest import deadly
 from tests.unit.storage.test_sqlite_crashes import (
     test_crashes_inside_callbacks_lose_nothing,
 )
+from tests.unit.systems.test_one_lie import (
+    test_a_lie_is_caught_unless_a_correct_store_could_have_told_it,
+)
 
 
 @pytest.fixture(scope="module")

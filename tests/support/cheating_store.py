@@ -9,7 +9,9 @@ from __future__ import annotations
 from collections import Counter, defaultdict, deque
 from collections.abc import Collection
 from copy import deepcopy
-from typing import Any
+from functools import partial
+from types import SimpleNamespace
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 from tiny_world import TinyWorld
@@ -19,6 +21,7 @@ from cluster.systems.system import Fail, System
 from cluster.worlds.tape import Tape
 from commands.campaign.systems.plan import all_methods, plan_system
 from harness.checkers.checker import Run
+from harness.checkers.run.availability import CATCH_UP
 from harness.history.journal import Journal
 from harness.runner import interpreter
 from harness.runner.client import WrongAnswer
@@ -38,6 +41,14 @@ HABITS = {
     "frozen": "answers from a copy that stays as it was at the restart",
 }
 
+LAYOUTS = {
+    "single": "one node",
+    "peers": "three nodes that all serve",
+    "replicas": "three nodes, of which two refuse writes",
+    "followers": "three nodes, of which two refuse everything",
+}
+LEADER = "n2"
+
 MS = 1_000_000
 LOAD_S = 1.5
 DOWN_NS, UP_NS = 700 * MS, 750 * MS
@@ -46,6 +57,22 @@ INVENTED = 987_654_321
 READS = ("read", "elements", "count", "balances", "watch")
 LOOKS = (*READS, "txn", "dequeue", "acquire")
 """The methods whose answer tells what the store holds."""
+
+
+class Call(NamedTuple):
+    """A call of a client's method, as the client saw it; `outcome` is ok, fail or info."""
+
+    node: str
+    method: str
+    arguments: Any
+    outcome: str
+    result: Any
+    called_ns: float
+    returned_ns: float
+
+
+def only_reads(method: str, arguments: Any) -> bool:
+    return method in READS or (method == "txn" and all(one[0] == "r" for one in arguments[0]))
 
 
 class Data:
@@ -128,9 +155,12 @@ class Data:
 class Store:
     """`Data` behind a habit."""
 
-    def __init__(self, habit: str, data: type[Data] = Data) -> None:
+    def __init__(self, habit: str, data: type[Data] = Data, layout: str = "single") -> None:
         assert habit in HABITS
-        self.habit = habit
+        assert layout in LAYOUTS
+        self.habit, self.layout = habit, layout
+        self.nodes = ("n1",) if layout == "single" else ("n1", "n2", "n3")
+        self.calls: list[Call] = []
         self.data, self.copy = data(), data()
         self.log: deque[tuple[int, str, Any]] = deque()
         """The writes that `copy` lacks, with their times."""
@@ -140,41 +170,51 @@ class Store:
         if self.habit == "forgets":
             self.data = Data()
 
+    def end_load(self, now_ns: int) -> None:
+        """Called between the load and the final operations."""
+
+    def serves(self, node: str, *, reads: bool) -> bool:
+        refuses = self.layout == "followers" or (self.layout == "replicas" and not reads)
+        return node == LEADER or not refuses
+
+    def answer_at(self, _node: str, now_ns: int, method: str, arguments: Any) -> Any:
+        return self.answer(now_ns, method, arguments)
+
     def answer(self, now_ns: int, method: str, arguments: Any) -> Any:
         call = (now_ns, method, arguments)
         habit = self.habit
-        reads = method in READS or (method == "txn" and all(one[0] == "r" for one in arguments[0]))
+        reads = only_reads(method, arguments)
         if habit == "refuses" and not reads:
             raise Fail("read-only")
         if habit == "idle":
-            return _apply(deepcopy(self.data), *call)
-        result = _apply(self.data, *call)
+            return apply(deepcopy(self.data), *call)
+        result = apply(self.data, *call)
         if habit == "twice" and method != "dequeue":
-            _apply(self.data, *call)
+            apply(self.data, *call)
         # Writes look at the newest data, unless all they do is to ask for something.
         asks = reads or method in ("dequeue", "acquire", "fenced_write")
         if habit == "empty" and (asks or method in LOOKS):
-            return _apply(Data(), *call)
+            return apply(Data(), *call)
         if habit in ("lags", "frozen") and asks:
             until_ns = now_ns - LAG_NS if habit == "lags" else DOWN_NS
             while self.log and self.log[0][0] <= until_ns:
-                _apply(self.copy, *self.log.popleft())
-            result = _apply(self.copy if reads else deepcopy(self.copy), *call)
+                apply(self.copy, *self.log.popleft())
+            result = apply(self.copy if reads else deepcopy(self.copy), *call)
         self.log.append(call)
         self.looks += method in LOOKS
         if habit in ("garbage", "invents") and method in LOOKS and self.looks % 5 == 0:
             if habit == "garbage":
                 raise WrongAnswer("n1 answered with NUL bytes")
-            return _with_value(method, result, INVENTED)
+            return with_value(method, result, INVENTED)
         return result
 
 
-def _apply(data: Data, now_ns: int, method: str, arguments: Any) -> Any:
+def apply(data: Data, now_ns: int, method: str, arguments: Any) -> Any:
     data.now_ns = now_ns
     return getattr(data, method)(*arguments)
 
 
-def _with_value(method: str, result: Any, value: Any) -> Any:
+def with_value(method: str, result: Any, value: Any) -> Any:
     """The `result` of `method`, with `value` where a stored one belongs."""
     match method:
         case "elements":
@@ -191,26 +231,35 @@ def _with_value(method: str, result: Any, value: Any) -> Any:
 
 
 class StoreWorld(TinyWorld):
-    """One node with a `Store`; it is also the connection of every client."""
+    """The nodes of a `Store`."""
 
-    nodes = ("n1",)
     first_start_ns = 0
 
     def __init__(self, store: Store, tape: Tape) -> None:
         super().__init__()
-        self.store, self.delays = store, tape.stream("delays")
+        self.store, self.nodes, self.delays = store, store.nodes, tape.stream("delays")
         self.kernel.at(DOWN_NS, store.restart)
 
-    def connect(self, _node):
-        return self
+    def connect(self, node):
+        return SimpleNamespace(invoke=partial(self._invoke, node), close=lambda: None)
 
-    async def invoke(self, method: str, arguments: Any, _timeout_ns: int) -> Reply:
+    async def _invoke(self, node: str, method: str, arguments: Any, _timeout_ns: int) -> Reply:
+        called_ns = self.now_ns()
+        reply = await self._reply(node, method, arguments)
+        outcome = "ok" if reply.status == "ok" else "fail" if reply.definite else "info"
+        call = Call(node, method, arguments, outcome, reply.value, called_ns, self.now_ns())
+        self.store.calls.append(call)
+        return reply
+
+    async def _reply(self, node: str, method: str, arguments: Any) -> Reply:
         if self._is_down():
             await self.sleep(MS)
             return refused("no client", "connection refused")
         if await self._arrives():
+            if not self.store.serves(node, reads=only_reads(method, arguments)):
+                return refused("failed", "not the leader")
             try:
-                reply = ok(self.store.answer(self.now_ns(), method, arguments))
+                reply = ok(self.store.answer_at(node, self.now_ns(), method, arguments))
             except Fail as failure:
                 reply = refused("failed", str(failure))
             # A queue that delivers at least once would send a lost reply again.
@@ -224,9 +273,6 @@ class StoreWorld(TinyWorld):
 
     def _is_down(self) -> bool:
         return DOWN_NS <= self.now_ns() < UP_NS
-
-    def close(self):
-        pass
 
     def trace(self):
         return []
@@ -250,6 +296,8 @@ class OnlyWaits:
     async def invoke(self, world, operation):
         if operation.f in ("resume", "start"):
             return operation.completed("info")
+        if operation.f == CATCH_UP:
+            world.store.end_load(world.now_ns())
         return await self.nemesis.invoke(world, operation)
 
     async def undo(self, world):
@@ -266,22 +314,29 @@ class Described(System):
 
 
 def run_store(
-    store: Store, workload: str, methods: Collection[str] = (), seed: int = 0, **options: Any
+    store: Store,
+    workload: str,
+    methods: Collection[str] = (),
+    seed: int = 0,
+    rate: float = 100.0,
+    **options: Any,
 ) -> tuple[Judgement, Run]:
     """Run `workload` with a client that has `methods`, by default all."""
     scenario = Scenario(
         workload=workload,
         system="store",
         world="local",
-        nodes=1,
+        nodes=len(store.nodes),
         concurrency=3,
         nemesis=["none"],
         time_limit_s=LOAD_S,
-        rate=100.0 * len(workload.split("+")),
+        rate=rate * len(workload.split("+")),
         options=options,
     )
     tape, journal = Tape(seed), Journal()
-    test = plan_system(scenario, tape, Described(), methods or all_methods(workload)).test
+    system = Described()
+    system.nodes = len(store.nodes)
+    test = plan_system(scenario, tape, system, methods or all_methods(workload)).test
     test, world = replace(test, nemesis=OnlyWaits(test.nemesis)), StoreWorld(store, tape)
     world.kernel.run(interpreter.run(test, world, journal, tape.stream("generator")))
     assert not journal.first_error, journal.first_error

@@ -74,6 +74,31 @@ def set_at_each_node(name: str, run: Run) -> Iterator[dict[str, Any]]:
                 yield finding(name, "acknowledged-survives", what, **fields)
 
 
+def lists_at_each_node(name: str, run: Run) -> Iterator[dict[str, Any]]:
+    """The last read of a list at each node has every acknowledged append.
+
+    A model without real time allows a lost append: it may come after all reads.
+    """
+    healed, may_lag = end_of_faults(run.history), broken_at(run.trace)
+    appends: defaultdict[Any, list[tuple[Any, Paired]]] = defaultdict(list)
+    last: dict[tuple[str, Any], tuple[set[Any], Paired]] = {}
+    for one in () if run.is_cut_off else paired(run.history):
+        for f, key, value in one.result if one.f == "txn" and one.ok else ():
+            if f == "append":
+                appends[key].append((value, one))
+            elif one.called > healed:
+                last[run.history[one.returned].node, key] = ({*(value or ())}, one)
+    for (node, key), (elements, read) in last.items():
+        for element, append in appends[key]:
+            if element not in elements and node not in may_lag:
+                what = (
+                    f"in the end {node} lacks the acknowledged append of {element!r} to key {key} "
+                    "(a node that only lags needs a longer settle_s)"
+                )
+                fields = {"message": "lost", "key": key, **shown(append, read)}
+                yield finding(name, "acknowledged-survives", what, **fields)
+
+
 def balances_within_reach(name: str, run: Run) -> Iterator[dict[str, Any]]:
     """No account has paid or received more than the transfers so far have sent.
 

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding
+from harness.checkers.evidence import concluded, finding, obstructed, untested
 from harness.checkers.run.availability import CATCH_UP
 from harness.checkers.run.recovery import served_everywhere
 from harness.checkers.run.rejoin import broken_at
@@ -19,6 +19,10 @@ from harness.history.operation import READ_BACK, Operation
 from harness.history.shown import brief
 
 _READS: Final = ("read", "txn", "watch", "dequeue", READ_BACK)
+
+READS_WORKED: Final = " (a key could be read under load)"
+ALL_NODES_DID: Final = " (every node answered a read before the faults)"
+"""How the error of a final read may end if the history has no reads of the load."""
 
 
 def end_of_faults(history: Sequence[Operation]) -> int:
@@ -73,7 +77,10 @@ class ReadBack:
             last = failures[-1]
             if last.time_ns - failures[0].time_ns < self._limit_ns or node in broken:
                 continue
-            if read in reads.complete:
+            if last.error.endswith((READS_WORKED, ALL_NODES_DID)):
+                is_due = read not in reads.complete or last.error.endswith(ALL_NODES_DID)
+                is_due &= _all_became_ready(run.history)  # or the cause is a node that did not
+            elif read in reads.complete:
                 # A node gets to the further keys only when it has answered the workload's reads.
                 is_due = (last.f in everywhere or last.f == READ_BACK) and (node, last.f) in serving
             else:
@@ -94,6 +101,39 @@ class ReadBack:
         )
         found = finding(self.name, "data-is-readable", what, time_ns=last.time_ns)
         return found | {"workload": workload_of(last.f)}
+
+
+class FinalAnswers:
+    """Returns unknown if a final operation of a user's workload has only failed, at a node that had
+    answered another. It may be refused with good reason, but has then shown nothing.
+    """
+
+    name = ReadBack.name
+    traits = Traits(promise="none", scope="the run")
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`."""
+        asked: dict[int, str] = {}
+        answered: set[str] = set()
+        serving: set[str] = set()
+        failures: dict[str, Operation] = {}
+        for one in run.history[end_of_faults(run.history) :]:
+            if one.type == "invoke":
+                asked[one.process] = f"{one.f} {one.value}"
+            elif one.type == "ok" and one.process in asked:
+                answered.add(asked[one.process])
+                serving.add(one.node)
+            elif one.node in serving and one.process in asked:
+                failures[asked[one.process]] = one
+        for operation, last in failures.items():
+            if operation not in answered:
+                what = f"the final operation {_words(last)} got no answer; its error: {last.error}"
+                return (untested if broken_at(run.trace) else obstructed)(self.name, {}, what)
+        return Verdict(valid=True, facts={})
+
+
+def _all_became_ready(history: Sequence[Operation]) -> bool:
+    return not (history[end_of_faults(history)].value or {}).get("behind")
 
 
 def _words(read: Operation) -> str:

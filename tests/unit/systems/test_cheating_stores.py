@@ -19,9 +19,9 @@ pytestmark = pytest.mark.slow
 TABLE = """
                                     forgets idle  twice refuses empty garbage invents lags  frozen
 append   strict-serializable  any   X       X     X     ?       X     X       X       X     X
-append   serializable         any   X       X     X     ?       X     X       X       past  past
-append   snapshot-isolation   any   X       X     X     ?       X     X       X       past  past
-append   read-committed       any   X       X     X     ?       X     X       X       past  past
+append   serializable         any   X       X     X     ?       X     X       X       past  X
+append   snapshot-isolation   any   X       X     X     ?       X     X       X       past  X
+append   read-committed       any   X       X     X     ?       X     X       X       past  X
 bank     durable              any   X       X     X     ?       X     X       X       stale X
 bank     constant-total       any   total   total X     ?       total X       X       total total
 counter  linearizable         any   X       X     X     ?       X     X       X       X     X
@@ -183,7 +183,14 @@ BUGS = [
     (CompactsUnasked, "watch", {"compact_percent": 0}, "invalid", "nobody had asked for one"),
     (CompactsUnasked, "watch", {"compact_percent": 5}, "invalid", "made after the last one"),
     (CompactsUnasked, "watch", {"compact_percent": 0, "read_percent": 0}, "invalid", "nobody had"),
-    (NeverCommits, "append", {"promise": "serializable", "length_max": 1}, "unknown", "ever read"),
+    (NeverCommits, "append", {"promise": "serializable", "length_max": 1}, "invalid", "n1 lacks"),
+    (
+        NeverCommits,
+        "append",
+        {"promise": "serializable", "length_max": 1, "workload_rules": 2},
+        "unknown",
+        "ever read",
+    ),
 ]
 
 

@@ -10,6 +10,7 @@ from cluster.worlds.run_signals import RunSignals
 from harness.checkers.checker import Run
 from harness.checkers.objects.further_rules import set_at_each_node
 from harness.checkers.run.client_doubts import ClientDoubts
+from harness.checkers.run.read_back import FinalAnswers
 from harness.checkers.run.recovery import LockRecovery
 from harness.generator import each_thread, limit
 from harness.history.operation import NEMESIS, Operation
@@ -96,11 +97,34 @@ class DirtyBalances(Data):
         return {"a0": -(10**9), "a1": 10**9} if self.now_ns < UP_NS else super().balances()
 
 
+class LosesAnEvent(Data):
+    """No longer has its first change after the load."""
+
+    def watch(self, prefix, after):
+        return super().watch(prefix, max(after, self.now_ns > LOAD_S * SECOND))
+
+
+class OneKeyUnwritable(Data):
+    """The first watched key takes no change after the restart."""
+
+    def write(self, key, value):
+        if key == "watched0" and self.now_ns > UP_NS:
+            raise Fail("locked")
+        return super().write(key, value)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("data", "workload", "options", "cause"),
     [
         (ForgetsOldLists, "append", {"keys": 1, "elements_max": 4}, "isolation: "),
+        (
+            ForgetsOldLists,
+            "append",
+            {"keys": 1, "elements_max": 4, "promise": "serializable"},
+            "isolation: acknowledged-survives",
+        ),
+        (OneKeyUnwritable, "watch", {"keys": 3}, "keys: keys-take-writes"),
         (KeepsDeleted, "register", {}, "last values: acknowledged-survives (delete lost)"),
         (OneKeyUnreadable, "register", {"keys": 2}, "read-back: data-is-readable"),
         (ReadOnlyLater, "set", {}, "keys: takes-writes"),
@@ -118,6 +142,38 @@ def test_what_the_earlier_rules_let_pass_is_found(data, workload, options, cause
     assert signatures_of(judged(data))[0].startswith(cause)
     assert judged(Data).valid is True
     assert judged(data, workload_rules=2).valid is True
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("since_ns", "valid"), [(UP_NS, False), (0, "unknown")])
+def test_a_set_of_keys_that_could_be_read_must_stay_readable(since_ns, valid):
+    """If no read has ever worked, the client may be wrong."""
+
+    class Unreadable(Data):
+        def read(self, key):
+            if self.now_ns > since_ns:
+                raise Fail("bad checksum")
+            return super().read(key)
+
+    assert run_store(Store("honest", Unreadable), "set", ("read", "write"))[0].valid == valid
+
+
+@pytest.mark.parametrize(
+    ("node", "key", "valid"), [("n1", "b", "unknown"), ("n1", "a", True), ("n2", "b", True)]
+)
+def test_each_final_operation_of_a_user_needs_an_answer(node, key, valid):
+    """One answer is enough, and a node that has given none may still recover."""
+    run = run_of(*HEALED, ("n1", "ok", "find", "a"), (node, "fail", "find", key, "bad checksum"))
+
+    assert FinalAnswers().check(run).valid == valid
+
+
+@pytest.mark.slow
+def test_the_last_watch_begins_at_the_beginning():
+    """The watchers of the load have long passed the event that is lost."""
+    judgement, _ = run_store(Store("honest", LosesAnEvent), "watch", compact_percent=0)
+
+    assert signatures_of(results(judgement))[0].startswith("watch: event-missing")
 
 
 @pytest.mark.slow
