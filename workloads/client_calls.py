@@ -79,8 +79,8 @@ async def carry_set_of_keys(
     except Unsuccessful as outcome:
         if not any(caller.tried.sampled.values()):
             raise
-        remark = ALL_NODES_DID if caller.all_nodes_read else READS_WORKED
-        raise Unsuccessful(outcome.kind, f"{outcome}{remark}") from None
+        code = ALL_NODES_DID if caller.all_nodes_read else READS_WORKED
+        raise Unsuccessful(outcome.kind, f"{code}: {outcome}") from None
     found = {one: value for one, value in zip(asked, seen, strict=True) if value is not None}
     for element, value in found.items():
         if not any_value:

@@ -40,10 +40,6 @@ RETRY_NS: Final = SECOND_NS // 5
 """Time between two attempts of a final read."""
 LAST_READS_NS: Final = 2 * SECOND_NS
 """How much longer final reads are tried than a system may take to recover."""
-LISTS_SETTLE_NS: Final = 2 * SECOND_NS
-"""The least ``settle_s`` under a weaker model than strict serializability. Such a model allows
-stale reads, so a system may not have said how long they last.
-"""
 
 _RELEASES_MAX: Final = 3
 """The first may only find that its connection is gone."""

@@ -67,13 +67,13 @@ from workloads.client_calls import (
     carry_with_hooks,
 )
 from workloads.drain import drain
-from workloads.ending import LAST_READS_NS, LISTS_SETTLE_NS, RETRY_NS, Patience, all_lists, ending
+from workloads.ending import LAST_READS_NS, RETRY_NS, Patience, all_lists, ending
 from workloads.joint import FIRST_LIST
 from workloads.lock import load_with_old_tokens, load_without_writes
 from workloads.old_tokens import LastOldToken
 from workloads.operation_mix import NumbersUsed
 from workloads.stuck_keys import KeyWrites, LastWrite
-from workloads.system_client import Carry, Clients, SystemClient
+from workloads.system_client import Carry, Clients, NodeCaller, SystemClient
 from workloads.system_loads import (
     RetiringRegisters,
     counter_load,
@@ -95,6 +95,7 @@ __all__ = [
     "ANY_METHODS",
     "ON_SYSTEMS",
     "Clients",
+    "NodeCaller",
     "OnSystem",
     "SystemClient",
     "node_checkers",
@@ -360,11 +361,12 @@ def on_system(
         return adapted, aside
     variant = replace(variant, carry=partial(carry_with_hooks, variant.carry))
     if reads_back:
+        # A weaker model allows stale reads, so the system may not have said how long they last.
         has_old_snapshots = workload.name == "append" and promise != variant.promise
         patience = Patience(
             timeouts=timeouts,
             recovery_ns=limits.serve_ns,
-            settle_ns=max(clients.settle_ns, LISTS_SETTLE_NS if has_old_snapshots else 0),
+            settle_ns=max(clients.settle_ns, limits.serve_ns if has_old_snapshots else 0),
             may_be_stale=promise in MAY_BE_STALE or has_old_snapshots,
         )
         adapted = replace(adapted, final_generator=final)

@@ -47,6 +47,11 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     revision: int = 0
 
     @property
+    def error_code(self) -> str:
+        """The kind of its `error`, which has the form ``code: message``."""
+        return self.error.partition(": ")[0]
+
+    @property
     def is_wrong_answer(self) -> bool:
         """Whether a node gave an answer that has no meaning."""
         return self.error.startswith(WRONG_ANSWER)

@@ -36,7 +36,7 @@ class ClientDoubts:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the fact ``client_asserts_failed`` is left out if it is 0."""
         ended = [one for one in run.history if one.process != NEMESIS and one.type != "invoke"]
-        asserts = sum(one.error.startswith(FAILED_ASSERT) for one in ended)
+        asserts = sum(one.error_code == FAILED_ASSERT for one in ended)
         facts = {"client_asserts_failed": asserts} if asserts else {}
         for one in _asserts_without_fault(run) if asserts else ():
             what = f"{one.f} at {one.node}, with no fault in force: {one.error}"
@@ -81,7 +81,7 @@ def _asserts_without_fault(run: Run) -> Iterator[Operation]:
             invoked_ns[one.process] = one.time_ns
         elif one.type == "ok":
             connected_ns[one.process] = worked_ns[one.node, one.f] = invoked_ns[one.process]
-        elif one.error.startswith(FAILED_ASSERT) and (one.node, one.f) in worked_ns:
+        elif one.error_code == FAILED_ASSERT and (one.node, one.f) in worked_ns:
             since_ns = min(worked_ns[one.node, one.f], connected_ns.get(one.process, one.time_ns))
             until_ns = one.time_ns + _NOTICED_NS
             is_disturbed = any(fault.touches(since_ns, until_ns) for fault in faults)

@@ -20,9 +20,11 @@ from harness.history.shown import brief
 
 _READS: Final = ("read", "txn", "watch", "dequeue", READ_BACK)
 
-READS_WORKED: Final = " (a key could be read under load)"
-ALL_NODES_DID: Final = " (every node answered a read before the faults)"
-"""How the error of a final read may end if the history has no reads of the load."""
+READS_WORKED: Final = "no longer readable"
+ALL_NODES_DID: Final = "no longer readable here"
+"""The error codes of a final read where the history has no reads of the load: some node had
+answered a read then, or all had.
+"""
 
 
 def end_of_faults(history: Sequence[Operation]) -> int:
@@ -77,8 +79,8 @@ class ReadBack:
             last = failures[-1]
             if last.time_ns - failures[0].time_ns < self._limit_ns or node in broken:
                 continue
-            if last.error.endswith((READS_WORKED, ALL_NODES_DID)):
-                is_due = read not in reads.complete or last.error.endswith(ALL_NODES_DID)
+            if last.error_code in (READS_WORKED, ALL_NODES_DID):
+                is_due = read not in reads.complete or last.error_code == ALL_NODES_DID
                 is_due &= _all_became_ready(run.history)  # or the cause is a node that did not
             elif read in reads.complete:
                 # A node gets to the further keys only when it has answered the workload's reads.
