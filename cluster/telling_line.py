@@ -13,7 +13,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Sequence
 from enum import IntEnum
-from itertools import pairwise
+from itertools import pairwise, takewhile
 from typing import NamedTuple
 
 from cluster.log_record import LogRecord, plain_text, read_record
@@ -57,10 +57,14 @@ _CRASH = _any_of(
 _GOES_ON = re.compile(r"panicked at .*:\d+:$|^terminate called after throwing")
 """Rust and C++ put the message into the next line."""
 _TRACEBACK = "Traceback (most recent call last):"
+_REASONS = re.compile(r"\nCaused by:\n(?:[ \t].*\n)*[ \t]+(?:\d+: )?(?=\S)")
+"""Rust lists the reasons below an error. This matches up to the last one, which is their root."""
 _EXCEPTION = re.compile(
     r"(?:Caused by: |Exception in thread \".*?\" )?[\w.$]*(?:Error|Exception)(?: \[\w+\])?(?::|$)"
 )
 _JAVA_EXCEPTION = re.compile(r"Caused by: |(?:[a-z]\w*\.){2,}[A-Z][\w$]*(?::|$)")
+_WRAPPED = "Caused by: "
+"""How Java begins an exception that the one above it only passes on."""
 _GIVES_UP = re.compile(r"(?i)[,;.] (?:exiting|aborting)\b|^Exception in thread \"main\"")
 _ABORTS = re.compile(r"(?i)\b(?:initiali[sz]ation|start-?up|recovery) aborted\b|^fatal assertion$")
 _SURVIVED = _any_of(
@@ -85,6 +89,7 @@ _FAREWELL = _any_of(
     r"(?:found )?\d+ (?:error|problem|failure)\(?s?\)?(?: found)?\W*",
     r".{0,80}\bexit(?:ed|ing)?(?: \w+){0,3} (?:code|status)\W+(?:code=)?\d+\W*",
     r"[\w ]{0,40}, (?:exiting|aborting) abnormally\W*|aborting \w+ due to [\w ]+",
+    r"[\w ,;]{0,60} (?:(?:previous|earlier|above) errors?|errors? above)\W*",
     r"make(?:\[\d+\])?: \*\*\*.*|FAILED \(\w+=.*|FAIL\s+\S+\s+[\d.]+s|\d+ failed\b.* in [\d.]+s",
     flags=re.IGNORECASE,
 )
@@ -104,7 +109,7 @@ def telling_line(output: str) -> str:
     output of one start only; for none, the result is ``""``.
     """
     rows = [plain_text(row[:_LINE_MAX]).rstrip() for row in output.splitlines()[-_LINES_MAX:]]
-    rows = [row for row in rows if row]
+    rows = _REASONS.sub(": ", "\n".join(filter(None, rows))).splitlines()
     lines = _before_the_abort([*_weighed(rows)]) or [_line(row.strip()) for row in rows]
     if crash := _first_of_last_crashes(lines):
         return crash
@@ -128,6 +133,9 @@ def announced_error(lines: Sequence[str]) -> str:
     """
     if _GOES_ON.search(lines[0]):
         return telling_line("\n".join(lines[:2]))
+    backtrace = takewhile(lambda line: line.startswith(("\t", _WRAPPED)), lines[1:])
+    if wrapped := [line for line in backtrace if line.startswith(_WRAPPED)]:
+        return wrapped[-1]
     if not _BANNER.match(read_record(lines[0]).message):
         return ""
     following = _weighed([line for line in lines[1:] if line])

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.telling_line import MESSAGE_MAX, telling_line, without_particulars
+from cluster.telling_line import MESSAGE_MAX, announced_error, telling_line, without_particulars
 
 TRACEBACK = 'Traceback (most recent call last):\n  File "a.py", line 3, in f\n    assert rows\n'
 REDIS = "7:M 02 Mar 2026 10:00:01.123"
@@ -100,3 +100,27 @@ def test_a_message_is_one_short_line_without_further_particulars(parts: list[str
         assert without_particulars(message) == message
         assert len(message) <= MESSAGE_MAX
         assert len(message.splitlines()) <= 1
+
+
+@pytest.mark.parametrize(
+    "output",
+    [
+        "Error: cannot apply\n\nCaused by:\n    {}",
+        "Error: cannot apply\n\nCaused by:\n    0: log\n    1: {}\n\nStack backtrace:\n  0: f",
+        "FATAL: {}\nFATAL: server stopped because of the error above",
+        "ERROR {}\nERROR cannot go on due to previous errors",
+    ],
+)
+def test_the_reason_is_told_where_the_last_error_only_points_to_it(output):
+    """Otherwise all bugs of such a program are one cause."""
+    for reason in ("index is corrupt", "freelist is empty"):
+        assert telling_line(output.format(reason)).endswith(reason)
+
+
+def test_a_wrapped_exception_reads_the_same_in_the_log_and_in_the_exit():
+    """Else it is two causes. The reason of a later exception is not its own."""
+    wrapper = ['Exception in thread "main" a.b.Failure: failed', "\tat A.main(A.java:3)"]
+    root = "Caused by: java.io.IOException: index is corrupt"
+
+    assert announced_error([*wrapper, root]) == telling_line("\n".join([*wrapper, root])) == root
+    assert announced_error([*wrapper, *wrapper, root]) == ""
