@@ -216,6 +216,18 @@ def finding_lines(results: Mapping[str, Any]) -> list[str]:
         lines += _wrapped("  ! ", text)
     if more := len(kinds[shown:]):
         lines.append(f"  ! and {counted(more, 'more kind')} of finding in the report")
+    if results.valid is False:
+        lines += _broken_checkers(results)
+    return lines
+
+
+def _broken_checkers(results: RunResult) -> list[str]:
+    """Return why checkers could not judge an invalid run, which may thus have further causes."""
+    lines = []
+    for name, checker in results.checkers.items():
+        for found in map(Finding.of, checker.evidence[:1]):
+            if checker.valid == "unknown" and found.blocks_pass and not found.invariant:
+                lines += _wrapped("  ! ", f"{name}: {summary_of(found)}")
     return lines
 
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from commands.campaign.run.simulation import simulate
 from commands.cli.output import WIDTH, finding_lines, guarantee_lines, print_worlds
+from harness.checkers.checker import check_safely
 from harness.checkers.evidence import EVIDENCE_MAX
 from harness.run_result import Summary
 from harness.scenario import Scenario
@@ -117,3 +119,17 @@ def test_what_happened_once_is_in_the_singular() -> None:
     assert happened_phrase(happened) == (
         "1 power loss, 1 crash in recovery, 1 call of compress, 2 restarts"
     )
+
+
+def test_a_checker_that_crashed_is_named_beside_one_that_failed():
+    """Its author would otherwise believe that it had found nothing."""
+    crashed = check_safely(SimpleNamespace(name="mine", check=lambda _: 1 / 0), None)
+    checkers = {
+        "set": {"valid": False, "evidence": [{"checker": "set", "what": "7 was lost"}]},
+        "mine": {"valid": crashed.valid, "evidence": crashed.evidence},
+    }
+
+    first, second, *_ = finding_lines({"valid": False, "checkers": checkers})
+
+    assert first == "  ! set: 7 was lost"
+    assert second.startswith("  ! mine: the checker itself failed")
