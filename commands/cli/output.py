@@ -132,8 +132,8 @@ def _sharing_hint(summary: Summary) -> list[str]:
         return []
     return _wrapped(
         "  together:  ",
-        f"nothing shows that {workload} shares data with the other workloads. If your client "
-        f'gives them one table, add shares_data = ["{workload}"] to your system',
+        f"nothing shows that shared data explains this. If your client gives {workload} and "
+        f'another workload one table, add shares_data = ["{workload}"] to your system',
     )
 
 

@@ -17,7 +17,7 @@ from cluster.systems.catalogue import SHIPPED
 from commands.campaign.seeds.seed_plan import in_turns, turn_of
 from harness.checkers.checker import Valid
 from harness.checkers.finding import Finding
-from harness.checkers.run.shared_data import DISTURBED
+from harness.checkers.run.shared_data import DISTURBED, READ_BY_OTHERS
 from harness.checkers.run.stats import NEVER_SUCCEEDED
 from harness.history.joint import JOINABLE, workload_of
 from harness.run_result import RunResult
@@ -25,6 +25,8 @@ from harness.scenario import workloads_in
 
 _ANY_PROGRAM: Final = ("maelstrom",)
 """Shipped systems whose program is the user's. The clients of all others keep workloads apart."""
+_MISSING: Final = frozenset({"lost", "stale"})
+"""The anomalies of a workload that misses its own values."""
 
 
 def joined(names: Sequence[str], apart: Collection[str] = ()) -> tuple[str, ...]:
@@ -43,7 +45,7 @@ class WorkloadTurns:
     def __init__(self, workloads: Sequence[str], system: str) -> None:
         self._workloads = [*workloads]
         self._due: dict[int, str] = {}
-        """By the number of a seed: a workload that has just failed a trial."""
+        """By the number of a seed: a part of the joint run whose trial has just failed."""
         self.suspects: set[str] = set()
         """The workloads that were invalid in a trial. No search passes unless they pass alone."""
         is_known = system not in _ANY_PROGRAM and any(system == one.name for one in SHIPPED)
@@ -67,7 +69,7 @@ class WorkloadTurns:
         rest = "+".join(name for name in names if name not in apart)
         self._workloads.remove(joint)
         self._workloads[:0] = filter(None, [rest, *apart])
-        self._due |= enumerate(apart, next_number)
+        self._due |= enumerate(filter(None, [*apart, rest]), next_number)
         self.untried = rest if "+" in rest else ""
         return apart
 
@@ -78,10 +80,17 @@ def is_excused(results: RunResult) -> bool:
     failed = {name: one for name, one in results.checkers.items() if one.valid == results.valid}
     named = _failed(failed)
     if results.valid is not False:
-        # A client that stumbles over foreign data is counted for the whole run. A violation
+        # A client that fails on foreign data is counted for the whole run. A violation
         # without a workload, such as a panic, is never excused.
         named.discard("")
-    return bool(disturbed) and named <= disturbed
+    # To read foreign values explains too many values, but not too few.
+    losing = {one.workload for one in _findings(failed) if {one.invariant, one.message} & _MISSING}
+    read_by_others = {*results.facts.get(READ_BY_OTHERS, ())}
+    return bool(disturbed) and named <= disturbed and losing <= read_by_others
+
+
+def _findings(checkers: Mapping[str, Any]) -> list[Finding]:
+    return [Finding.of(found) for one in checkers.values() for found in one["evidence"]]
 
 
 def _failed(checkers: Mapping[str, Any]) -> set[str]:
@@ -89,6 +98,6 @@ def _failed(checkers: Mapping[str, Any]) -> set[str]:
 
     A finding about the whole run names ``""``.
     """
-    findings = [Finding.of(found) for one in checkers.values() for found in one["evidence"]]
+    findings = _findings(checkers)
     never = [f for found in findings for f in found.get(NEVER_SUCCEEDED, ())]
     return {found.workload for found in findings} | {*map(workload_of, never)}

@@ -17,6 +17,8 @@ from harness.history.operation import Operation
 
 DISTURBED: Final = "workloads_disturbed"
 """The fact with the workloads whose findings shared data can explain."""
+READ_BY_OTHERS: Final = "workloads_read_by_others"
+"""The fact with the workloads whose values another has read, and so may have removed."""
 
 _COMPUTED: Final = ("bank", "counter", "lock")
 """Their reads return sums and tokens, in which the value of another workload cannot be seen."""
@@ -25,7 +27,7 @@ _QUOTED: Final = re.compile(r"\b[a-z]+\d+\b|\b\d{7,}\b")
 
 
 class SharedData:
-    """Reports the fact `DISTURBED`; it judges nothing."""
+    """Reports the facts `DISTURBED` and `READ_BY_OTHERS`; it judges nothing."""
 
     name = "shared data"
     traits = Traits(promise="none", judges_part=True)
@@ -33,12 +35,15 @@ class SharedData:
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
         disturbed: set[str] = set()
+        writers: set[str] = set()
         for reader, writer in _foreign_reads(run.history):
+            writers.add(writer)
             disturbed.add(reader)
             # To be read does a workload no harm, unless a dequeue takes its value away.
             if reader == "queue" or writer in _COMPUTED:
                 disturbed.add(writer)
-        return Verdict(valid=True, facts={DISTURBED: sorted(disturbed)})
+        facts = {DISTURBED: sorted(disturbed), READ_BY_OTHERS: sorted(writers)}
+        return Verdict(valid=True, facts=facts)
 
 
 def _foreign_reads(history: Sequence[Operation]) -> Iterator[tuple[str, str]]:

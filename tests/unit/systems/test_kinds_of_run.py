@@ -87,6 +87,16 @@ def test_a_workload_that_fails_the_trial_gets_the_next_seed_and_the_rest_another
     assert not WorkloadTurns(workloads, "etcd").untried
 
 
+@pytest.mark.parametrize("number", range(8))
+def test_the_other_workloads_follow_one_that_failed_the_trial(number: int) -> None:
+    """Left to their turns, they might have no seed in a short search."""
+    turns = WorkloadTurns(["register+set"], "system.py")
+
+    turns.learn(False, {"set": {"valid": False, "evidence": [{"workload": "set"}]}}, number)
+
+    assert [turns.workload(number), turns.workload(number + 1)] == ["set", "register"]
+
+
 def test_transactions_on_a_single_node_mostly_run_at_full_speed() -> None:
     """Isolation fails under contention; they still meet faults."""
     kinds = [one.kind for one in seeds("postgresql", 7, workload="append")]

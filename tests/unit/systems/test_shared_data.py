@@ -55,6 +55,14 @@ class BugAndCollision(ListsValues, StaleBesideASet):
     """That the set reads the registers cannot make them stale."""
 
 
+class LossAndCollision(ListsValues):
+    """That the set lists the registers cannot cost it its own elements."""
+
+    def add(self, element):
+        if element % 3 or not self.values:
+            super().add(element)
+
+
 def trial(store, workload):
     judgement, run = run_store(store, workload)
     return results(judgement).replace(facts=SharedData().check(run).facts)
@@ -69,6 +77,7 @@ def trial(store, workload):
         (OneList, "queue+set", True),
         (StaleBesideASet, "queue+register+set", False),
         (BugAndCollision, "register+set", False),
+        (LossAndCollision, "register+set", False),
     ],
 )
 def test_a_collision_is_excused_and_a_bug_is_not(data, workload, excused):
