@@ -47,7 +47,7 @@ _LISTS_AT_ONCE: Final = 8
 """Some systems limit the size of a transaction."""
 
 
-class Patience(msgspec.Struct, frozen=True, kw_only=True):
+class ReadLimits(msgspec.Struct, frozen=True, kw_only=True):
     """How long final reads are repeated. The workload's own reads are polled only if they
     `may_be_stale`: under a stronger promise the first answer counts.
     """
@@ -62,7 +62,7 @@ def ending(
     final: Generatorish,
     known: Acknowledged,
     threads: range,
-    patience: Patience,
+    read_limits: ReadLimits,
     *,
     reads_keys: bool,
 ) -> Generator:
@@ -71,7 +71,7 @@ def ending(
     def further_keys() -> Generatorish:
         return [{"f": READ_BACK, "value": [key, None]} for key in known.further_keys if reads_keys]
 
-    reads = _Insisting(generator([final, _when_due(further_keys)]), known, patience)
+    reads = _Insisting(generator([final, _when_due(further_keys)]), known, read_limits)
     return phases(limit(_RELEASES_MAX, _Release(known)), on_threads(threads, each_thread(reads)))
 
 
@@ -79,6 +79,7 @@ def all_lists(known: Acknowledged, first_key: int) -> Generator:
     """Return transactions that read every list. A joint run adds `first_key` to their keys."""
 
     def transactions() -> Generatorish:
+        # Outside a joint run, a key need not be a number.
         keys = [key - first_key if first_key else key for key in known.lists] or [0]
         return [
             {"f": "txn", "value": [["r", key, None] for key in keys[at : at + _LISTS_AT_ONCE]]}
@@ -116,7 +117,7 @@ class _Insisting(msgspec.Struct, frozen=True):
 
     inner: Generator
     known: Acknowledged
-    patience: Patience
+    read_limits: ReadLimits
     unanswered: Operation | None = None
     """With the time of its next attempt."""
     began_ns: int = -1
@@ -142,14 +143,14 @@ class _Insisting(msgspec.Struct, frozen=True):
             return self
         if event.type != "ok":
             since_ns = event.time_ns if self.failing_since_ns < 0 else self.failing_since_ns
-            is_late = event.time_ns - since_ns >= self.patience.recovery_ns + LAST_READS_NS
+            is_late = event.time_ns - since_ns >= self.read_limits.recovery_ns + LAST_READS_NS
             # A wrong answer has made the run invalid; further ones would add nothing.
-            if is_late or self.patience.timeouts.is_hopeless or event.is_wrong_answer:
+            if is_late or self.read_limits.timeouts.is_hopeless or event.is_wrong_answer:
                 return NOTHING
             again = replace(self.unanswered, time_ns=event.time_ns + RETRY_NS)
             return replace(self, unanswered=again, failing_since_ns=since_ns)
-        settled_ns = self.began_ns + self.patience.settle_ns
-        may_be_stale = self.patience.may_be_stale or event.f == READ_BACK
+        settled_ns = self.began_ns + self.read_limits.settle_ns
+        may_be_stale = self.read_limits.may_be_stale or event.f == READ_BACK
         if (
             may_be_stale
             and self.unanswered.time_ns < settled_ns

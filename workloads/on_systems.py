@@ -30,7 +30,7 @@ from harness.checkers.run.dead_replies import DeadReplies
 from harness.checkers.run.logged_errors import LoggedErrors
 from harness.checkers.run.node_agreement import NodeAgreement
 from harness.checkers.run.read_back import FinalAnswers, ReadBack
-from harness.checkers.run.recovery import LockRecovery, Recovery
+from harness.checkers.run.recovery import LockAwareRecovery, Recovery
 from harness.checkers.run.rejoin import Rejoin
 from harness.checkers.run.stats import Stats
 from harness.checkers.run.stuck_keys import StuckKeys
@@ -67,7 +67,7 @@ from workloads.client_calls import (
     carry_with_hooks,
 )
 from workloads.drain import drain
-from workloads.ending import LAST_READS_NS, RETRY_NS, Patience, all_lists, ending
+from workloads.ending import LAST_READS_NS, RETRY_NS, ReadLimits, all_lists, ending
 from workloads.joint import FIRST_LIST
 from workloads.lock import load_with_old_tokens, load_without_writes
 from workloads.old_tokens import LastOldToken
@@ -338,7 +338,7 @@ def on_system(
     is_built_in = variant.checker is not None
     checkers = (
         *own,
-        (LockRecovery if reads_back and is_built_in else Recovery)(limits.serve_ns),
+        (LockAwareRecovery if reads_back and is_built_in else Recovery)(limits.serve_ns),
         Stats((*variant.may_fail, *BESIDE_THE_LOAD), limits.serve_ns),
         WrongAnswers(),
         *([ClientDoubts(_MAY_BE_REFUSED if is_built_in else ())] if reads_back else ()),
@@ -363,14 +363,14 @@ def on_system(
     if reads_back:
         # A weaker model allows stale reads, so the system may not have said how long they last.
         has_old_snapshots = workload.name == "append" and promise != variant.promise
-        patience = Patience(
+        read_limits = ReadLimits(
             timeouts=timeouts,
             recovery_ns=limits.serve_ns,
             settle_ns=max(clients.settle_ns, limits.serve_ns if has_old_snapshots else 0),
             may_be_stale=promise in MAY_BE_STALE or has_old_snapshots,
         )
         adapted = replace(adapted, final_generator=final)
-        adapted, variant = _with_ending(adapted, variant, clients, last_readers, patience)
+        adapted, variant = _with_ending(adapted, variant, clients, last_readers, read_limits)
     elif variant.writes_keys:
         writes = KeyWrites(variant.carry, limits.serve_ns)
         variant = replace(variant, carry=writes)
@@ -407,10 +407,10 @@ def _own_checkers(
 
 
 def _with_ending(
-    workload: Workload, variant: OnSystem, clients: Clients, threads: range, patience: Patience
+    workload: Workload, variant: OnSystem, clients: Clients, threads: range, read_limits: ReadLimits
 ) -> tuple[Workload, OnSystem]:
     """Return `workload` and its `variant` with `workloads.ending` and its checkers."""
-    known, limit_ns = Acknowledged(workload.name, variant.carry), patience.recovery_ns
+    known, limit_ns = Acknowledged(workload.name, variant.carry), read_limits.recovery_ns
     final = workload.final_generator
     if workload.name == "append":
         final = all_lists(known, FIRST_LIST if clients.is_joint else 0)
@@ -424,7 +424,7 @@ def _with_ending(
     checkers = [*workload.checkers, *([WithCircumstances(LastValues())] if reads_keys else [])]
     if workload.name != "lock":  # it has nothing to read, and its final acquire is a write
         checkers += [ReadBack(limit_ns), StuckKeys(must_write=True)]
-    last_reads = ending(final, known, threads, patience, reads_keys=reads_keys)
+    last_reads = ending(final, known, threads, read_limits, reads_keys=reads_keys)
     # In a joint run, its steps must not wait for the threads of the other workloads.
     own_threads = range(clients.first, max(threads.stop, clients.first + clients.threads))
     ended = replace(

@@ -44,7 +44,7 @@ def compose_checkers(
 
     Ours keep their names. Those of users also avoid the `reserved` ones.
     """
-    composed = [*map(require_checker, checkers)]
+    composed = [*map(_require_checker, checkers)]
     ours: dict[str, int] = {}
     for place, checker in enumerate(composed):
         if not is_user_defined(checker) and checker.name not in OWN:
@@ -63,7 +63,7 @@ def free_name(name: str, taken: Collection[str]) -> str:
     return next(one for one in chain([name], numbered) if one not in taken)
 
 
-def require_checker(checker: Checker) -> Checker:
+def _require_checker(checker: Checker) -> Checker:
     """Return `checker`. Raises UserMistake if it is none."""
     name = getattr(checker, "name", None)
     if not (isinstance(name, str) and callable(getattr(checker, "check", None))):

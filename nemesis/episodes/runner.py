@@ -389,7 +389,8 @@ class _Runner:
             )
             if self._done["not_ready"]:
                 return
-        calm_ns, serving = self._world.now_ns(), whole if self._serve_everywhere else []
+        calm_ns = self._world.now_ns()
+        serving = whole if self._serve_everywhere else []
         if self._refusals is not None:
             self._refusals.count_from(calm_ns)
         await self.await_writes(str(CALM_WRITES))

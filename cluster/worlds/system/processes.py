@@ -7,6 +7,7 @@ is started again, as an init system would do.
 from __future__ import annotations
 
 import asyncio
+from abc import abstractmethod
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -176,9 +177,9 @@ class NodeProcesses(WallTimeline):
                     VersionStarted(node=node, incarnation=incarnation, version=slot.running_version)
                 )
 
+    @abstractmethod
     def _mask(self, secrets: Secrets) -> None:
-        """Keep these out of all that the run stores."""
-        raise NotImplementedError
+        """Keep these out of all that the run stores, which only the whole world knows."""
 
     def version_of(self, node: str) -> str:
         """See `Versions`."""

@@ -128,7 +128,7 @@ class Inline(Executor):
 
 
 class Processes(Executor):
-    """Makes calls in processes of this machine; with 0 `jobs` in as many as it has room for.
+    """Makes calls in processes of this machine; with 0 `jobs` its load decides how many.
 
     The modules in `preload` are imported once for all. Without `reuse` each call gets a new
     process, because a client may leave threads and connections behind.
@@ -262,7 +262,7 @@ class Workers(Protocol):
 
 
 class Remote(_Pool):
-    """Makes calls on `workers`. Calls that are started without room wait at their scheduler."""
+    """Makes calls on `workers`. While all are busy, further calls wait at their scheduler."""
 
     is_remote = True
 

@@ -41,7 +41,7 @@ def _note(_number: int, _frame: object) -> None:
 
 
 # A run in real time replaces such a handler while its nodes are up.
-_note.acts_like_ctrl_c = True  # type: ignore[attr-defined]
+_note.acts_like_ctrl_c = True  # type: ignore[attr-defined]  # a mark on a function
 
 
 @contextmanager

@@ -171,7 +171,7 @@ class Recorder:
         return older
 
     def _causes_like(self, record: RunRecord) -> set[str]:
-        # Many harmless causes must not use up the room of those that decide the verdict.
+        # Harmless causes must not count towards the limit for those that decide the verdict.
         return self._kept_causes[record.valid, record.is_finding]
 
     def _is_better_example(self, record: RunRecord) -> bool:

@@ -377,9 +377,8 @@ def _overtime_ns(scenario: Scenario, system: System, rejoin_ns: int, final_ns: i
     reads_s = LAST_READS_SHARE * scenario.nodes * scenario.time_limit_s
     # A rolling upgrade waits for each node; the first fault, the catch-up and the final reads once;
     # the comparison of the nodes up to twice for each; the last episode and each last write once.
-    waits_ns = (
-        3 * scenario.nodes + 6 + len(workloads_in(scenario.workload))
-    ) * rejoin_ns + FINAL_OPERATIONS_MAX * final_ns
+    waits = 3 * scenario.nodes + 6 + len(workloads_in(scenario.workload))
+    waits_ns = waits * rejoin_ns + FINAL_OPERATIONS_MAX * final_ns
     return OVERTIME_NS + waits_ns + round((reads_s + system.settle_s) * SECOND_NS)
 
 

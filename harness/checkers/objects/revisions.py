@@ -44,8 +44,9 @@ class Revisions:
         if not seen and any(one.f == REVISION for one in run.history):
             what = "the client has newest_revision, but no operation returned a revision"
             answered = any(one.f == REVISION and one.type == "ok" for one in run.history)
-            is_wrong = answered and not run.is_cut_off
-            return (obstructed if is_wrong else untested)(self.name, facts, what)
+            if answered and not run.is_cut_off:
+                return obstructed(self.name, facts, what)
+            return untested(self.name, facts, what)
         evidence = [self._finding(*pair) for pair in wrong[:EVIDENCE_MAX]]
         return Verdict(valid=not wrong, facts=facts, evidence=evidence)
 

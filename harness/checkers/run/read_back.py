@@ -130,7 +130,9 @@ class FinalAnswers:
         for operation, last in failures.items():
             if operation not in answered:
                 what = f"the final operation {_words(last)} got no answer; its error: {last.error}"
-                return (untested if broken_at(run.trace) else obstructed)(self.name, {}, what)
+                if broken_at(run.trace):
+                    return untested(self.name, {}, what)
+                return obstructed(self.name, {}, what)
         return Verdict(valid=True, facts={})
 
 

@@ -97,7 +97,7 @@ class Recovery:
                 yield finding(self.name, "cluster-recovers", what, node=node, time_ns=healed_ns)
 
 
-class LockRecovery:
+class LockAwareRecovery:
     """Judges like `Recovery`, but a lock that may still be held is no finding."""
 
     name, traits = Recovery.name, Recovery.traits
@@ -138,10 +138,8 @@ def _may_be_held(history: Sequence[Operation]) -> bool:
 def served_everywhere(run: Run) -> set[str]:
     """Return the operations that succeeded at every node before the first fault."""
     calm = takewhile(lambda one: one.process != NEMESIS or one.f == AWAIT_SERVICE, run.history)
-    served, nodes = (
-        {(one.node, one.f) for one in calm if one.type == "ok"},
-        _nodes_with_clients(run),
-    )
+    served = {(one.node, one.f) for one in calm if one.type == "ok"}
+    nodes = _nodes_with_clients(run)
     return {f for _, f in served if all((node, f) in served for node in nodes)}
 
 

@@ -86,7 +86,8 @@ class Stats:
             )
             what = f"never succeeded: {', '.join(never)}{first_error}"
         is_refused = self.limit_ns is not None and _failing_ns(run, never) >= self.limit_ns
-        verdict = (obstructed if is_refused else untested)(self.name, facts, what)
+        conclude = obstructed if is_refused else untested
+        verdict = conclude(self.name, facts, what)
         verdict.evidence[0][NEVER_SUCCEEDED] = never
         return verdict
 

@@ -11,7 +11,7 @@ from harness.checkers.checker import Run
 from harness.checkers.objects.further_rules import set_at_each_node
 from harness.checkers.run.client_doubts import ClientDoubts
 from harness.checkers.run.read_back import FinalAnswers
-from harness.checkers.run.recovery import LockRecovery
+from harness.checkers.run.recovery import LockAwareRecovery
 from harness.generator import each_thread, limit
 from harness.history.operation import NEMESIS, Operation
 from harness.records.failure_cause import signatures_of
@@ -233,7 +233,7 @@ def test_a_lock_that_may_still_be_held_is_no_finding(release, valid):
     ]
     run = run_of(*load, *[("n1", "fail", "acquire", None, "held")] * 3)
 
-    assert LockRecovery(SECOND).check(run).valid == valid
+    assert LockAwareRecovery(SECOND).check(run).valid == valid
 
 
 def test_each_node_answers_for_its_own_set():
