@@ -423,7 +423,14 @@ class _Runner:
             return
         limit_ns = signals.recovery_ns + cast("ReadyChecks", world).grace_ns(signals.recovery_ns)
         await self._let_catch_up(lambda: not lasting(), calm_ns + limit_ns - world.now_ns())
-        if refused := lasting():
+        # A short timeout may end in a gap. An old failure proves nothing, so the next try decides.
+        recent_ns = world.now_ns() - min(gap_ns, limit_ns // 4)
+
+        def confirmed() -> dict[Refused, str]:
+            return {} if signals.has_failed else refusals.lasting(nodes, recent_ns)
+
+        await wait_until(world, lambda: confirmed() or not lasting(), gap_ns)
+        if refused := confirmed():
             self._done["refused"] = [[*what, error] for what, error in refused.items()]
 
     async def _let_catch_up(self, served: Callable[[], bool], limit_ns: int) -> None:

@@ -1,0 +1,58 @@
+"""After an episode, only what clients are still refused is a finding."""
+
+import asyncio
+from types import SimpleNamespace
+
+import pytest
+
+from cluster.worlds.run_signals import RunSignals
+from harness.generator import SECOND_NS
+from harness.history.operation import Operation
+from nemesis.episodes.refusals import Refusals
+from nemesis.episodes.runner import _Runner
+
+
+class World:
+    """Its client writes every three seconds, and the recovery timeout is two seconds."""
+
+    capabilities = frozenset()
+    system = SimpleNamespace(timeout_s=2.0)
+
+    def __init__(self, later_outcomes):
+        self.signals = RunSignals()
+        self.signals.recovery_ns = 2 * SECOND_NS
+        self.refusals = Refusals()
+        self._now_ns = 0
+        self._outcomes = [*later_outcomes]
+        self._write("ok")
+        self.refusals.count_from(0)
+        self._write("fail")
+
+    def _write(self, outcome):
+        for kind in ("invoke", outcome):
+            self.refusals.see(Operation(process=0, type=kind, f="add", time_ns=self._now_ns))
+
+    async def sleep(self, time_ns):
+        self._now_ns += time_ns
+        if self._outcomes and self._now_ns % (3 * SECOND_NS) == 0:
+            self._write(self._outcomes.pop(0))
+
+    def now_ns(self):
+        return self._now_ns
+
+    def grace_ns(self, _limit_ns):
+        return 0
+
+    def trace(self):
+        return []
+
+
+@pytest.mark.parametrize(("later", "is_finding"), [([], False), (["ok"], False), (["fail"], True)])
+def test_one_old_failure_is_no_lasting_refusal(later, is_finding):
+    """If the recovery timeout ends between two attempts, the next attempt decides."""
+    world = World(later)
+    runner = _Runner(world, SimpleNamespace(writes=1, served_at={}))
+
+    asyncio.run(runner._outlast(world.refusals, [], calm_ns=0))
+
+    assert runner._is_stuck() is is_finding
