@@ -23,6 +23,7 @@ from harness.history.operation import Operation
 from harness.scenario import SECONDS_MAX
 from nemesis.fault_arguments import Arguments, FaultKind
 from nemesis.package import ListedNemesis
+from nemesis.partition import note_if_empty
 from nemesis.targets import targets_of
 
 _ROLES = ("", *get_args(Role))
@@ -119,9 +120,9 @@ class ExactNemesis(ListedNemesis):
 
     async def _partition(self, world: World, value: Mapping[str, Any]) -> dict[str, Any]:
         targets = await targets_of(world, value)
-        await world.cut(
-            [link for link in permutations(world.nodes, 2) if len({*link} & {*targets}) == 1]
-        )
+        links = [link for link in permutations(world.nodes, 2) if len({*link} & {*targets}) == 1]
+        note_if_empty(world, links)
+        await world.cut(links)
         return {"nodes": targets}
 
     async def _heal(self, world: World, value: Mapping[str, Any]) -> dict[str, Any]:

@@ -13,7 +13,7 @@ from itertools import permutations
 from typing import Any, ClassVar
 
 from cluster.node_names import beside, by_service, service_of
-from cluster.worlds.world import World
+from cluster.worlds.world import Programs, World
 from harness.generator import Context, Generatorish, cycle, flip_flop
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Arguments, FaultKind, check_word
@@ -113,6 +113,15 @@ def links_of(grudge: str, order: Sequence[str], nodes: Sequence[str]) -> Links:
     return [*links, *sent, *back]
 
 
+def note_if_empty(world: World, links: Links) -> None:
+    """Record a partition without `links`, such as a bridge of two nodes, as a fault without effect.
+
+    The world of a system would otherwise take it for a healing.
+    """
+    if not links and isinstance(world, Programs):
+        world.note_empty_cut()
+
+
 _PARTIAL = ("one-link", "star", "minority-third")
 _DRAWN = (*[name for name in GRUDGES if name not in _PARTIAL] * 2, *_PARTIAL)
 """Random schedules draw from these.
@@ -154,6 +163,7 @@ class PartitionNemesis(ListedNemesis):
             leader = next((node for node in order if node in leaders), "")
             order.sort(key=lambda node: node != leader)
         links = links_of(operation.value["grudge"], order, world.nodes)
+        note_if_empty(world, links)
         await world.cut(links)
         return operation.completed("info", {**operation.value, "order": order})
 

@@ -344,6 +344,9 @@ class Programs(Protocol):
     async def stop(self, node: str) -> None:
         """Ask a node to end (SIGTERM) and wait until it has; kill it if that takes too long."""
 
+    def note_empty_cut(self) -> None:
+        """Record a partition that cuts no link. `World.cut` or `World.heal` must follow."""
+
     def keep_down(self, node: str) -> None:
         """Do not start a node again if its present process ends by itself."""
 

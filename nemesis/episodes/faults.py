@@ -21,7 +21,7 @@ from cluster.worlds.world import (
 )
 from nemesis.episodes.steps import EIO_ONCE, FULL
 from nemesis.members import configuration_of, members_in
-from nemesis.partition import Links, between, links_of
+from nemesis.partition import Links, between, links_of, note_if_empty
 from nemesis.process import at_once, start_all
 from nemesis.targets import leader_of, leaders_of, resolve_all, service_words
 
@@ -189,6 +189,7 @@ class Faults:
         ]
         order = first_service([*nodes, *rest])
         links = links_of(shape, order, self.world.nodes) if shape else between(nodes, rest)
+        note_if_empty(self.world, links)
         self._cuts |= dict.fromkeys(nodes, links)
         await self.set_links()
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 import reprise
+from harness.checkers.run.crash_facts import kinds_without_effect
 from harness.store import RunFolder
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -60,9 +61,9 @@ STEPS = [
 ]
 
 
-def results_of(folder, world, **options):
+def results_of(folder, world, steps=STEPS, **options):
     (folder / "careless.py").write_text(SYSTEM)
-    episode = {"f": "episode", "value": {"steps": STEPS}, "when": {"kind": "at", "time_s": 0.3}}
+    episode = {"f": "episode", "value": {"steps": steps}, "when": {"kind": "at", "time_s": 0.3}}
     load = {"time_limit_s": 2, "rate": 50, "seed": 1, "faults": [episode], "options": options}
     system = str(folder / "careless.py")
     result = reprise.run("register", system=system, world=world, store=folder / "store", **load)
@@ -86,3 +87,11 @@ def test_earlier_rules_count_every_fault(tmp_path):
     results = results_of(tmp_path, "sim", workload_rules=2)
 
     assert (results.valid, results.facts["faults"]["cut"]) == (True, 2)
+
+
+def test_a_partition_that_cuts_no_link_has_no_effect(tmp_path):
+    """No node is left on the other side."""
+    results = results_of(tmp_path, "sim", ["cut all"])
+
+    assert results.facts["faults_without_effect"] == {"cut": 1}
+    assert kinds_without_effect(results.facts) == ["partition"]

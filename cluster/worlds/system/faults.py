@@ -50,6 +50,10 @@ class HostFaults(NodeProcesses):
         self._fault("cut" if links else "heal", _links(links))
         await self._network("cut", links)
 
+    def note_empty_cut(self) -> None:
+        """See `Programs`."""
+        self._fault("cut", "")
+
     async def cut_clients(self, nodes: Sequence[str]) -> None:
         """See `ClientFaults`."""
         self._fault("cut-clients", " ".join(nodes))

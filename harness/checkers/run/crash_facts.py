@@ -57,7 +57,7 @@ KINDS_OF_FAULT = {
 }
 """Nemesis -> the facts, or entries of the fact ``faults``, that count its kind of fault."""
 _IN_VAIN = {
-    "partition": "no partition had an effect: the nodes that were cut apart never talk",
+    "partition": "no partition had an effect: none separated nodes that talk to each other",
     "disk": "no call got an error of its disk: nothing was written or synced while it failed",
     TEAR: "no write was torn: none across two sectors came in time (option value_bytes)",
 }

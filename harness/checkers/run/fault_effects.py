@@ -30,10 +30,8 @@ def may_use_disk(effects: Effects) -> bool:
 
 
 def idle_cuts(run: Run) -> list[Fault]:
-    """Return the cuts that only separated nodes which never talk."""
+    """Return the cuts that separated no nodes, or only nodes which never talk."""
     peers = {node: one.peers for node, one in effects_of(run).items() if one.peers is not None}
-    if not peers:
-        return []
 
     def talk(first: str, second: str) -> bool:
         return second in peers.get(first, [second]) or first in peers.get(second, [first])
