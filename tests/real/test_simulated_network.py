@@ -565,3 +565,39 @@ def test_a_server_that_sheds_requests_with_a_reset_is_not_convicted(tmp_path: Pa
     code = main([*words, "--time-limit", "1.5", "--system", str(system), "--store", str(tmp_path)])
 
     assert code == 0
+
+
+async def talk_on_unix_socket(hosts, kind):
+    server = """
+        import socket, sys, time
+        one = socket.socket(socket.AF_UNIX, getattr(socket, sys.argv[1]))
+        one.bind("/tmp/server")
+        if one.type == socket.SOCK_STREAM:
+            one.listen()
+            one = one.accept()[0]
+        else:
+            one.connect(one.recvfrom(9, socket.MSG_PEEK)[1])
+        one.send(one.recv(9).upper())
+        time.sleep(100)
+    """
+    client = """
+        import socket, sys, time
+        time.sleep(1)
+        one = socket.socket(socket.AF_UNIX, getattr(socket, sys.argv[1]))
+        one.settimeout(1)
+        one.bind("/tmp/client")
+        if one.type == socket.SOCK_STREAM:
+            one.connect("/tmp/server")
+            one.send(b"hello")
+        else:
+            one.sendto(b"hello", "/tmp/server")
+        print(one.recv(9).decode())
+    """
+    await start(hosts.hosts["n1"], python(server, kind))
+    return await output(hosts.hosts["n2"], python(client, kind))
+
+
+@pytest.mark.parametrize("kind", ["SOCK_STREAM", "SOCK_DGRAM"])
+def test_bytes_on_a_unix_socket_wake_another_node(kind):
+    """Nodes that talk through the kernel do not seem to hang."""
+    assert simulated(talk_on_unix_socket, kind) == "HELLO"

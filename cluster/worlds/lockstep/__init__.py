@@ -40,6 +40,7 @@ Beside those in docs/simulation.md, these differences from Linux remain:
 `kernel_messages` takes real times out of what netlink and datagrams tell
 `files`, `names` the system calls of open files and of paths; `disk` and `mapped_files` keep a disk
 `asynchronous_io` requests that are submitted, and wait for the disk in place of their thread
+`bytecode`       keeps what Python compiles from installed files
 `closes`         which files a node has closed
 `moments`        faults that strike right after a system call; `world` has their side in the runner
 `fixed_world`    what guests see of folders and devices; `proc_files` and `socket_table`: /proc

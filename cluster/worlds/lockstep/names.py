@@ -13,6 +13,7 @@ import stat
 from collections.abc import Callable
 from contextlib import suppress
 
+from cluster.worlds.lockstep.bytecode import CACHE, Bytecode
 from cluster.worlds.lockstep.clock_page import ClockPage
 from cluster.worlds.lockstep.disk import Disk
 from cluster.worlds.lockstep.fifos import Fifos
@@ -54,7 +55,10 @@ class Names:
         status: FileStatus,
         fifos: Fifos,
         name_rule: str,
+        step: Callable[[Thread], bool],
     ) -> None:
+        self._step = step
+        self._bytecode = Bytecode()
         self._files, self._world, self._page = files, world, page
         self._status, self._fifos, self._stores_in_order = status, fifos, name_rule == "ext4"
         self._nameless: dict[tuple[Disk, int], int] = {}
@@ -73,6 +77,9 @@ class Names:
             self._open_instead(thread, own, flags & ~os.O_TRUNC | os.O_APPEND)
             return
         if ("/proc/" in path or path == "/etc/mtab") and self._open_in_proc(thread, path, flags):
+            return
+        if CACHE in path and not thread.node.root and (own := self._bytecode.file_for(path, flags)):
+            self._open_instead(thread, own, flags)
             return
         if self._fifos.exist and self._fifos.opens(thread, path, flags):
             return
@@ -192,12 +199,18 @@ class Names:
             end = place[0].begin(thread.node, "truncate", place[1])
             self._files.carry_out(thread, end, lambda: self._truncate(place, size))
 
-    @handles("mkdir", "mkdirat", "mknod", "mknodat", "symlink", "symlinkat")
+    @handles("mkdir", "mkdirat", "mknod", "mknodat", "symlink", "symlinkat", timed=False)
     def _make(self, thread: Thread, *_: int) -> None:
         name = NAMES[thread.number]
         folder, address, mode = with_folder(thread, skip=int(name.startswith("symlink")))[:3]
+        path = thread.path(folder, address)
+        if name.startswith("mkdir") and self._bytecode.is_folder(path):
+            thread.answer(-errno.EEXIST)
+            return
+        if not self._step(thread):
+            return
         self._fifos.exist |= name.startswith("mknod") and stat.S_ISFIFO(mode & 0xFFFF)
-        place = self._place(thread.path(folder, address))
+        place = self._place(path)
         if place is None:
             self._refuse_in_removed_folder(thread, folder, address)
         elif not _mode(place):
@@ -225,10 +238,15 @@ class Names:
             remove = disk.volume.remove_directory if flags else disk.volume.unlink
             self._change(thread, end, lambda: remove(path), place)
 
-    @handles("rename", "renameat", "renameat2")
+    @handles("rename", "renameat", "renameat2", timed=False)
     def _rename(self, thread: Thread, *arguments: int) -> None:
         flags = arguments[4] & 0xFFFFFFFF if NAMES[thread.number] == "renameat2" else 0
         source, target = _two_paths(thread)
+        if self._bytecode.rename(source, target):
+            thread.answer(0)
+            return
+        if not self._step(thread):
+            return
         old, new = self._place(source), self._place(target)
         if old is None or new is None or old[0] is not new[0] or not (moved := _mode(old)):
             return

@@ -109,6 +109,12 @@ class Network:
         """Return the node that `asking` reaches at this address."""
         return asking if is_local(host) else self._nodes.get(host)
 
+    def note_bypass(self) -> None:
+        """Note that nodes may talk through the kernel, on a Unix socket. We do not see such bytes
+        arrive, so from now on every turn of a thread may wake any node.
+        """
+        self._scheduler.always_polled = dict.fromkeys(self._nodes.values())
+
     def is_peer(self, host: bytes, asking: Node) -> bool:
         """Return whether this is the address of another node of the system, to which the link is
         not cut.

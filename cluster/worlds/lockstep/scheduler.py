@@ -56,6 +56,8 @@ class Scheduler:
         self.clock = clock
         self.changed: dict[Node, None] = {}
         """Nodes whose descriptors may have become ready."""
+        self.always_polled: dict[Node, None] = {}
+        """Nodes that others can reach without the network, so that nobody marks them as changed."""
         self._draw = draw
         self._ready: list[Thread] = []
         self._timers: list[list[Any]] = []
@@ -180,6 +182,8 @@ class Scheduler:
             clock[MONOTONIC] = 0
             clock[WALL] = EPOCH_NS
             self._skewed = None
+        if self.always_polled:
+            changed.update(self.always_polled)
         while True:
             while timers[0][0] <= clock[NOW]:
                 _, _, action, argument = heappop(timers)

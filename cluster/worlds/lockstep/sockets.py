@@ -231,6 +231,8 @@ class Sockets:
         if one is None and (address is None or other is None or not is_udp(other)):
             if other is not None:
                 self._bind_without_chance(thread, other)
+                if (other.family, other.type) == (socket.AF_UNIX, socket.SOCK_DGRAM):
+                    self._network.note_bypass()  # a sender need not connect
             return
         if (error := _address_error(thread, (one or other).family)) or address is None:
             pass
@@ -320,7 +322,12 @@ class Sockets:
         tries without blocking, and again later.
         """
 
+        def note_peer(result: int) -> None:
+            if result == 0 and _peer_pid(borrowed(thread, descriptor)) not in thread.node.processes:
+                self._network.note_bypass()
+
         def returned(result: int) -> None:
+            note_peer(result)
             os.set_blocking(thread.borrow(descriptor), True)
             if result == -errno.EAGAIN and thread.began_ns < until_ns:
                 self._connects_until_ns[thread] = until_ns
@@ -331,6 +338,8 @@ class Sockets:
             until_ns = self._connects_until_ns.pop(thread, until_ns)
             os.set_blocking(copy, False)
             thread.then = returned
+        else:
+            thread.then = note_peer
 
     def _begin(self, one: TcpSocket, unix: socket.socket, target: Address) -> int:
         """Begin to connect. Return the error, or 0."""
@@ -474,3 +483,9 @@ def _address_at(thread: Thread, pointer: int) -> Address | None:
 def _give_address(thread: Thread, address: bytes, pointer: int, length: int) -> None:
     thread.poke(pointer, address[: thread.integer(length, 4)])
     thread.poke(length, pack("i", len(address)))
+
+
+def _peer_pid(unix: socket.socket) -> int:
+    """Return the process that listened for a connected Unix socket."""
+    pid, _user, _group = unpack("3i", unix.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
+    return int(pid)

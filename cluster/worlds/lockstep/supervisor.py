@@ -204,7 +204,9 @@ class Supervisor:
         status = FileStatus(files, world, page.clock, sockets.tcp)
         fifos = Fifos(scheduler, waits)
         rule = self._simulation.name_rule
-        self.names = Names(files, world, page, status=status, fifos=fifos, name_rule=rule)
+        self.names = Names(
+            files, world, page, status=status, fifos=fifos, name_rule=rule, step=scheduler.step
+        )
         parts = [streams, receives, transfers, SocketOptions(sockets.tcp)]
         parts += [self.names, status, Facts(page.clock), Refusals(), self._timers]
         parts += [Futexes(scheduler, waits), ChildrenAndLocks(scheduler, waits)]

@@ -7,6 +7,8 @@ from reprise import System
 
 
 class Client:
+    """One connection, with a line for each request and reply."""
+
     def __init__(self, node):
         self.file = socket.create_connection((node.address, node.port), timeout=2).makefile("rwb")
 
@@ -35,6 +37,8 @@ class Client:
 
 
 class Tally(System):
+    """The program in the folder ``build`` beside this file."""
+
     port = 7000
 
     def command(self, node):
@@ -49,5 +53,5 @@ class Tally(System):
         return Client(node)
 
     def repair(self, node):
-        """Cut the log at its first bad record, as an operator would. 912d6c69 has no such hook."""
+        """Cut the log at its first bad record, as an operator would."""
         node.run(["python3", Path(__file__).parent / "cut_log.py", node.data / "log"])
