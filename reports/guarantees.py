@@ -138,6 +138,16 @@ def faults_phrase(results: Iterable[Mapping[str, Any]]) -> str:
     return ", ".join([*_counted(totals, _FAULTS), *rest] or nemeses) or "no faults"
 
 
+def fault_count(results: RunResult) -> int:
+    """Return how many faults `faults_phrase` lists for a run. A crash at a crash point counts once,
+    as its kill or power loss.
+    """
+    totals = _totals([results])
+    facts = {fact for fact, _, _ in _FAULTS} - {"crash_points_hit"}
+    facts |= {fact for fact in totals if (name := _entry(fact, "faults")) and is_fault(name)}
+    return sum(totals[fact] for fact in facts) or totals["named_faults"]
+
+
 def _entry(fact: str, table: str) -> str:
     """Return the entry of `table` that a key of `_totals` names, or ``""``."""
     name, _, entry = fact.partition("/")

@@ -1,4 +1,4 @@
-"""Find a run by its path, or by its name in the store.
+"""Find a run by its path, or by its name in the store, and choose one of its causes.
 
 Pages name runs relative to the store (``registry/20261224T012723.591Z``), so that their commands
 work on any machine that has a copy of it.
@@ -11,6 +11,13 @@ from pathlib import Path
 from typing import Any
 
 import click
+
+cause_option = click.option(
+    "--cause",
+    metavar="SIGNATURE",
+    help="Look for this cause of the run; a part of its signature is enough (default: the cause in "
+    "the headline).",
+)
 
 
 def find_run_path(path: Path, store: Path = Path("store")) -> Path:

@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from commands.cli.find_run import StoredPath
+from commands.cli.find_run import StoredPath, cause_option
 from commands.cli.options import (
     WORLDS,
     check_store,
@@ -62,6 +62,7 @@ from harness.errors import UserMistake
     metavar="NODE",
     help="With --until: leave this node stopped for gdb or py-spy, until Enter or Ctrl-C.",
 )
+@cause_option
 @copy_option
 @store_option
 @host_options
@@ -86,7 +87,8 @@ def command(
     if folder := cause_folder(run):
         from commands.cli.explore_program import replay_cause
 
-        if world or times or any(values[name] for name in ("until_s", "calls_of", "debugged")):
+        others = ("until_s", "calls_of", "debugged", "cause")
+        if world or times or any(values[name] for name in others):
             raise UserMistake(f"{run} is a crash state, which is only checked: give no options")
         return replay_cause(folder, json=json, quiet=quiet)
     from commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
@@ -113,7 +115,7 @@ def command(
     if times is not None:
         raise UserMistake("give --times or --world, not both")
     check_store(values["store"])
-    failure = failure_for_world(job.run, job.known, world, job.copy)
+    failure = failure_for_world(job.run, job.known, world, job.copy, job.cause)
     if subject.needs_namespaces(world):
         job.prepare(failure.scenario)
     store = Store(values["store"])

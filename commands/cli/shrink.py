@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from commands.cli.find_run import StoredPath
+from commands.cli.find_run import StoredPath, cause_option
 from commands.cli.options import (
     copy_option,
     host_options,
@@ -28,6 +28,7 @@ from commands.cli.parameter_types import DURATION
     type=DURATION,
     help="How long to try (default: 60s, or 5m for a system). Run the command again to continue.",
 )
+@cause_option
 @copy_option
 @jobs_option
 @store_option

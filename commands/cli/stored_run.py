@@ -32,7 +32,7 @@ _EXITS: Final = {
 
 
 def job_for(run: RunFolder, values: Mapping[str, Any], *, quiet: bool) -> Job:
-    """Return the job for `run`; `values` are the options for hosts, and ``--system``."""
+    """Return the job for `run`; `values` are the options for hosts, system and cause."""
     reach, copy = reach_from(values), choose_copy(run, values.get("system"))
     return Job(
         run=run,
@@ -41,6 +41,7 @@ def job_for(run: RunFolder, values: Mapping[str, Any], *, quiet: bool) -> Job:
         progress=partial(progress, quiet=quiet, unit="run"),
         prepare=partial(prepare_worlds, reach=reach),
         reach=reach,
+        cause=values.get("cause") or "",
     )
 
 

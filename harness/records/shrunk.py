@@ -16,7 +16,7 @@ from typing import Any
 import msgspec
 
 from cluster.trace import Event
-from harness.records.failure_cause import Cause
+from harness.records.failure_cause import Cause, causes_of
 from harness.store import NotARunFolder, RunFolder, write_atomically
 
 SHRUNK, TEST_FILE, _RATE_FILE = "shrunk", "test_shrunk.py", "rate.json"
@@ -33,9 +33,20 @@ class FailureRate(msgspec.Struct, frozen=True):
         write_atomically(shrunk.path / _RATE_FILE, msgspec.json.encode(self))
 
 
-def measured_rate(run: RunFolder) -> FailureRate | None:
+def shrunk_run(run: RunFolder, cause: Cause | None = None) -> RunFolder:
+    """Return the place for `run` as it is shrunk for `cause`: ``shrunk`` for its main cause,
+    ``shrunk-2`` for its second, and so on.
+    """
+    further = causes_of(run.read_results())[1:] if cause else []
+    for number, other in enumerate(further, 2):
+        if cause and other.signature == cause.signature:
+            return RunFolder(run.path / f"{SHRUNK}-{number}")
+    return RunFolder(run.path / SHRUNK)
+
+
+def measured_rate(run: RunFolder, cause: Cause | None = None) -> FailureRate | None:
     """Return the rate that shrinking has measured for `run`, which may be the shrunk run itself."""
-    for folder in (run.path / SHRUNK, run.path):
+    for folder in (shrunk_run(run, cause).path, run.path):
         with suppress(OSError, msgspec.MsgspecError):
             return msgspec.json.decode((folder / _RATE_FILE).read_bytes(), type=FailureRate)
     return None
@@ -77,8 +88,8 @@ class Shrunk(msgspec.Struct, frozen=True, kw_only=True):
 class ShrunkFiles:
     """The files of the shrunk version of `run`; the folder is created if necessary."""
 
-    def __init__(self, run: RunFolder) -> None:
-        path = run.path / SHRUNK
+    def __init__(self, run: RunFolder, cause: Cause | None = None) -> None:
+        path = shrunk_run(run, cause).path
         path.mkdir(exist_ok=True)
         self.run = RunFolder(path)
         self.answers = path / "answers.txt"

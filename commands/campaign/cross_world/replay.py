@@ -21,11 +21,12 @@ from commands.campaign.cross_world.similarity import main_events, similarity_of
 from commands.campaign.project.copies import ProgramCopy, choose_copy
 from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.run.places import Say
+from commands.campaign.run.replay import chosen_cause
 from commands.campaign.search.attempt import Attempt, finish
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.single_run import prepare, run_seed
 from harness.errors import RunStuck, UserMistake
-from harness.records.failure_cause import Cause, causes_of, fails_for, main_cause
+from harness.records.failure_cause import Cause, causes_of, fails_for
 from harness.run_result import Summary
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder, Store, open_run
@@ -48,14 +49,18 @@ class FailureToReproduce(msgspec.Struct, metaclass=OldFields, frozen=True, kw_on
 
 
 def failure_for_world(
-    folder: RunFolder, known: Known, world: str, copy: ProgramCopy | None = None
+    folder: RunFolder,
+    known: Known,
+    world: str,
+    copy: ProgramCopy | None = None,
+    signature: str = "",
 ) -> FailureToReproduce:
     """Return the failure in `folder` as a scenario for `world`, after checking that `world`
     supports it.
 
     Raises NothingToReproduce, NotARunFolder, ScenarioError, HistoryDamaged, UnsupportedByWorld.
     """
-    cause = main_cause(folder.read_results())
+    cause = chosen_cause(folder, signature)
     if cause is None:
         raise NothingToReproduce(
             f"{folder.path}: the run is not invalid; there is no failure to reproduce"

@@ -16,7 +16,7 @@ from commands.campaign.project.moves import moves_since
 from commands.campaign.repeating.interface import Conclusion, Job
 from commands.campaign.run.evidence import keeping_evidence
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.replay import replay
+from commands.campaign.run.replay import chosen_cause, replay
 from commands.campaign.run.storing import store_finished
 from commands.campaign.shrink.further_seeds import Outcomes, further_seeds, outcome_of
 from commands.campaign.shrink.result_folder import ShrunkFolder
@@ -34,8 +34,8 @@ from commands.campaign.systems.repeats import (
 )
 from commands.campaign.systems.simulation import first_difference, simulate_system
 from harness.errors import UserMistake
-from harness.records.failure_cause import Cause, main_cause
-from harness.records.shrunk import SHRUNK
+from harness.records.failure_cause import Cause
+from harness.records.shrunk import shrunk_run
 from harness.scenario import Scenario, load_scenario
 from harness.store import RunFolder
 
@@ -59,7 +59,7 @@ class _Replay:
 
     def compared(self) -> dict[str, Any]:
         """Replay the run, and return how it compares; see `replay`."""
-        return replay(self.job.run, self.job.known, self._simulate, self.job.copy)
+        return replay(self.job.run, self.job.known, self._simulate, self.job.copy, self.job.cause)
 
     def store(self, scenario: Scenario, **more: Any) -> Finished:
         """Simulate `scenario` into `folder`. What is there stays unless the run gets a verdict."""
@@ -103,7 +103,7 @@ def replay_exactly(job: Job, times: int | None) -> Conclusion:
             if not again["identical"]:
                 break
     shutil.rmtree(replaying.base / PASSED, ignore_errors=True)
-    cause, outcomes = main_cause(replaying.before), None
+    cause, outcomes = chosen_cause(job.run, job.cause), None
     if again["identical"]:
         again["words"] += ", and the logs of the nodes" + (f"; {done} times" if done > 1 else "")
     elif again["same_code"]:
@@ -112,7 +112,7 @@ def replay_exactly(job: Job, times: int | None) -> Conclusion:
         _program_has_changed(job, again) or "verdict" in again["differs"] or again["other_causes"]
     ):
         outcomes = _try_further_seeds(replaying, cause, times, end_s)
-        again |= rate_summary(job.run, outcomes["alike"], outcomes.total())
+        again |= rate_summary(job.run, cause, outcomes["alike"], outcomes.total())
         again["words"] += f"\n{rate_words(again)}{_other_outcomes(outcomes)}"
     folder = replaying.folder
     again |= {"run": str(folder.path), "report": str(folder.report)}
@@ -142,7 +142,7 @@ def _try_further_seeds(
     if outcomes["alike"] and times is None:
         return outcomes
     runs, failing = times or RUNS_AFTER_A_CHANGE, None
-    scenario, jobs = _likeliest_to_fail(replaying), os.cpu_count() or 1
+    scenario, jobs = likeliest_to_fail(replaying.job, cause), os.cpu_count() or 1
     # Random episodes aim at the lines of logs, so a print can move them. Written down they stay,
     # which makes the run's own seed worth another try.
     first = scenario.seed + 1 if scenario == replaying.scenario else scenario.seed
@@ -162,18 +162,17 @@ def _try_further_seeds(
     return outcomes
 
 
-def _likeliest_to_fail(replaying: _Replay) -> Scenario:
+def likeliest_to_fail(job: Job, cause: Cause) -> Scenario:
     """Return the shrunk scenario, whose rate is known; else the run with its faults
     written down.
     """
-    job = replaying.job
-    shrunk = RunFolder(job.run.path / SHRUNK)
+    shrunk = shrunk_run(job.run, cause)
     if shrunk.results.exists():
         return stored_scenario(job, shrunk)
     try:
         return recorded_failure(job.run, job.known, copy=job.copy).scenario
     except UserMistake:  # the faults of a user's own nemesis cannot be written down
-        return replaying.scenario
+        return stored_scenario(job, job.run)
 
 
 def _other_outcomes(outcomes: Outcomes) -> str:
@@ -186,7 +185,8 @@ def _other_outcomes(outcomes: Outcomes) -> str:
 
 def shrink_exactly(job: Job, budget_s: float, jobs: int) -> Conclusion:
     """Shrink the failing run; see `commands.campaign.shrink.simulated`."""
-    failure, shrunk = recorded_failure(job.run, job.known, copy=job.copy), ShrunkFolder(job.run)
+    failure = recorded_failure(job.run, job.known, copy=job.copy, signature=job.cause)
+    shrunk = ShrunkFolder(job.run, failure.cause)
     starts = [stored_scenario(job, run) for run in (job.run, shrunk.run) if run.results.exists()]
     with job.progress("shrinking", 0) as bar:
         summary = shrink_simulated(failure, starts, budget_s=budget_s, jobs=jobs, progress=bar.at)

@@ -34,6 +34,8 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     reach: SshAccess | None = None
     copy: ProgramCopy = ProgramCopy()
     """The copy of the user's program that runs."""
+    cause: str = ""
+    """The signature to look for, see `chosen_cause`; by default that of the main cause."""
 
 
 class Look(msgspec.Struct, frozen=True, kw_only=True):

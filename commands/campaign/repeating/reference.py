@@ -7,7 +7,7 @@ from typing import Any, Final
 from commands.campaign.repeating.event_order import scenario_by_events
 from commands.campaign.repeating.interface import Conclusion, Job, Repeating
 from commands.campaign.run.outcome import Finished
-from commands.campaign.run.replay import recorded_plan, replay
+from commands.campaign.run.replay import chosen_cause, recorded_plan, replay
 from commands.campaign.run.simulation import simulate
 from commands.campaign.shrink.exact import shrink
 from commands.campaign.shrink.result_folder import ShrunkFolder
@@ -32,7 +32,7 @@ class ReferenceRepeating(Repeating):
             runs.append(simulate(scenario, **more))
             return runs[-1]
 
-        again = replay(job.run, job.known, simulate_and_keep, job.copy)
+        again = replay(job.run, job.known, simulate_and_keep, job.copy, job.cause)
         return Conclusion.of_replay(again, runs[-1].results)
 
     def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
@@ -42,5 +42,13 @@ class ReferenceRepeating(Repeating):
     def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:
         with job.progress("shrinking", 0) as bar:
             budget_s = budget_s or SHRINK_BUDGET_S
-            summary = shrink(job.run, job.known, budget_s=budget_s, jobs=jobs, progress=bar.at)
-        return Conclusion.of_shrinking(summary, ShrunkFolder(job.run))
+            summary = shrink(
+                job.run,
+                job.known,
+                budget_s=budget_s,
+                jobs=jobs,
+                progress=bar.at,
+                signature=job.cause,
+            )
+        shrunk = ShrunkFolder(job.run, chosen_cause(job.run, job.cause))
+        return Conclusion.of_shrinking(summary, shrunk)

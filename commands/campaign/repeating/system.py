@@ -81,7 +81,7 @@ def _is_simulated(job: Job) -> bool:
 
 
 def _prepared_failure(job: Job) -> Failure:
-    failure = recorded_failure(job.run, job.known, job.reach, job.copy)
+    failure = recorded_failure(job.run, job.known, job.reach, job.copy, job.cause)
     job.prepare(failure.scenario)
     return failure
 

@@ -19,7 +19,7 @@ from harness.checkers.checker import verdict_word
 from harness.errors import UserMistake
 from harness.records.failure_cause import (
     Cause,
-    main_cause,
+    causes_of,
     other_causes,
 )
 from harness.scenario import Known, Scenario, load_scenario
@@ -30,13 +30,30 @@ class CannotReplay(UserMistake):
     """The run was not simulated, so it cannot be replayed byte for byte."""
 
 
-def failure_of(run: RunFolder, purpose: str, error: type[UserMistake]) -> Cause:
-    """Return why `run` is invalid. Raises `error` if it has no failure for the `purpose`,
-    a verb.
+def chosen_cause(run: RunFolder, signature: str) -> Cause | None:
+    """Return the cause of `run` that has this signature, or this part of one; without a signature
+    its main cause. Returns None if the run has no cause. Raises UserMistake.
     """
-    results = run.read_results()
-    if cause := main_cause(results):
+    causes = causes_of(run.read_results())
+    if not signature or not causes:
+        return next(iter(causes), None)
+    exact = [one for one in causes if signature in (one.signature.words, one.signature.stored)]
+    found = exact or [one for one in causes if signature in one.words]
+    if len(found) != 1:
+        choices = "; ".join(one.signature.words for one in causes)
+        raise UserMistake(f"--cause {signature!r} must name one cause of the run: {choices}")
+    return found[0]
+
+
+def failure_of(
+    run: RunFolder, purpose: str, error: type[UserMistake], signature: str = ""
+) -> Cause:
+    """Return why `run` is invalid, see `chosen_cause`. Raises `error` if it has no failure for the
+    `purpose`, a verb.
+    """
+    if cause := chosen_cause(run, signature):
         return cause
+    results = run.read_results()
     verdict = verdict_word(results.valid).replace("invalid", "invalid without a finding")
     raise error(f"{run.path}: the run is {verdict}; there is no failure to {purpose}")
 
@@ -51,6 +68,7 @@ def replay(
     known: Known,
     simulate: Callable[..., Finished] = simulate,
     copy: ProgramCopy | None = None,
+    signature: str = "",
 ) -> dict[str, Any]:
     """Run the folder's scenario from its tape again and compare fingerprint, verdict, history and
     trace.
@@ -74,6 +92,7 @@ def replay(
             f"{folder.path} was cut off by its search, so a replay cannot be compared with it; "
             f"run its seed to the end: {CALLED} run --scenario {folder.scenario}"
         )
+    cause = chosen_cause(folder, signature)
     history, trace = _bytes(folder.history), _bytes(folder.trace)
     finished = simulate(scenario, recorded=folder.read_tape())
     now = finished.results
@@ -96,7 +115,6 @@ def replay(
             "but this file is "
             "another; copy the run again"
         )
-    cause = main_cause(before)
     others = other_causes(cause, now) if cause else []
     words = _words(differs, reasons, now.fingerprint)
     if cause and others:

@@ -31,6 +31,7 @@ from harness.records.failure_cause import Cause
 from harness.records.shrunk import Shrunk
 from harness.scenario import Known, load_scenario
 from harness.store import RunFolder
+from reports.guarantees import fault_count
 
 REPLAYS = 100
 """How often the result is run again, if the budget allows."""
@@ -51,20 +52,21 @@ def shrink(
     budget_s: float,
     jobs: int,
     progress: Callable[[int, str], None],
+    signature: str = "",
 ) -> dict[str, Any]:
     """Shrink `run` for at most `budget_s` seconds, write the result to its folder ``shrunk`` and
     return the summary.
 
-    `progress(tried, words)` is called after every run. Raises CannotShrink, NotARunFolder,
-    ScenarioError, HistoryDamaged.
+    `progress(tried, words)` is called after every run; `failure_of` explains `signature`. Raises
+    CannotShrink, NotARunFolder, ScenarioError, HistoryDamaged.
     """
     began_s = time.monotonic()
-    cause = failure_of(run, "shrink", CannotShrink)
+    cause = failure_of(run, "shrink", CannotShrink, signature)
     plan = recorded_plan(run, load_scenario(run.read_scenario(), known))
     history = run.read_history().operations
     schedule = schedule_of(plan, history)
     clue = clue_of(cause, run.read_results(), history)
-    folder = ShrunkFolder(run)
+    folder = ShrunkFolder(run, cause)
     answers = KnownResults(folder.answers, f"{cause} {scenario_of(schedule)} {code_version()}")
     size, seeded = schedule.size, needs_bug(scenario_of(schedule))
 
@@ -90,8 +92,8 @@ def shrink(
     shrunk = Shrunk(
         run=str(run.path),
         cause=cause,
-        before=size,
-        after=schedule.size,
+        before=(fault_count(run.read_results()), *size[1:]),
+        after=(fault_count(finished.results), *schedule.size[1:]),
         complete=ended == "complete",
         tried=len(answers.known),
         wall_s=round(time.monotonic() - began_s, 1),

@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from commands.campaign.shrink.episode_passes import acting_steps, without_acting_steps
 from commands.campaign.shrink.recorded_schedule import RecordedSchedule, moment_s
 from commands.campaign.shrink.smaller_scenarios import with_fewer_nodes
 from harness.list_shrinking import without
@@ -100,6 +101,15 @@ def _without_steps(schedule: RecordedSchedule, gone: slice) -> RecordedSchedule:
 WINDOWS = Sweep(lambda schedule: len(schedule.steps) + len(schedule.faults), _without_window)
 FAULTS = Sweep(lambda schedule: len(schedule.faults), _without_faults)
 STEPS = Sweep(lambda schedule: len(schedule.steps), _without_steps)
+EPISODE_STEPS = Sweep(lambda schedule: len(acting_steps(schedule)), without_acting_steps)
+
+
+def fewer_kinds(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
+    """Leave out all operations of one kind, such as all reads. They stand between the others, so a
+    sweep would have to find them one by one.
+    """
+    for f in dict.fromkeys(step.f for step in schedule.steps):
+        yield replace(schedule, steps=tuple(step for step in schedule.steps if step.f != f))
 
 
 def fewer_nodes(
@@ -220,6 +230,7 @@ PASSES: tuple[Pass | Sweep, ...] = (
     calmer,
     WINDOWS,
     FAULTS,
+    EPISODE_STEPS,
     STEPS,
     fewer_nodes,
     fewer_clients,

@@ -23,6 +23,7 @@ from commands.campaign.run.cutting_off import give_up_at
 from commands.campaign.run.executor import Threads
 from commands.campaign.run.outcome import Finished
 from commands.campaign.shrink.descent import CannotShrink, how_it_ends
+from commands.campaign.shrink.episode_passes import single_crash_points
 from commands.campaign.shrink.exact import size_words
 from commands.campaign.shrink.first_guesses import (
     clue_of,
@@ -33,10 +34,12 @@ from commands.campaign.shrink.first_guesses import (
 from commands.campaign.shrink.further_seeds import further_seeds
 from commands.campaign.shrink.minimiser import repeat_passes
 from commands.campaign.shrink.passes import (
+    EPISODE_STEPS,
     FAULTS,
     STEPS,
     Pass,
     Sweep,
+    fewer_kinds,
     fewer_nodes,
     plainer_faults,
     shorter_values,
@@ -51,7 +54,9 @@ from harness.errors import RunFailed, RunStuck, UserMistake
 from harness.history.operation import NEMESIS
 from harness.records.failure_cause import fails_for
 from harness.records.shrunk import FailureRate, Shrunk
+from harness.run_result import RunResult
 from harness.scenario import Scenario, dump_scenario
+from reports.guarantees import fault_count
 
 SEEDS = (1, 3)
 """Seeds for each candidate, round by round."""
@@ -74,7 +79,8 @@ class _Candidates:
     ) -> None:
         self.known: set[str] = set()
         self.best: list[Finished] = []
-        self.size = _size(failure.scenario, failure.run.read_history().operations)
+        history = failure.run.read_history().operations
+        self.size = _size(failure.scenario, failure.run.read_results(), history)
         self._interrupt = partial(give_up_at, end_s)
         self._cause, self._jobs, self._progress = failure.cause, jobs, progress
         self._executor = Threads(jobs)
@@ -88,7 +94,7 @@ class _Candidates:
             for candidate, run in zip(batch, runs, strict=True):
                 if run is not None:
                     self.best[:] = [run]
-                    self.size = _size(run.scenario, run.history)
+                    self.size = _size(run.scenario, run.results, run.history)
                     return candidate
         return None
 
@@ -129,7 +135,7 @@ def shrink_simulated(
     best, before = candidates.best, candidates.size
     with closing(candidates):
         ended = how_it_ends(partial(_reduce, failure, starts, candidates), best)
-    folder = ShrunkFolder(failure.run)
+    folder = ShrunkFolder(failure.run, failure.cause)
     shutil.rmtree(folder.run.path / "nodes", ignore_errors=True)
     runs = [simulate_system(best[-1].scenario, folder=folder.run)]
     runs += [simulate_system(best[-1].scenario) for _ in range(REPLAYS - 1) if ended == "complete"]
@@ -143,7 +149,7 @@ def shrink_simulated(
         run=str(failure.run.path),
         cause=failure.cause,
         before=before,
-        after=_size(runs[0].scenario, runs[0].history),
+        after=_size(runs[0].scenario, runs[0].results, runs[0].history),
         complete=ended == "complete",
         tried=len(candidates.known),
         wall_s=round(time.monotonic() - began_s, 1),
@@ -189,7 +195,8 @@ def _reduce(failure: Failure, starts: list[Scenario], candidates: _Candidates) -
         elif not candidates.first(_with_seeds([*smaller_scenarios(candidates.best[0].scenario)])):
             return
     outlines = {*map(_outline, guessed[: guessed.index(schedule)])}
-    passes: list[Pass | Sweep] = [better_guesses, FAULTS, STEPS, fewer_keys]
+    passes: list[Pass | Sweep] = [FAULTS, single_crash_points, EPISODE_STEPS]
+    passes += [better_guesses, fewer_kinds, STEPS, fewer_keys]
     passes += [partial(fewer_nodes, sizes=sizes), shorter_values, plainer_faults]
     for seeds in SEEDS:
         schedule = repeat_passes(schedule, passes, candidates.first, seeds)
@@ -210,7 +217,7 @@ def _scenario(candidate: Scenario | RecordedSchedule) -> Scenario:
     return candidate if isinstance(candidate, Scenario) else scenario_of(candidate)
 
 
-def _size(scenario: Scenario, history: Iterable[Any]) -> tuple[int, int, int]:
+def _size(scenario: Scenario, results: RunResult, history: Iterable[Any]) -> tuple[int, int, int]:
     """Return the numbers of faults, operations and nodes."""
     operations = sum(one.type == "invoke" and one.process != NEMESIS for one in history)
-    return len(scenario.faults), operations, scenario.nodes
+    return fault_count(results), operations, scenario.nodes

@@ -26,9 +26,10 @@ from commands.campaign.shrink.regression_test import write_test
 from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from commands.campaign.systems.repeats import Failure, Repeater, Repetition
 from harness.errors import UserMistake
-from harness.records.shrunk import SHRUNK, FailureRate
+from harness.records.shrunk import FailureRate, shrunk_run
 from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder
+from reports.guarantees import fault_count
 
 IN_A_ROW = 3
 """Failures without a miss that a smaller scenario needs; two more for a miss. A scenario that fails
@@ -204,7 +205,7 @@ def shrink_system(
     An earlier result is shrunk further. `progress(tried, words)` is called after every run. Raises
     UserMistake if nothing smaller was found.
     """
-    folder = RunFolder(failure.run.path / SHRUNK)
+    folder = shrunk_run(failure.run, failure.cause)
     found = [failure.scenario]
     if folder.results.exists():
         found.append(failure.copy.in_place(load_scenario(folder.read_scenario(), known), folder))
@@ -220,13 +221,14 @@ def shrink_system(
     proved = is_proved(failed, runs)
     (rate := FailureRate(failed, runs)).write(folder)
     test = write_test(folder, scenario, failure.cause, rate)
+    faults = fault_count(folder.read_results())
     return {
         "run": str(failure.run.path),
         "cause": msgspec.to_builtins(failure.cause),
         "what": failure.words,
-        "before": _size(failure.scenario),
-        "after": _size(scenario),
-        "faults": len(scenario.faults),
+        "before": _size(failure.scenario) | {"faults": fault_count(failure.run.read_results())},
+        "after": _size(scenario) | {"faults": faults},
+        "faults": faults,
         "complete": not shrinking.left_out and proved,
         "tried": shrinking.tried,
         "wall_s": round(shrinking.used_s, 1),

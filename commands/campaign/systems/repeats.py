@@ -126,13 +126,17 @@ class Repeater:
 
 
 def recorded_failure(
-    run: RunFolder, known: Known, reach: SshAccess | None = None, copy: ProgramCopy | None = None
+    run: RunFolder,
+    known: Known,
+    reach: SshAccess | None = None,
+    copy: ProgramCopy | None = None,
+    signature: str = "",
 ) -> Failure:
     """Return the failure of `run`, for this `copy` of its program. Raises UserMistake if there is
     none.
     """
     results = run.read_results()
-    cause = failure_of(run, "repeat", UserMistake)
+    cause = failure_of(run, "repeat", UserMistake, signature)
     copy = copy or choose_copy(run)
     scenario = copy.in_place(load_scenario(run.read_scenario(), known), run)
     words = findings_of(cause, results)[0].what or cause.anomaly
@@ -200,7 +204,7 @@ def repeat_failure(
         folder = base / OTHERWISE if other_causes(failure.cause, kept.finished.results) else passed
     program = kept.finished.results.program
     return {
-        **rate_summary(failure.run, failed, runs),
+        **rate_summary(failure.run, failure.cause, failed, runs),
         "valid": kept.finished.results.valid,
         "changed_files": [*failure.copy.changed],
         "did_not_start": repeats.lost,
@@ -218,9 +222,9 @@ def repeat_failure(
     }
 
 
-def rate_summary(run: RunFolder, failed: int, runs: int) -> dict[str, Any]:
+def rate_summary(run: RunFolder, cause: Cause, failed: int, runs: int) -> dict[str, Any]:
     """Return how many repeats of `run` have failed, beside the rate that shrinking has measured."""
-    measured = measured_rate(run)
+    measured = measured_rate(run, cause)
     before = {"failed_before": measured.failed, "runs_before": measured.runs} if measured else {}
     return {"again": failed > 0, "runs": runs, "failed": failed, **before}
 
