@@ -52,14 +52,19 @@ class Chaos:
     ) -> ChaosResult:
         """Check every crash state of `run`; the arguments are those of `reprise.explore`."""
         expected, steps = _expected(expect), {"run": run, "check": check, "prepare": prepare}
-        if given.get("accept") and not Path(given["accept"]).exists():
-            beside = self._folder / given["accept"]
-            given["accept"] = beside if beside.parent.is_dir() else given["accept"]
+        self._find_accepted(given)
         answer = explore({"store": self._defaults["store"], **steps, **given})
         return _as_expected("exploration", expected, answer)
 
+    def _find_accepted(self, given: dict[str, Any]) -> None:
+        """Let the file of accepted causes be beside the test, unless the current folder has it."""
+        if given.get("accept") and not Path(given["accept"]).exists():
+            beside = self._folder / given["accept"]
+            given["accept"] = beside if beside.parent.is_dir() else given["accept"]
+
     def _judged(self, command: str, expect: object, given: dict[str, Any]) -> ChaosResult:
         expected = _expected(expect)
+        self._find_accepted(given)
         if str(given["workload"]).endswith(".toml") and "scenario" not in given:
             given["scenario"] = given.pop("workload")
         for name, value in given.items():

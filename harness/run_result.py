@@ -10,6 +10,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple, Self
 
+import msgspec
+
+from harness.checkers.acceptance import MASKED, Sighting
 from harness.checkers.checker import Valid
 from harness.checkers.finding import STIMULUS, Finding
 from harness.checkers.run.cut_off import BUDGET
@@ -60,6 +63,10 @@ class RunResult(_Judged):
     events: int = 0
     stimuli: list[dict[str, Any]] = []
     checkers: dict[str, CheckerResult] = {}
+    accepted: list[dict[str, Any]] = []
+    """The fields of a `harness.records.cause_groups.Group` for each accepted cause."""
+    is_read_back: bool = True
+    """Of a run with causes: whether its data was read after its faults."""
     not_exercised: list[str] = []
     """The guarantees about which a valid run says nothing."""
     command: str = ""
@@ -100,6 +107,26 @@ class RunResult(_Judged):
     """How long it took to prepare all nodes and to start them."""
 
     @property
+    def sightings(self) -> list[Sighting]:
+        """All its causes, accepted or not; none if an earlier release has stored it."""
+        return msgspec.convert(self.get("sightings", []), list[Sighting])
+
+    @property
+    def accepted_entries(self) -> list[str]:
+        """The entries that its accepted causes need."""
+        return [entry for group in self.accepted for entry in group["entries"]]
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the faults that it needed struck, and all checkers have judged its data."""
+        return self.is_read_back and all(one.valid != "unknown" for one in self.checkers.values())
+
+    @property
+    def is_masked(self) -> bool:
+        """Whether it is unknown only because an accepted cause has stopped its system."""
+        return MASKED in self.checkers and self._has_shown_too_little()
+
+    @property
     def is_cut_off(self) -> bool:
         """Whether a search ended the run before its end."""
         return BUDGET in self.checkers and not self.checkers[BUDGET].user_defined
@@ -117,7 +144,11 @@ class RunResult(_Judged):
 
     @property
     def needs_more_time(self) -> bool:
-        """Whether it is unknown only because too little happened, so a second try may replace it.
+        """Whether a second try may replace it."""
+        return MASKED not in self.checkers and self._has_shown_too_little()
+
+    def _has_shown_too_little(self) -> bool:
+        """Return whether it is unknown only because too little happened.
 
         That is not so if a checker has a doubt about a rule, for example because its search gave
         up: the violation may be in this very history.
@@ -162,7 +193,7 @@ class Summary(RunResult):
     seeds_unknown: int = 0
     seeds_not_valid: list[int] = []
     causes: list[dict[str, Any]] = []
-    """The fields of a `harness.records.cause_groups.Group` for each cause."""
+    """The fields of a `harness.records.cause_groups.Group` for each cause that is not accepted."""
     cells: dict[str, int] = {}
     ways: dict[str, int] = {}
     """How a run was chosen -> number of runs."""

@@ -166,6 +166,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     in the store; empty means the workload's name. `keep_disks` keeps the disks of real nodes also
     if the run passes. Without `keep_program` the run keeps no copies of the user's files.
     With `zeros` a power loss can keep the new length of a file without its new bytes.
+    `accept` has the entries of the accepted causes (`harness.checkers.entries`).
     """
 
     workload: str
@@ -184,6 +185,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     keep_disks: bool = False
     keep_program: bool = True
     zeros: bool = True
+    accept: list[str] = []
     options: dict[str, Any] = {}
     stimuli: dict[str, Count] = {}
     drawn: Drawn = Drawn()

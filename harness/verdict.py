@@ -2,7 +2,8 @@
 
 `judge` runs the checkers (one that raises an exception gives ``unknown``), merges their facts and
 takes the worst verdict. A pass must be earned: where a required *stimulus* did not happen, or the
-harness itself failed, a valid run becomes ``unknown``. An invalid run stays invalid.
+harness itself failed, a valid run becomes ``unknown``. An invalid run stays invalid, unless all its
+causes are accepted.
 
 Each fact belongs to one checker, because no rule (sum, maximum, last value) would merge every fact
 correctly. A user's fact whose name is taken gets a number. A stimulus names a fact and its
@@ -15,8 +16,26 @@ from typing import Any
 
 import msgspec
 
+from harness.checkers.acceptance import (
+    MASKED,
+    MASKED_TRAITS,
+    NOTHING_ACCEPTED,
+    Acceptance,
+    Sighting,
+    is_excused,
+    masking,
+    was_read_back,
+)
 from harness.checkers.checker import Checker, Run, Valid, Verdict, check_safely, merge_valid
-from harness.checkers.composition import HARNESS, OWN, STIMULI, Added, free_name, is_user_defined
+from harness.checkers.composition import (
+    HARNESS,
+    OWN,
+    STIMULI,
+    Added,
+    compose_checkers,
+    free_name,
+    is_user_defined,
+)
 from harness.checkers.consequences import mark_consequences
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import finding_kinds
@@ -68,6 +87,8 @@ class Judgement(msgspec.Struct, frozen=True, kw_only=True):
     stimuli: tuple[Stimulus, ...]
     user_defined: frozenset[str] = frozenset()
     traits: dict[str, Traits] = {}
+    sightings: list[Sighting] = []
+    is_read_back: bool = True
 
 
 def judge(
@@ -77,6 +98,7 @@ def judge(
     stimuli: Mapping[str, int],
     harness_facts: Mapping[str, Any],
     harness_error: str = "",
+    acceptance: Acceptance = NOTHING_ACCEPTED,
 ) -> Judgement:
     """Check `run` and return its judgement. Raises FactCollision, unless the `checkers` come from
     `harness.checkers.composition.compose_checkers`.
@@ -101,7 +123,15 @@ def judge(
         ]
     )
     verdicts[STIMULI] = _stimuli_verdict(seen)
-    valid = merge_valid([_merged_checkers(verdicts), *[verdicts[name].valid for name in OWN]])
+    sightings = acceptance.mark(verdicts, traits, run)
+    is_accepted = any(one.is_accepted for one in sightings)
+    valid = _merged_checkers(verdicts, excusing=is_accepted)
+    is_read_back = not sightings or was_read_back(verdicts, traits)
+    masked = masking(verdicts, is_read_back=is_read_back) if is_accepted else None
+    if masked is not None and valid is not False:
+        valid = "unknown"
+        verdicts[MASKED] = masked
+        traits[MASKED] = MASKED_TRAITS
     user_defined = frozenset(checker.name for checker in checkers if is_user_defined(checker))
     return Judgement(
         valid=valid,
@@ -110,12 +140,22 @@ def judge(
         stimuli=seen,
         user_defined=user_defined,
         traits=traits,
+        sightings=sightings,
+        is_read_back=is_read_back,
     )
 
 
 def safety_checkers(checkers: Iterable[Checker]) -> list[Checker]:
     """Return the checkers that need no end of the run."""
     return [one for one in checkers if traits_of(one).judges_part]
+
+
+def fails_so_far(checkers: Sequence[Checker], run: Run, acceptance: Acceptance) -> bool:
+    """Return whether the beginning of a run has a cause that is not accepted."""
+    if not acceptance.entries and not acceptance.dependencies:
+        return any(check_safely(one, run).valid is False for one in checkers)
+    composed = compose_checkers(checkers)
+    return judge(composed, run, stimuli={}, harness_facts={}, acceptance=acceptance).valid is False
 
 
 def _keep_facts_apart(verdicts: dict[str, Verdict], added: Sequence[str]) -> None:
@@ -181,6 +221,9 @@ def results(judgement: Judgement, **about_the_run: Any) -> RunResult:
         "checkers": checkers,
         "evidence": _in_order(checkers),
     }
+    if judgement.sightings:
+        fields["sightings"] = msgspec.to_builtins(judgement.sightings)
+        fields["is_read_back"] = judgement.is_read_back
     return RunResult.of(fields)
 
 
@@ -206,8 +249,13 @@ def _merged_findings(evidence: Sequence[dict[str, Any]]) -> list[dict[str, Any]]
     return list(found.values())
 
 
-def _merged_checkers(verdicts: Mapping[str, Verdict]) -> Valid:
-    return merge_valid([verdict.valid for name, verdict in verdicts.items() if name not in OWN])
+def _merged_checkers(verdicts: Mapping[str, Verdict], *, excusing: bool) -> Valid:
+    of_checkers = [
+        True if excusing and is_excused(verdict) else verdict.valid
+        for name, verdict in verdicts.items()
+        if name not in OWN
+    ]
+    return merge_valid([merge_valid(of_checkers), *[verdicts[name].valid for name in OWN]])
 
 
 def _harness_verdict(facts: Mapping[str, Any], first: str) -> Verdict:

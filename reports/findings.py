@@ -61,6 +61,7 @@ _SHOWN_FIELDS: Final = frozenset(
         "invariant",
         "signed_as",
         "message",
+        "is_accepted",
         "is_consequence",
         "stays_down",
         "blocks_pass",

@@ -59,13 +59,16 @@ _FACT: Final = re.compile(r"\{(\w+)(?::([^{}]*))?\}")
 
 def guarantees(results: Iterable[Mapping[str, Any]]) -> list[Guarantee]:
     """Return what the valid ones among runs or searches proved together; nothing if one
-    is invalid.
+    is invalid. A promise that an accepted cause has broken is left out.
     """
     runs = [RunResult.of(one) for one in results]
     if any(run.valid is False for run in runs):
         return []
+    broken = {group["checker"] for run in runs for group in run.accepted}
+    broken |= {name for run in runs for name, one in run.checkers.items() if one.valid is False}
     runs = [run for run in runs if run.valid is True]
     checkers = {name: one for run in runs for name, one in run.checkers.items() if not one.same_as}
+    checkers = {name: one for name, one in checkers.items() if name not in broken}
     totals = _totals(runs)
     crashes = " and ".join(_counted(totals, _CRASHES))
     traits = {name: stored_traits(name, checker) for name, checker in checkers.items()}
@@ -108,7 +111,9 @@ def _filled(text: str, totals: Counter[str], facts: Mapping[str, Any]) -> str:
 def of_all_seeds(results: RunResult) -> RunResult:
     """Return the results of a run with the facts of its search, if it stands for a valid one."""
     search = results.search
-    return results.replace(facts=search.facts) if search and search.valid is True else results
+    if search and search.valid is True:
+        return results.replace(facts=search.facts, accepted=search.accepted)
+    return results
 
 
 def guarantee_table(found: Sequence[Guarantee]) -> list[str]:

@@ -12,6 +12,7 @@ from typing import Any, Final
 from cluster.command_name import REPRISE, as_called
 from cluster.node_names import first_service
 from cluster.reference.bugs.catalogue import CATALOGUE
+from harness.checkers.invariant_names import named_cause
 from harness.run_result import RunResult
 from harness.verdict import OWN, Stimulus
 from reports.accounts import thin_phrase
@@ -44,6 +45,9 @@ def headline(
         search = results.search
         if search and search.valid is True and search.seeds > 1:
             passed += f" in {counted(search.seeds - search.seeds_unknown, 'seed')}"
+        if accepted := (search or results).accepted:
+            causes = "; ".join(named_cause(group["cause"]) for group in accepted)
+            passed += f", apart from {counted(len(accepted), 'accepted cause')}: {causes}"
         return f"{passed}; {thin_phrase(search.thin)}." if search and search.thin else f"{passed}."
     if results.valid is False:
         failed = [name for name, checker in checkers.items() if checker.valid is False]
@@ -51,6 +55,8 @@ def headline(
             return f"Violation reported by {', '.join(failed) or 'a checker'}, without evidence."
         crashes = f"; {found[0].crashes}" if found[0].crashes else ""
         return f"{found[0].what.rstrip('.: ')}{crashes}."
+    if results.is_masked:
+        return "Inconclusive: an accepted cause kept the run from reading its data back."
     if missing:
         return f"Inconclusive: too little happened for a pass (too few {', '.join(missing)})."
     reason = found[0].what.rstrip(".") if found else "a checker could not decide"

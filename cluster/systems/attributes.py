@@ -70,6 +70,7 @@ _ATTRIBUTES: Mapping[str, Rule] = {
     ),
     "maintenance": (_list_of(lambda one: isinstance(one, str)), "a list of methods of the client"),
     "shares_data": (_list_of(lambda one: isinstance(one, str)), "a list of workloads"),
+    "workloads": (_list_of(_is_text), "a list of files"),
     "promises": _TEXTS,
     "version": _COMMAND,
     "versions": (_table_of(lambda one: _is_text(one) or is_command(one)), "a table of programs"),

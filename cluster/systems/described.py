@@ -100,6 +100,7 @@ class Description(ServiceDescription, frozen=True, kw_only=True):
     draws: dict[str, list[_Value]] = {}
     maintenance: list[str] = []
     shares_data: list[str] = []
+    workloads: list[str] = []
     promises: dict[str, str] = {}
     source: str = ""
     settle_s: float | None = None
@@ -216,7 +217,7 @@ def described(text: str, path: Path) -> type[System]:
         raise ValueError("[system] needs a protocol or a client, and not both")
     services = {name: _service(name, keys, found, here) for name, keys in file.services.items()}
     fields = fields_of(found, here) | {"name": found.name or path.stem, "options": found.options}
-    same = ("promises", "source", "sizes", "draws", "maintenance", "shares_data")
+    same = ("promises", "source", "sizes", "draws", "maintenance", "shares_data", "workloads")
     times = ("timeout_s", "ready_timeout_s", "failover_timeout_s")
     fields |= {field: getattr(found, field) for field in (*same, *times)}
     fields["versions"] = {

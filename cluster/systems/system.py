@@ -15,6 +15,7 @@ from typing import Any, ClassVar
 
 from cluster.node_names import service_of
 from cluster.systems.log_errors import LOG_ERRORS
+from cluster.weakness import Weakness
 
 
 class Fail(Exception):
@@ -124,6 +125,8 @@ class Service(ABC):
     """A command that prints the program's version."""
     log_errors: Sequence[str] = tuple(LOG_ERRORS)
     """Regular expressions; a matching line in a node's log is a finding."""
+    known_weaknesses: Sequence[Weakness] = ()
+    """The documented ways in which it fails. A run names them, but accepts none unasked."""
     assertions: bool = True
     """Whether the program's assertions from Antithesis's SDKs are checked."""
     may_exit: bool = False
@@ -223,6 +226,8 @@ class System(Service):
     """
     shares_data: Sequence[str] = ()
     """Workloads whose methods use the keys or the table of another; a search runs them alone."""
+    workloads: Sequence[str] = ()
+    """Files with workloads, relative to the system's file, which the default search runs too."""
     promises: Mapping[str, str] = {}
     """What the program promises, by workload: ``{"append": "snapshot-isolation"}``.
 

@@ -29,11 +29,13 @@ def command_values(command: str, request: Path) -> dict[str, Any]:
     add_project(folders)
     names = {one.name for one in import_module(f"commands.cli.{command}").command.params}
     given = {name: value for name, value in given.items() if value not in (None, "")}
+    if not isinstance(given.get("accept", ""), str):
+        raise UserMistake(f"accept: give the path of a file, not {type(given['accept']).__name__}")
     others = [name for name in given if _PARAMETERS.get(name, name) not in names]
     if others and "scenario" not in names:
         raise UserMistake(f"{command} has no argument {others[0]!r}")
     if command == "run" or others or "scenario" in given:
-        keys = {*Scenario.__struct_encode_fields__, *others, "scenario"}
+        keys = {*Scenario.__struct_encode_fields__, *others, "scenario"} - {"accept"}
         checked = checked_scenario(**{name: given.pop(name) for name in keys & given.keys()})
         given["scenario"] = request.with_name("scenario.toml")
         given["scenario"].write_text(dump_scenario(checked), encoding="utf-8")

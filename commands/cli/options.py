@@ -65,6 +65,8 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     """The `SshAccess` from ``--hosts`` and the other options for hosts."""
     changes: dict[str, Any]
     """Fields of `Scenario` that options set."""
+    accept: Path | None = None
+    accept_all: bool = False
 
     @property
     def subject(self) -> Subject:
@@ -175,6 +177,8 @@ def request_from(values: Mapping[str, Any]) -> Request:
         concurrency=values["concurrency"],
         reach=reach_from(values),
         changes=_changes(values, file or Scenario(workload="")),
+        accept=values.get("accept"),
+        accept_all=values.get("accept_all", False),
     )
     if request.concurrency is not None:
         parse_concurrency(request.concurrency, 1)
@@ -421,12 +425,29 @@ _OUTPUT_OPTIONS: Final = (
     click.option("--quiet", is_flag=True, help="Print no progress."),
 )
 
+_ACCEPT_OPTIONS: Final = (
+    click.option(
+        "--accept",
+        type=click.Path(dir_okay=False, path_type=Path),
+        metavar="FILE",
+        help="The causes in this file are listed, but do not fail (see docs/accepting.md).",
+    ),
+    click.option(
+        "--accept-all", is_flag=True, help="With --accept: add every cause that shows to its file."
+    ),
+)
+
 verbose_option = click.option("--verbose", is_flag=True, help="Print all counters too.")
 
 
 def scenario_options(command: Command) -> Command:
     """Add the options that describe a scenario."""
     return _with_options(command, _SCENARIO_OPTIONS)
+
+
+def accept_options(command: Command) -> Command:
+    """Add ``--accept`` and ``--accept-all``."""
+    return _with_options(command, _ACCEPT_OPTIONS)
 
 
 def host_options(command: Command) -> Command:

@@ -26,6 +26,7 @@ from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, ZEROS
 from harness.checkers.run.crash_facts import in_vain
 from harness.checkers.run.shared_data import DISTURBED
 from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
+from harness.records.cause_groups import groups_of_run
 from harness.records.failure_cause import Cause
 from harness.run_result import RunResult, Summary
 from harness.store import open_run
@@ -56,7 +57,7 @@ def finish(
     summary = Summary.of(summary)
     # A page for a run that was cut off is not worth more time after the budget.
     others = [group for group in summary.set_aside if group["outcome"] != "cut_off"]
-    runs = [summary.run, *(one["run"] for one in [*summary.causes, *others])]
+    runs = [summary.run, *(one["run"] for one in [*summary.causes, *summary.accepted, *others])]
     for run in [*dict.fromkeys(filter(None, runs))][:PAGES_MAX]:
         write_report(open_run(Path(run)))
     if not quiet:
@@ -103,11 +104,13 @@ def print_summary(
     lines += _sharing_hint(summary)
     if len(summary.causes) > (summary.valid is False):
         lines += cause_lines(summary.causes, summary.run)
+    lines += _accepted_lines(summary)
     lines += _wrapped("  error:     ", summary.error)
     if summary.valid is not True:
         lines.append(f"  reproduce: {as_called(summary.command)}")
     if summary.valid is False and shlex.split(summary.command)[1:2] == ["replay"]:
         lines.append(f"  shrink:    {CALLED} shrink {shlex.quote(summary.run)}")
+    lines += _how_to_accept(summary)
     if summary.passed is not None:
         passed = Summary.of(summary.passed)
         lines.append(f"  what the {counted(passed.seeds, 'valid seed')} showed:")
@@ -122,6 +125,33 @@ def print_summary(
         parts = [f"{name} {seconds:.1f} s" for name, seconds in summary.cpu_parts.items()]
         lines += _wrapped("  CPU time:  ", ", ".join(parts))
     click.echo("\n".join([*lines, f"  report:    {summary.report}"]))
+
+
+def _accepted_lines(summary: Summary) -> list[str]:
+    """Return each accepted cause; of a search with the number of its runs, and one of them."""
+    lines = []
+    for group in summary.accepted:
+        entries = group["entries"] or [f"{named_cause(group['cause'])}, of a dependency"]
+        lines += [f"  accepted:  {entry}" for entry in entries]
+        lines += _wrapped("    known:   ", group["known"])
+        if summary.is_search:
+            kept = f"; kept: {group['run']}" if group["run"] else ""
+            lines.append(f"    in {counted(group['runs'], 'run')}{kept}")
+    return lines
+
+
+def _how_to_accept(summary: Summary) -> list[str]:
+    """Return the entries for the causes of a failure. None is wrapped, so that it can be copied."""
+    groups = summary.causes or groups_of_run(summary, accepted=False)
+    known = dict.fromkeys(group.get("known", "") for group in groups)
+    lines = [line for words in known for line in _wrapped("  known:     ", words)]
+    entries = [entry for group in groups for entry in group.get("entries", ())]
+    if entries:
+        lines.append("  accept:    give --accept FILE --accept-all, or write into that file:")
+        lines += [f"    {entry}" for entry in entries[:CAUSES_SHOWN]]
+    if more := len(entries[CAUSES_SHOWN:]):
+        lines.append(f"    # and {more:,} more")
+    return lines
 
 
 def _sharing_hint(summary: Summary) -> list[str]:
@@ -183,9 +213,11 @@ def print_worlds(summaries: Sequence[Summary], places: Sequence[str]) -> None:
         return
     runs = [one for one, _ in passed]
     where = ", then ".join(place for _, place in passed)
+    where += _accepted_phrase(runs)
     whole = len(passed) == len(places)
     lines = [f"VALID  {runs[0].workload}: {where}" if whole else f"passed only with {where}:"]
     lines += [*guarantee_lines(runs), *_wrapped("  faults:    ", faults_phrase(runs))]
+    lines += [line for one in runs for line in _accepted_lines(one)]
     lines += _promise(runs[0], verbose=False)
     lines += [f"  report of {place}: {one.report}" for one, place in passed]
     click.echo("\n".join(lines))
@@ -202,7 +234,7 @@ def finding_lines(results: Mapping[str, Any]) -> list[str]:
     """Return the first finding of each kind, wrapped, with the number of others like it."""
     results = RunResult.of(results)
     kinds = shown_kinds(results) if results.valid is False else []
-    kinds = kinds or alike(results.evidence)
+    kinds = [kind for kind in kinds or alike(results.evidence) if _matters(kind.first, results)]
     lines = []
     causes = sum(is_cause(kind.first) for kind in kinds) if results.valid is False else 0
     shown = max(FINDINGS_SHOWN, min(causes, CAUSES_SHOWN))
@@ -219,6 +251,11 @@ def finding_lines(results: Mapping[str, Any]) -> list[str]:
     if results.valid is False:
         lines += _broken_checkers(results)
     return lines
+
+
+def _matters(found: Finding, results: RunResult) -> bool:
+    """Return whether a finding has a part in the verdict. Accepted causes are listed apart."""
+    return not found.is_accepted and (results.valid is False or not found.is_consequence)
 
 
 def _broken_checkers(results: RunResult) -> list[str]:
@@ -250,7 +287,7 @@ def _counters(summary: Summary) -> list[str]:
 def _unsynced_files(summary: Summary, field: str = UNSYNCED) -> list[str]:
     """Return the files whose lost changes, or `ZEROS`, can explain a finding that is printed."""
     firsts = [kind.first for kind in alike(summary.evidence)[:FINDINGS_SHOWN]]
-    return [path for found in firsts for path in found.get(field, ())]
+    return [path for found in firsts if _matters(found, summary) for path in found.get(field, ())]
 
 
 def _not_fsynced(files: Mapping[str, int]) -> list[str]:
@@ -351,11 +388,17 @@ def print_json(results: Mapping[str, Any]) -> None:
     click.echo(msgspec.json.encode(results).decode())
 
 
+def _accepted_phrase(summaries: Iterable[Summary]) -> str:
+    causes = {group["cause"] for one in summaries for group in one.accepted}
+    return f"; {counted(len(causes), 'accepted cause')}" if causes else ""
+
+
 def _headline(summary: Summary) -> str:
     verdict = verdict_word(summary.valid).upper()
     where = f"{summary.workload} on {summary.get('system') or summary.world}"
+    accepted = _accepted_phrase([summary])
     if not summary.is_search:
-        return f"{verdict}  {where}, seed {summary.seed}"
+        return f"{verdict}  {where}, seed {summary.seed}{accepted}"
     failed, seeds = len(summary.seeds_not_valid), summary.seeds
     unknown = summary.seeds_unknown
     result = "all valid" if summary.valid is True else "each valid on its own"
@@ -370,4 +413,4 @@ def _headline(summary: Summary) -> str:
     interrupted = "; interrupted" if summary.interrupted else ""
     amount = f"{counted(seeds, 'seed')} in {summary.wall_s:.1f} s"
     thin = f"; {thin_phrase(summary.thin)}" if summary.thin else ""
-    return f"{verdict}  {where}: {amount}, {result}{thin}{interrupted}"
+    return f"{verdict}  {where}: {amount}, {result}{accepted}{thin}{interrupted}"

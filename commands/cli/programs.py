@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from commands.campaign.extras import fetch_compiler
+from commands.cli.accepting import with_accepted, write_accepted
 from commands.cli.call_arguments import checked_scenario
 from commands.cli.exit_codes import Exit
 from commands.cli.timestamps import start_time_now
@@ -28,6 +29,8 @@ def run(
     scenario: str | Path | None = None,
     store: str | Path = "store",
     folder: str | Path | None = None,
+    accept: str | Path | None = None,
+    accept_all: bool = False,
     **settings: Any,
 ) -> Result:
     """Run `workload`, or a `scenario`, write its report and return its result.
@@ -37,6 +40,8 @@ def run(
     `folder`. `settings` are those of a scenario, and override it: `nodes`, `concurrency`, `rate`,
     `time_limit_s`, `seed`, `nemesis`, `options`, `world` ... Raises a `HarnessError` for anything
     unknown, and if the system does not start.
+
+    `accept` is a file of causes that do not fail the run; `accept_all` adds its causes to that.
     """
     from cluster.systems.compose.loading import forget_deployments
     from commands.campaign.subjects.catalogue import subject_of
@@ -51,11 +56,18 @@ def run(
         **settings,
     }
     forget_deployments()
-    checked = checked_scenario(**given)
+    if not isinstance(accept, str | Path | None):
+        raise UserMistake(f"accept: give the path of a file, not {type(accept).__name__}")
+    file = Path(accept) if accept else None
+    checked = with_accepted(checked_scenario(**given), file, accept_all=accept_all)
     if subject_of(checked.system).needs_namespaces(checked.world) and os.geteuid() != 0:
+        given |= {"accept": accept, "accept_all": accept_all}
         return load(_in_child("run", store=store, **given).data["run"])  # in a user namespace
     prepare(checked)
-    stored = Path(run_seed(checked, Store(Path(store)), start_time_now()).run)
+    summary = run_seed(checked, Store(Path(store)), start_time_now())
+    if file and accept_all:
+        write_accepted(file, [summary])
+    stored = Path(summary.run)
     write_report(open_run(stored))
     return load(stored)
 

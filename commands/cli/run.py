@@ -12,10 +12,12 @@ import click
 from click.core import ParameterSource
 
 from commands.campaign.run.stages import Stage, listening
+from commands.cli.accepting import write_accepted
 from commands.cli.exit_codes import Exit, exit_for
 from commands.cli.isolation import prepare_worlds
 from commands.cli.options import (
     Request,
+    accept_options,
     host_options,
     output_options,
     request_from,
@@ -23,7 +25,7 @@ from commands.cli.options import (
     system_option,
     verbose_option,
 )
-from commands.cli.output import finish, print_json, print_worlds
+from commands.cli.output import finish, print_json, print_notice, print_worlds
 from commands.cli.parameter_types import LIST
 from commands.cli.progress import Progress, progress
 from commands.cli.timestamps import start_time_now
@@ -52,6 +54,7 @@ QUICK_S = 1.0
 )
 @system_option
 @scenario_options
+@accept_options
 @host_options
 @output_options
 @verbose_option
@@ -86,6 +89,8 @@ def _run(request: Request) -> int:
     scenarios = scenarios_from(request, workload=workload, worlds=worlds)
     prepare_worlds(*scenarios, reach=request.reach)
     summaries = _in_each_world(scenarios, request)
+    if request.accept and request.accept_all:
+        print_notice(write_accepted(request.accept, summaries))
     valid = merge_valid([summary.valid for summary in summaries])
     result: dict[str, Any] = summaries[0]
     if len(scenarios) > 1:

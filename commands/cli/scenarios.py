@@ -9,6 +9,7 @@ import msgspec
 
 from commands.campaign.run.guarantees import EARNING, GUARANTEES
 from commands.campaign.subjects.reference import USUAL
+from commands.cli.accepting import with_accepted
 from commands.cli.options import Request
 from harness.errors import UserMistake
 from harness.scenario import Scenario, check_values, parse_concurrency
@@ -54,7 +55,7 @@ def scenarios_from(
             scenario = msgspec.structs.replace(scenario, concurrency=clients)
         check_values(scenario)
         request.subject.check(scenario)
-        scenarios.append(scenario)
+        scenarios.append(with_accepted(scenario, request.accept, accept_all=request.accept_all))
     return scenarios
 
 

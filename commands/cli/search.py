@@ -14,10 +14,12 @@ import click
 import msgspec
 from click.core import ParameterSource
 
+from commands.cli.accepting import write_accepted
 from commands.cli.exit_codes import exit_for
 from commands.cli.isolation import prepare_first_start, prepare_worlds
 from commands.cli.options import (
     Request,
+    accept_options,
     jobs_option,
     known_in,
     output_options,
@@ -94,6 +96,7 @@ FRESH_SEEDS = 1_000_000
 )
 @scheduler_option
 @scenario_options
+@accept_options
 @output_options
 @verbose_option
 def command(
@@ -206,6 +209,8 @@ def _conclude(summary: Summary, request: Request) -> int:
     elif not summary.runs["not_started"]:
         lines = ["the budget ended before any seed; give a larger one", *account_lines(summary)]
         print_notice("\n".join(lines))
+    if request.accept and request.accept_all:
+        print_notice(write_accepted(request.accept, [summary]))
     if request.json:
         print_json(summary)
     return exit_for(summary.valid, interrupted=summary.interrupted)
@@ -299,7 +304,7 @@ def _search_like(
             "--like replays one order of events in this process, so --wide, --mixed, "
             "--keep-going and --scheduler do not apply"
         )
-    if request.workload is not None or request.changes:
+    if request.workload is not None or request.changes or request.accept:
         raise UserMistake(
             "--like takes the scenario from its run; give no workload, --scenario or scenario "
             "option"

@@ -30,6 +30,8 @@ class Finding(Record):
 
     is_consequence: bool = False
     """Whether it merely follows from another finding, see `harness.checkers.consequences`."""
+    is_accepted: bool = False
+    """Whether it does not fail the run, see `harness.checkers.acceptance`."""
     stays_down: bool = False
     """Whether its node did not serve at the end of the run."""
     blocks_pass: bool = False

@@ -2,7 +2,7 @@
 
 Wrong or lost data comes first. Then each failing checker is heard once before any is heard again,
 by the gravity of its promise (`harness.checkers.traits.Promise`). Among equals the earliest finding
-leads, because it is nearest to the bug. Mere consequences follow all causes.
+leads, because it is nearest to the bug. Accepted causes and mere consequences follow all others.
 """
 
 from collections.abc import Iterable, Mapping
@@ -14,7 +14,7 @@ from harness.checkers.finding import STIMULUS, Finding
 from harness.checkers.invariant_names import named_finding
 from harness.checkers.signature import Cause, cause_in
 from harness.checkers.stored_traits import stored_traits
-from harness.checkers.traits import PROMISES
+from harness.checkers.traits import PROMISES, Traits
 
 _LATER: Final = 2**63
 
@@ -34,33 +34,45 @@ class FindingKind(msgspec.Struct, frozen=True):
 def finding_kinds(checkers: Mapping[str, Mapping[str, Any]]) -> list[FindingKind]:
     """Return the findings of ``checkers`` in results.json; those of failed checkers come first."""
     ordered: list[tuple[tuple[Any, ...], FindingKind]] = []
+    every = [found for checker in checkers.values() for found in checker.get("evidence") or ()]
+    has_accepted = any(Finding.of(found).is_accepted for found in every)
     for name, checker in checkers.items():
         if not checker.get("evidence"):
             continue
         valid, traits = checker.get("valid"), stored_traits(name, checker)
         severity = 0 if valid is False else 1 if valid == "unknown" else 2
-        evidence = [Finding.of({**found, "checker": name}) for found in checker["evidence"]]
-        evidence.sort(key=lambda found: (not is_cause(found), _moment(found)))
-        if traits.first_explains_rest:
-            evidence[1:] = [one.replace(signed_as=evidence[0].invariant) for one in evidence[1:]]
+        evidence = in_order(name, checker["evidence"], traits)
         gravity = PROMISES.index(traits.promise)
         for number, kind in enumerate(alike(evidence)):
             is_minor = not (is_cause(kind.first) if valid is False else traits.explains_unknown)
-            rank = (severity, is_minor, traits.promise != "data", number > 0, gravity)
+            # In a run that is unknown beside accepted causes, the reason for that comes first.
+            is_excused = has_accepted and (kind.first.is_accepted or kind.first.is_consequence)
+            rank = (is_excused, severity, is_minor, traits.promise != "data", number > 0, gravity)
             ordered.append(((*rank, _moment(kind.first)), kind))
     return [kind for _, kind in sorted(ordered, key=lambda pair: pair[0])]
 
 
+def in_order(checker: str, findings: Iterable[Mapping[str, Any]], traits: Traits) -> list[Finding]:
+    """Return copies of the findings of one checker, its causes first, each with its signature."""
+    evidence = [Finding.of({**found, "checker": checker}) for found in findings]
+    evidence.sort(key=lambda found: (not is_cause(found), _moment(found)))
+    if traits.first_explains_rest:
+        evidence[1:] = [one.replace(signed_as=evidence[0].invariant) for one in evidence[1:]]
+    return evidence
+
+
 def is_cause(found: Finding) -> bool:
-    """Return whether this finding of a failed checker shows a bug of its own."""
-    return not found.is_consequence and found.invariant != STIMULUS
+    """Return whether this finding of a failed checker shows a bug of its own that fails the run."""
+    return not (found.is_consequence or found.is_accepted) and found.invariant != STIMULUS
 
 
 def alike(evidence: Iterable[Mapping[str, Any]]) -> list[FindingKind]:
-    """Group findings by signature, in the order in which the signatures appear."""
-    kinds: dict[Cause, list[Finding]] = {}
-    for found in evidence:
-        kinds.setdefault(cause_in(found).signature, []).append(Finding.of(found))
+    """Group findings by signature, in the order in which the signatures appear. Accepted findings
+    form groups of their own.
+    """
+    kinds: dict[tuple[Cause, bool], list[Finding]] = {}
+    for found in map(Finding.of, evidence):
+        kinds.setdefault((cause_in(found).signature, found.is_accepted), []).append(found)
     return [FindingKind(first, others) for first, *others in kinds.values()]
 
 

@@ -6,12 +6,14 @@ The cause of an invalid run is the one that shrinking preserves
 that returned unknown.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Protocol
 
 import msgspec
 
+from harness.checkers.acceptance import MASKED, Sighting
 from harness.checkers.checker import Valid, verdict_word
+from harness.checkers.entries import without_covered
 from harness.records.failure_cause import causes_of, main_cause
 from harness.run_result import RunResult
 
@@ -48,6 +50,11 @@ class Group(msgspec.Struct, frozen=True):
     run: str
     valid: Valid = False
     """The verdict of its runs."""
+    entries: list[str] = []
+    """The lines that accept it; none for a weakness of a dependency."""
+    known: str = ""
+    checker: str = ""
+    """See `Sighting`."""
 
 
 def cause_of(results: Mapping[str, Any]) -> str:
@@ -60,6 +67,8 @@ def cause_of(results: Mapping[str, Any]) -> str:
     if cause := main_cause(run):
         return cause.stored
     names = [name for name, checker in run.checkers.items() if checker.valid == run.valid]
+    if run.is_masked:
+        names = [MASKED]
     return f"{', '.join(names)}: {verdict_word(run.valid)}"
 
 
@@ -87,3 +96,25 @@ def grouped(briefs: Iterable[FailedRun]) -> list[Group]:
         else:
             groups[brief.cause] = msgspec.structs.replace(group, runs=group.runs + 1)
     return sorted(groups.values(), key=lambda group: -group.runs)
+
+
+def with_entries(groups: Iterable[Group], sightings: Collection[Sighting]) -> list[Group]:
+    """Return `groups` with what the `sightings` of their causes tell."""
+    completed = []
+    for group in groups:
+        own = [one for one in sightings if one.cause == group.cause]
+        entries = without_covered(one.entry for one in own if not one.of_dependency)
+        known = max((one.known for one in own), default="")
+        checker = own[0].checker if own else ""
+        completed.append(
+            msgspec.structs.replace(group, entries=entries, known=known, checker=checker)
+        )
+    return completed
+
+
+def groups_of_run(results: RunResult, *, accepted: bool) -> list[dict[str, Any]]:
+    """Return the causes of one run that are `accepted`, or the others, as results store groups."""
+    sightings = [one for one in results.sightings if one.is_accepted == accepted]
+    causes = dict.fromkeys(one.cause for one in sightings)
+    groups = [Group(cause, 1, results.seed, "") for cause in causes]
+    return [msgspec.to_builtins(group) for group in with_entries(groups, sightings)]

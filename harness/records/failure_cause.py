@@ -72,6 +72,8 @@ def other_causes(cause: Cause, results: Mapping[str, Any]) -> list[str]:
 
 def _causing(results: Mapping[str, Any]) -> list[FindingKind]:
     """Return the findings of each cause. An invalid run has one, whatever its checkers wrote."""
+    if results.get("accepted") and results["valid"] is not False:
+        return []
     failed = {
         name: checker.replace(evidence=checker.evidence or [{}])
         for name, checker in RunResult.of(results).checkers.items()

@@ -9,12 +9,13 @@ from typing import Final
 
 from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.world import World
-from harness.checkers.checker import Run, check_safely
+from harness.checkers.acceptance import NOTHING_ACCEPTED, Acceptance
+from harness.checkers.checker import Run
 from harness.checkers.linearizable.compiled import only_if_quick
 from harness.generator import SECOND_NS
 from harness.history.journal import Journal
 from harness.runner.test import Test
-from harness.verdict import safety_checkers
+from harness.verdict import fails_so_far, safety_checkers
 
 INTERVAL_NS: Final = SECOND_NS // 2
 PAUSE_IN_CHECKS: Final = 20
@@ -26,10 +27,16 @@ EVENTS_MAX: Final = 20_000
 
 
 async def watch_for_failure(
-    test: Test, world: World, journal: Journal, signals: RunSignals, cpu_ns: Callable[[], int]
+    test: Test,
+    world: World,
+    journal: Journal,
+    signals: RunSignals,
+    cpu_ns: Callable[[], int],
+    *,
+    acceptance: Acceptance = NOTHING_ACCEPTED,
 ) -> None:
-    """Set `RunSignals.has_failed` once the history in `journal` violates safety. `cpu_ns` tells
-    the processor time that was used so far.
+    """Set `RunSignals.has_failed` once the history in `journal` violates safety for a cause that is
+    not accepted. `cpu_ns` tells the processor time that was used so far.
     """
     checkers = safety_checkers(test.checkers)
     await world.sleep(INTERVAL_NS)
@@ -44,7 +51,7 @@ async def watch_for_failure(
             is_cut_off=True,
         )
         with only_if_quick():
-            signals.has_failed = any(check_safely(one, run).valid is False for one in checkers)
+            signals.has_failed = fails_so_far(checkers, run, acceptance)
         if signals.has_failed:
             journal.note(world.now_ns(), "the history is invalid, so no further fault begins")
             return

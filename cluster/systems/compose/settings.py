@@ -23,7 +23,7 @@ _OF_SERVICES = {"group": str, "job": bool, "spare": bool, **dict.fromkeys(LOGIN,
 _TYPES = {str: "text, in quotes", bool: "true or false", list: "a list of names"}
 _AT_THE_TOP = (
     *("name", "faults", "promises", "source", "maintenance", "log_errors", "settle_s", "timeout_s"),
-    "shares_data",
+    *("shares_data", "workloads"),
     *("final_timeout_s", "ready_timeout_s", "recovery_timeout_s", "failover_timeout_s"),
 )
 

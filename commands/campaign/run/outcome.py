@@ -15,12 +15,14 @@ from commands.campaign.project.extensions import keep_files
 from commands.campaign.project.keeping import Used, keep_project
 from commands.campaign.run.shared_plan import Planned
 from commands.campaign.run.stages import CHECKERS, report_stage
+from harness.checkers.acceptance import EVERY_CAUSE, MASKED, Acceptance
 from harness.checkers.checker import Checker, Run
 from harness.checkers.composition import compose_checkers
 from harness.checkers.run.cut_off import Unfinished
 from harness.code_version import environment
 from harness.history.journal import Journal
 from harness.history.operation import Operation
+from harness.records.cause_groups import groups_of_run
 from harness.run_result import RunResult
 from harness.scenario import Scenario, dump_scenario
 from harness.store import RunFolder
@@ -60,6 +62,7 @@ def judge_run(
     raft: Checker | None,
     draws: dict[str, list[int]],
     ledgers: Mapping[str, Iterable[LedgerPart]] = MappingProxyType({}),
+    acceptance: Acceptance | None = None,
     **about_the_run: Any,
 ) -> Finished:
     """Judge a finished run. `raft` checks the Raft invariants: during a simulated run, after a real
@@ -79,13 +82,14 @@ def judge_run(
         is_cut_off=any(isinstance(one, Unfinished) for one in plan.test.checkers),
     )
     judgement = judge(
-        compose_checkers([*plan.test.checkers, *([raft] if raft else ())]),
+        compose_checkers([*plan.test.checkers, *([raft] if raft else ())], reserved=[MASKED]),
         run,
         stimuli=plan.test.stimuli,
         harness_facts=journal.facts,
         harness_error=journal.first_error,
+        acceptance=acceptance or Acceptance(scenario.accept),
     )
-    return Finished(
+    finished = Finished(
         scenario=scenario,
         results=results(
             judgement,
@@ -107,6 +111,20 @@ def judge_run(
         trace=trace,
         draws=draws,
     )
+    return _with_accepted(finished)
+
+
+def _with_accepted(finished: Finished) -> Finished:
+    """List the accepted causes in the results. A scenario that accepted every cause gets their
+    entries instead, so that it repeats this run and yet fails for a new cause.
+    """
+    scenario, judged = finished.scenario, finished.results
+    if accepted := groups_of_run(judged, accepted=True):
+        judged = judged.replace(accepted=accepted)
+    if EVERY_CAUSE in scenario.accept:
+        entries = {*scenario.accept, *judged.accepted_entries} - {EVERY_CAUSE}
+        scenario = msgspec.structs.replace(scenario, accept=sorted(entries))
+    return msgspec.structs.replace(finished, scenario=scenario, results=judged)
 
 
 async def final_state(world: World, groups: int) -> dict[str, dict[str, Any]]:
@@ -129,7 +147,8 @@ def store_run(finished: Finished, folder: RunFolder) -> None:
     copies = finished.scenario.keep_program
     keep_files(folder, copies=copies)
     passed = finished.results.valid is True
-    keep_project(finished.scenario, finished.used, folder, copies=copies and not passed)
+    may_be_replayed = not passed or bool(finished.results.accepted)
+    keep_project(finished.scenario, finished.used, folder, copies=copies and may_be_replayed)
     if not folder.history.exists():
         with folder.open_history() as file:
             journal = Journal(file)

@@ -59,6 +59,8 @@ def store_finished(
     results = finished.results.replace(command=command, started=folder.start_time)
     store_run(msgspec.structs.replace(finished, results=results), folder)
     summary = Summary.of(results).replace(run=str(folder.path), report=str(folder.report))
+    if summary.accepted:
+        summary = summary.replace(accepted=[one | {"run": summary.run} for one in summary.accepted])
     return with_cpu_parts(summary, [finished.cpu_parts])
 
 

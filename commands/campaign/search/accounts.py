@@ -14,15 +14,17 @@ import msgspec
 
 from commands.campaign.search.run_record import (
     CUT_OFF,
+    LATE,
     NOT_STARTED,
     TRIAL,
     UNCHECKED,
     RunRecord,
     State,
 )
+from harness.checkers.acceptance import Sighting
 from harness.checkers.checker import verdict_word
 from harness.checkers.run import cut_off
-from harness.records.cause_groups import Group, grouped
+from harness.records.cause_groups import Group, grouped, with_entries
 
 OUTCOMES: Final = ("valid", "invalid", "unknown", "not_started", "cut_off")
 _WITHOUT_VERDICT: Final = {CUT_OFF: "cut_off", UNCHECKED: "cut_off", NOT_STARTED: "not_started"}
@@ -63,7 +65,24 @@ def causes_in(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> list[G
     known = {group.cause for group in of_seeds}
     # A late run adds to no count, which would then depend on the number of workers.
     late = _by_cause(record for record in others if record.is_finding)
-    return [*of_seeds, *(group for group in late if group.cause not in known)]
+    groups = [*of_seeds, *(group for group in late if group.cause not in known)]
+    return with_entries(groups, _sightings([*seeds, *others], accepted=False))
+
+
+def accepted_in(records: Sequence[RunRecord]) -> list[Group]:
+    """Return the accepted causes of these runs, each with a run that was kept."""
+    records = [one for one in records if one.state != LATE]
+    groups = grouped(
+        msgspec.structs.replace(one, cause=cause, valid=False)
+        for one in sorted(records, key=lambda one: not one.run)
+        for cause in one.accepted_causes
+    )
+    return with_entries(groups, _sightings(records, accepted=True))
+
+
+def _sightings(records: Iterable[RunRecord], *, accepted: bool) -> list[Sighting]:
+    every = dict.fromkeys(one for record in records for one in record.sightings)
+    return [one for one in every if one.is_accepted == accepted]
 
 
 def _by_cause(records: Iterable[RunRecord]) -> list[Group]:

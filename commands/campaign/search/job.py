@@ -72,6 +72,7 @@ _OF_ALL_SEEDS = (
     "seeds_unknown",
     "seeds_not_valid",
     "causes",
+    "accepted",
     "runs",
     "set_aside",
     "thin",
@@ -163,7 +164,8 @@ def _run_to_show(found: Search, runner: Runner) -> RunFolder:
         if not attempt.scenario.simulated:
             run = run or example.run
         elif run:
-            runner.remove(example.run)
+            if all(group.run != example.run for group in found.accepted):
+                runner.remove(example.run)
         else:
             # The line above may have removed it, if a night has continued this search.
             is_stored = example.run and RunFolder(Path(example.run)).results.exists()
@@ -184,6 +186,7 @@ def _summary(scenario: Scenario, found: Search, mode: SearchMode, folder: RunFol
         seeds_unknown=sum(record.valid == "unknown" for record in found.records),
         seeds_not_valid=[record.seed for record in found.records if record.valid is not True],
         causes=msgspec.to_builtins(found.causes),
+        accepted=msgspec.to_builtins(found.accepted),
         wall_s=round(found.wall_s, 3),
         interrupted=found.interrupted,
         thin=found.thin,
@@ -226,7 +229,8 @@ def _with_passed_seeds(
     passed = [one for one in found.records if one.valid is True]
     facts, searching = summed_facts(passed), subject_of(scenario.system).searching
     seen = searching.went_through(scenario, facts, _passed_workloads(found), profiles=mode.profiles)
-    totals = Summary(valid=True, seeds=len(passed), facts=facts).replace(**seen)
+    totals = Summary(valid=True, seeds=len(passed), facts=facts, accepted=summary.accepted)
+    totals = totals.replace(**seen)
     return summary.replace(passed=totals.replace(checkers=_checkers(found))) if passed else summary
 
 

@@ -19,7 +19,7 @@ from commands.campaign.run.executor import Workers, executor_for
 from commands.campaign.run.guarantees import needed_guarantees
 from commands.campaign.run.interrupts import deferring_interrupts
 from commands.campaign.run.places import Say, ignore
-from commands.campaign.search.accounts import causes_in
+from commands.campaign.search.accounts import accepted_in, causes_in
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.budget import budget_from
 from commands.campaign.search.loop import SearchLoop
@@ -70,6 +70,7 @@ class Search(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True):
     seeds_with: dict[str, int]
     """Fact -> number of runs in which it was above zero."""
     causes: list[Group]
+    accepted: list[Group] = []
     cells: dict[Cell, int]
     """Cell -> number of runs that covered it."""
     passed: dict[str, dict[str, Any]] = {}
@@ -166,6 +167,7 @@ def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: floa
         facts=summed_facts(seeds),
         seeds_with=dict(seeds_with),
         causes=causes_in(seeds, recorder.others),
+        accepted=accepted_in([*seeds, *recorder.others]),
         cells=planner.steering.runs_by_cell(),
         passed=planner.passed,
         valid_example=(example, planner.attempt_of(example)) if example else None,

@@ -1,8 +1,8 @@
 """Record the runs of a search, announce its failures, and decide which runs stay in the store.
 
-These stay: the first run of each cause, every run that was announced, one example of each group in
-`commands.campaign.search.accounts`, and a valid run to show. A seed in real time that did not pass
-stays too, because it may never come again.
+These stay: the first run of each cause, accepted or not, every run that was announced, one example
+of each group in `commands.campaign.search.accounts`, and a valid run to show. A seed in real time
+that did not pass stays too, because it may never come again.
 """
 
 from __future__ import annotations
@@ -60,6 +60,7 @@ class Recorder:
         self.announced = {cause for one in earlier if one.is_failure for cause in one.causes}
         self._announced_runs: set[str] = set()
         self._kept_causes: dict[tuple[Valid, bool], set[str]] = defaultdict(set)
+        self._kept_accepted: set[str] = set()
         self._kept_groups: set[tuple[str, ...]] = set()
         self._valid_runs: dict[Path | None, str] = {}
         for record in earlier:
@@ -91,7 +92,9 @@ class Recorder:
         else:
             record = replace(record, facts={})
         unneeded = ""
-        if not self._stays(record, has_stopped=has_stopped):
+        if self._has_new_accepted(record):
+            record = replace(record, run=self._stored(result))
+        elif not self._stays(record, has_stopped=has_stopped):
             unneeded, record = record.run, replace(record, run="")
         elif record.valid is not True:
             record = replace(record, run=self._stored(result))
@@ -127,8 +130,13 @@ class Recorder:
                 "they share keys or a table, or need more time"
             )
 
+    def _has_new_accepted(self, record: RunRecord) -> bool:
+        kept = self._kept_accepted
+        is_new = not kept.issuperset(record.accepted_causes)
+        return is_new and record.state != LATE and len(kept) < CAUSES_KEPT_MAX
+
     def _stays(self, record: RunRecord, *, has_stopped: bool) -> bool:
-        if record.state == COUNTED and not self._is_simulated:
+        if record.state == COUNTED and not (self._is_simulated or record.is_masked):
             return True
         if record.valid is True:
             return record.state == COUNTED and self._is_better_example(record)
@@ -153,6 +161,9 @@ class Recorder:
     def _add(self, record: RunRecord) -> str:
         """Count `record`, and return the folder of the valid run whose place it takes, if any."""
         self.has_failure = self.has_failure or record.is_failure
+        must_stay = self._has_new_accepted(record)
+        if must_stay:
+            self._kept_accepted.update(record.accepted_causes)
         if record.state == COUNTED or record.is_finding:
             self._causes_like(record).update(record.causes)
         elif record.run:
@@ -167,7 +178,8 @@ class Recorder:
         self.valid_example = record
         # In real time each workload keeps one, and each has its own folder in the store.
         key = None if self._is_simulated else Path(record.run).parent
-        older, self._valid_runs[key] = self._valid_runs.get(key, ""), record.run
+        older = self._valid_runs.get(key, "")
+        self._valid_runs[key] = "" if must_stay else record.run
         return older
 
     def _causes_like(self, record: RunRecord) -> set[str]:

@@ -12,6 +12,7 @@ import msgspec
 from cluster.reference.old_fields import OldFields
 from commands.campaign.search.attempt import Attempt, How
 from commands.campaign.search.joint_workloads import is_excused
+from harness.checkers.acceptance import Sighting
 from harness.checkers.checker import Valid
 from harness.checkers.finding_order import summary
 from harness.checkers.run.cut_off import BUDGET, WAITED
@@ -71,10 +72,19 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     further_causes: tuple[str, ...] = ()
     blocks_pass: bool = False
     """Whether it is unknown for a reason that no number of valid seeds makes up for."""
+    sightings: tuple[Sighting, ...] = ()
+    is_complete: bool = False
+    is_masked: bool = False
+    """See `RunResult` for these three."""
+
+    @property
+    def accepted_causes(self) -> tuple[str, ...]:
+        """The signatures of its accepted causes."""
+        return tuple(dict.fromkeys(one.cause for one in self.sightings if one.is_accepted))
 
     @property
     def causes(self) -> tuple[str, ...]:
-        """All its causes, the main one first."""
+        """Its causes that are not accepted, the main one first."""
         return (self.cause, *self.further_causes) if self.cause else ()
 
     @property
@@ -130,8 +140,13 @@ def result_of(attempt: Attempt, results: RunResult, run: str = "") -> AttemptRes
         state=state,
         what=_trial_words(results) if state == TRIAL else "",
         first_start_s=results.first_start_ns / SECOND_NS,
-        waited_s=results.facts.get(WAITED, 0.0) if results.is_cut_off else 0.0,
+        waited_s=results.facts.get(WAITED, 0.0)
+        if results.is_cut_off and not results.is_masked
+        else 0.0,
         blocks_pass=results.blocks_pass and state == COUNTED,
+        sightings=tuple(results.sightings),
+        is_complete=results.is_complete,
+        is_masked=results.is_masked,
     )
     needs_more_time = results.needs_more_time and not results.is_cut_off
     return AttemptResult(attempt, record, [], {}, results.checkers, needs_more_time)

@@ -53,15 +53,18 @@ def judge_search(records: Sequence[RunRecord], demands: Demands, wall_s: float) 
     """Return the verdict on all runs that a search has begun."""
     if failure := next((one for one in records if one.is_failure), None):
         return SearchVerdict(False, failure)
-    seeds = [one for one in records if one.state == COUNTED]
+    masked = [one for one in records if one.state == COUNTED and one.is_masked]
+    seeds = [one for one in records if one.state == COUNTED and not one.is_masked]
     unknown = [one for one in seeds if one.valid == "unknown"]
     blocking = [one for one in records if one.blocks_pass]
     # Nights that an earlier release began do not mark their stuck runs.
     blocking += [one for one in unknown if is_stuck(one, records)]
-    if blocking or len(unknown) > UNKNOWN_SHARE_MAX * len(seeds):
+    if blocking or len(unknown) > UNKNOWN_SHARE_MAX * (len(seeds) + len(masked)):
         return SearchVerdict("unknown", (blocking or unknown)[0])
     if lost := [one for one in records if one.state in (NOT_STARTED, ERROR)]:
         return SearchVerdict("unknown", reasons=[f"seed {lost[0].seed} could not be run"])
+    if masked and not _makes_up_for(masked, [one for one in seeds if one.valid is True]):
+        return SearchVerdict("unknown", masked[0])
     if not seeds:
         return SearchVerdict("unknown", reasons=["no seed has ended"])
     # Enough for all kinds of fault at this pace, and at least twice as long.
@@ -94,11 +97,21 @@ def judge_search(records: Sequence[RunRecord], demands: Demands, wall_s: float) 
     return SearchVerdict(True, thin={"missing": missing, "budget": budget} if missing else {})
 
 
+def _makes_up_for(masked: Sequence[RunRecord], valid: Sequence[RunRecord]) -> bool:
+    """Return whether a valid run has read its data back, after faults if the search had any."""
+
+    def had_faults(records: Sequence[RunRecord]) -> bool:
+        return any(struck_kinds(one.facts) for one in records)
+
+    return had_faults(valid) if had_faults(masked) else bool(valid)
+
+
 def summed_facts(records: Iterable[RunRecord]) -> dict[str, Any]:
-    """Return the sums of the facts of these runs."""
+    """Return the sums of the facts of these runs. Nothing has held through a masked one."""
     total: dict[str, Any] = {}
     for record in records:
-        sum_facts(total, record.facts)
+        if not record.is_masked:
+            sum_facts(total, record.facts)
     return total
 
 

@@ -47,7 +47,7 @@ from commands.campaign.systems.plan import (
     plan_system,
     system_with_options,
 )
-from commands.campaign.systems.services import check_services
+from commands.campaign.systems.services import acceptance_of, check_services
 from commands.campaign.systems.versions import first_versions, running_versions
 from harness.checkers.run.cut_off import longest_wait
 from harness.errors import UserMistake
@@ -198,6 +198,7 @@ def judge_system(
         trace=observed.trace,
         state=observed.state,
         raft=None,
+        acceptance=acceptance_of(system, plan.scenario),
         draws=observed.draws,
         fingerprint=fingerprint,
         duration_ns=observed.duration_ns,

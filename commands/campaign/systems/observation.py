@@ -19,6 +19,7 @@ from cluster.worlds.tape import Tape
 from commands.campaign.run.cutting_off import LOOK_S, OutOfTime, is_cut, may_be_cut
 from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.plan import SystemPlan, plan_system
+from commands.campaign.systems.services import acceptance_of
 from harness.checkers.run.cut_off import Wait
 from harness.checkers.run.late_jobs import ENDED_LATE
 from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
@@ -174,7 +175,10 @@ def _end_early_if_it_fails(plan: SystemPlan, world: SystemWorld, journal: Journa
 
         # Computing takes no time in a simulation.
         cpu_ns = (lambda: 0) if scenario.simulated else time.thread_time_ns
-        world.spawn(watch_for_failure(plan.test, world, journal, world.signals, cpu_ns))
+        accepted = acceptance_of(world.system, scenario)
+        world.spawn(
+            watch_for_failure(plan.test, world, journal, world.signals, cpu_ns, acceptance=accepted)
+        )
 
 
 async def _watch_the_time(world: SystemWorld) -> None:

@@ -19,6 +19,7 @@ from cluster.systems.services import (
     tells_leader,
 )
 from cluster.systems.system import Service, System
+from harness.checkers.acceptance import Acceptance
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.raft.unexpected_exits import UnexpectedExits
 from harness.checkers.run.circumstances import WithCircumstances
@@ -152,6 +153,15 @@ class _ForSomeNodes:
         """See `Checker`."""
         trace = [event for event in run.trace if event.node in self._nodes]
         return self._checker.check(msgspec.structs.replace(run, trace=trace))
+
+
+def acceptance_of(system: System, scenario: Scenario) -> Acceptance:
+    """Return what a run of `system` accepts, and which weaknesses its nodes are known for."""
+    kinds = {node: kind_of(system, service_of(node)) for node in all_nodes(system, scenario.nodes)}
+    return Acceptance(
+        scenario.accept,
+        weaknesses={node: kind.known_weaknesses for node, kind in kinds.items()},
+    )
 
 
 def all_may_exit(system: System) -> bool:

@@ -7,6 +7,7 @@ fails after a power loss that took changes from it. Any other finding gets `with
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
 from itertools import islice
 from typing import Any
 
@@ -15,6 +16,7 @@ import msgspec
 from cluster.node_names import is_majority
 from cluster.trace import Event, Fault, Stopped, WorkLost, ZerosLeft
 from harness.checkers.checker import Checker, Run, Verdict
+from harness.checkers.finding import Finding
 from harness.checkers.raft.replica_state import is_disk_fault, is_file_damage
 from harness.checkers.run.crash_facts import failed_stops
 from harness.checkers.traits import traits_of
@@ -36,6 +38,15 @@ _LASTING = {
     "clock-set": ("a wrong clock", "clock-right"),
 }
 """Action -> its words, and the action that ends it."""
+_CLEAN_STOP = "a clean stop"
+_DAMAGE = "damaged files"
+_FAILING_DISK = "a failing disk"
+FAULT_WORDS = (
+    *_CRASHES.values(),
+    *(words for words, _ in _LASTING.values()),
+    *(_CLEAN_STOP, _DAMAGE, _FAILING_DISK),
+)
+"""All kinds of fault that can be named with a finding."""
 
 
 class WithCircumstances:
@@ -49,9 +60,46 @@ class WithCircumstances:
         verdict = self.checker.check(run)
         if verdict.valid is not False:
             return verdict
-        operations = {end: one for one in paired(run.history) for end in (one.called, one.index)}
+        operations = _by_place(run.history)
         evidence = [{**one, **_circumstances(one, operations, run)} for one in verdict.evidence]
         return msgspec.structs.replace(verdict, evidence=evidence)
+
+
+class FaultsBefore:
+    """Tells after which kinds of fault the wrong data of a run showed."""
+
+    def __init__(self, run: Run) -> None:
+        self._history = run.history
+        self._events = [one for one in run.trace if isinstance(one, Fault | Stopped | WorkLost)]
+
+    @cached_property
+    def _operations(self) -> dict[int, Paired]:
+        return _by_place(self._history)
+
+    def of(self, found: Finding) -> tuple[frozenset[str], frozenset[str]]:
+        """Return the kinds of fault that may have caused a finding, and those of them to blame.
+
+        All are to blame, unless a power loss has taken something: then the others only came along.
+        """
+        since_ns, until_ns = self._span_ns(found)
+        kinds = frozenset(words for words, _ in _struck(self._events, since_ns, until_ns))
+        losses = [one for one in self._events if isinstance(one, WorkLost)]
+        if any(since_ns < one.at_ns <= until_ns for one in losses):
+            kinds |= {_CRASHES["power"]}  # also if the node was down already
+            return kinds, kinds & {_CRASHES["power"], _DAMAGE}
+        return kinds, kinds
+
+    def _span_ns(self, found: Finding) -> tuple[int, int]:
+        """Return when the data was last known to be right, and when it was seen to be wrong."""
+        named = _named(found, self._operations, self._history)
+        if not named:
+            return 0, found.time_ns if found.time_ns and found.time_ns > 0 else NEVER
+        since_ns = min(one.called_ns for one in named)
+        until_ns = max(max(one.called_ns, one.returned_ns) for one in named)
+        if len(named) > 1:
+            return since_ns, until_ns
+        # A single operation is a write that was lost later, or a read that shows earlier harm.
+        return (since_ns, NEVER) if "lost" in (found.invariant, found.message) else (0, until_ns)
 
 
 def with_earlier_losses(verdict: Verdict, trace: Sequence[Event]) -> Verdict:
@@ -126,13 +174,24 @@ def _completions(history: Sequence[Operation], since: int, f: str) -> Iterator[i
             yield from islice((at for at in later if history[at].process == process), 1)
 
 
+def _by_place(history: Sequence[Operation]) -> dict[int, Paired]:
+    return {end: one for one in paired(history) for end in (one.called, one.index)}
+
+
+def _named(
+    found: Mapping[str, Any], operations: Mapping[int, Paired], history: Sequence[Operation]
+) -> list[Paired]:
+    """Return the operations that show a finding."""
+    shown = steps_of_loss(found, history) or found.get("operations", ())
+    ends = [one.get("called", -1) if isinstance(one, dict) else one for one in shown]
+    return [operations[end] for end in ends if end in operations]
+
+
 def _circumstances(
     found: Mapping[str, Any], operations: Mapping[int, Paired], run: Run
 ) -> dict[str, Any]:
     loss = steps_of_loss(found, run.history)
-    shown = loss or found.get("operations", ())
-    ends = [one.get("called", -1) if isinstance(one, dict) else one for one in shown]
-    named = [operations[end] for end in ends if end in operations]
+    named = _named(found, operations, run.history)
     if not named:
         zeros = _zeros(run.trace, found.get("time_ns", NEVER), found.get("node"))
         return {UNSYNCED: files, **zeros} if (files := _lost_by_node(found, run.trace)) else zeros
@@ -204,6 +263,13 @@ def _files(lost: Sequence[WorkLost]) -> list[str]:
 
 def _faults(trace: Sequence[Event], since_ns: int, until_ns: int) -> list[str]:
     """Return each kind of fault that struck or lasted in this time, with its nodes."""
+    struck = _struck(trace, since_ns, until_ns)
+    nodes = {words: sorted(node for kind, node in struck if kind == words) for words, _ in struck}
+    return [f"{words} of {', '.join(hit)}" if any(hit) else words for words, hit in nodes.items()]
+
+
+def _struck(trace: Sequence[Event], since_ns: int, until_ns: int) -> list[tuple[str, str]]:
+    """Return the words and the node of the faults that struck or lasted in this time."""
     struck: dict[tuple[str, str], str] = {}
     """Words and node -> the action that ends it."""
     failed = [*failed_stops(trace)]
@@ -215,16 +281,15 @@ def _faults(trace: Sequence[Event], since_ns: int, until_ns: int) -> list[str]:
         elif not isinstance(event, Fault) or event in failed:
             continue
         elif event.action == "clean-stop" and event.at_ns > since_ns:
-            struck["a clean stop", event.node] = ""
+            struck[_CLEAN_STOP, event.node] = ""
         elif is_file_damage(event):
-            struck["damaged files", event.node] = ""
+            struck[_DAMAGE, event.node] = ""
         elif is_disk_fault(event):
-            struck["a failing disk", event.node] = "disk-heal"
+            struck[_FAILING_DISK, event.node] = "disk-heal"
         elif event.action in _LASTING and event.target:
             words, end = _LASTING[event.action]
             struck[words, event.node] = end
         elif event.at_ns <= since_ns:
             ended = (event.action, event.node)
             struck = {key: end for key, end in struck.items() if (end, key[1]) != ended}
-    nodes = {words: sorted(node for kind, node in struck if kind == words) for words, _ in struck}
-    return [f"{words} of {', '.join(hit)}" if any(hit) else words for words, hit in nodes.items()]
+    return [*struck]

@@ -146,6 +146,8 @@ def test_results_hold_everything() -> None:
     made = results(judged, workload="register", world="sim", seed=7, fingerprint="ab")
 
     assert made == {
+        "sightings": [{"cause": "b: violation (b)", "checker": "b", "entry": "b: violation (b)"}],
+        "is_read_back": True,
         "valid": False,
         "workload": "register",
         "world": "sim",

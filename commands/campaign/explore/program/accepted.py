@@ -1,4 +1,4 @@
-"""The file of ``--accept``: a line for each known cause, and comments after ``#``.
+"""The entries in the file of ``explore --accept``.
 
 An entry is ``KIND: CRASH; message: MESSAGE``. A *rough* entry has no message, as in the files of
 earlier releases. It covers every failure that can be reduced to its crash, whatever the check says.
@@ -11,9 +11,8 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
-from harness.errors import UserMistake
+from harness.records.accept_file import AcceptFile, entry_in
 from harness.records.crash_causes import CAUSE_KINDS, KINDS_OF_A_CRASH, CrashCause
-from harness.store import write_atomically
 
 _HEAD = "# Known causes, which do not fail `reprise explore --accept`."
 _BEFORE_MESSAGE = "; message: "
@@ -25,24 +24,12 @@ class Accepted:
     def __init__(self, file: Path, *, renewed: bool) -> None:
         """Raises UserMistake."""
         self.file, self._renewed = file, renewed
-        try:
-            self._lines = file.read_text(encoding="utf-8-sig").splitlines()
-        except FileNotFoundError:
-            if not file.parent.is_dir():
-                raise UserMistake(f"--accept: there is no folder {file.parent}") from None
-            if not renewed:
-                raise UserMistake(f"--accept: {file} is missing; --accept-all writes it") from None
-            self._lines = [_HEAD]
-        except (OSError, UnicodeError) as error:
-            raise UserMistake(f"--accept: {file} cannot be read: {error}") from None
-        for number, entry in enumerate(map(_entry, self._lines), 1):
-            if entry and entry.partition(": ")[0] not in CAUSE_KINDS:
-                raise UserMistake(f"{file}:{number} is no cause; begin a comment with #")
+        self._content = AcceptFile(file, _mistake_in, _HEAD if renewed else "")
 
     @property
     def has_rough_entries(self) -> bool:
         """Whether an entry accepts any message."""
-        return any(entry and _BEFORE_MESSAGE not in entry for entry in map(_entry, self._lines))
+        return any(_BEFORE_MESSAGE not in entry for entry in self._content.entries)
 
     def mark(self, causes: Sequence[CrashCause], *, complete: bool) -> list[str]:
         """Mark the `causes` that are accepted, and return the entries that none of them has.
@@ -51,15 +38,15 @@ class Accepted:
         """
         covered = {
             entry: [cause.entry for cause in causes if _covers(entry, cause)]
-            for entry in filter(None, map(_entry, self._lines))
+            for entry in self._content.entries
         }
         for cause in causes:
             cause.accepted = self._renewed or any(cause.entry in one for one in covered.values())
         if not self._renewed:
             return [entry for entry, found in covered.items() if complete and not found]
         lines, written = [], {*covered}
-        for line in self._lines:
-            entry = _entry(line)
+        for line in self._content.lines:
+            entry = entry_in(line)
             if not entry or entry in covered[entry] or not (complete or covered[entry]):
                 lines.append(line)
             else:  # a rough entry passes its place and its comment on
@@ -68,11 +55,7 @@ class Accepted:
                     f"{one}  {comment}".strip() for one in sorted({*covered[entry]} - written)
                 ]
                 written.update(covered[entry])
-        self._lines = lines = lines + sorted({cause.entry for cause in causes} - written)
-        try:
-            write_atomically(self.file.resolve(), "".join(f"{one}\n" for one in lines).encode())
-        except OSError as error:
-            raise UserMistake(f"--accept-all cannot write {self.file}: {error.strerror}") from None
+        self._content.write(lines + sorted({cause.entry for cause in causes} - written))
         return []
 
 
@@ -129,5 +112,5 @@ def _writable(text: str) -> str:
     return " ".join(text.replace("#", "?").split())
 
 
-def _entry(line: str) -> str:
-    return " ".join(line.partition("#")[0].split())
+def _mistake_in(entry: str) -> str:
+    return "" if entry.partition(": ")[0] in CAUSE_KINDS else "begin a comment with #"

@@ -1,0 +1,17 @@
+"""`Weakness`: a documented way in which a program fails."""
+
+import re
+from collections.abc import Iterable
+from typing import NamedTuple
+
+
+class Weakness(NamedTuple):
+    """`pattern` is a regular expression for the message in its signature. `words` explain it."""
+
+    pattern: str
+    words: str
+
+
+def known_as(message: str, weaknesses: Iterable[Weakness]) -> str:
+    """Return the words of the weakness that has this message; ``""`` if none has."""
+    return next((one.words for one in weaknesses if re.search(one.pattern, message)), "")

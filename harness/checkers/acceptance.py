@@ -1,0 +1,140 @@
+"""Decide which findings of a run are accepted, and whether the rest of the run proves anything.
+
+Each finding is judged by itself, so that an accepted one hides no other with the same signature.
+A checker keeps its verdict; `harness.verdict` leaves it out of that of the run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+import msgspec
+
+from cluster.trace import Stopped
+from cluster.weakness import Weakness, known_as
+from harness.checkers.checker import Run, Verdict
+from harness.checkers.entries import EVERY_CAUSE, Entry, escaped, is_covered
+from harness.checkers.evidence import finding, untested
+from harness.checkers.exits import message_of
+from harness.checkers.finding import Finding
+from harness.checkers.finding_order import in_order, is_cause
+from harness.checkers.run.circumstances import FaultsBefore
+from harness.checkers.run.shared_data import DISTURBED
+from harness.checkers.signature import cause_in
+from harness.checkers.traits import Traits
+
+__all__ = ["EVERY_CAUSE", "MASKED", "Acceptance", "Sighting", "is_covered"]
+
+MASKED: Final = "accepted causes"
+"""The name of the unknown verdict of a run that an accepted cause kept from proving anything."""
+MASKED_TRAITS: Final = Traits(promise="none", explains_unknown=True)
+
+
+class Sighting(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A cause in one run: its stored signature, and the narrowest `entry` that accepts it."""
+
+    cause: str
+    entry: str
+    is_accepted: bool = False
+    known: str = ""
+    """What the system says about it, if it is a documented weakness."""
+    checker: str = ""
+    of_dependency: bool = False
+    """Whether it is a weakness of a dependency, which needs no entry."""
+
+
+class Acceptance(msgspec.Struct, frozen=True):
+    """What a run accepts: the user's `entries`, and the `weaknesses` (by node) of the nodes that
+    are `dependencies`.
+    """
+
+    entries: Sequence[str] = ()
+    weaknesses: Mapping[str, Sequence[Weakness]] = {}
+    dependencies: frozenset[str] = frozenset()
+
+    def accepts_exit(self, ending: Stopped, nodes: Sequence[str]) -> bool:
+        """Return whether the cause for which a node has ended is accepted."""
+        message = message_of(ending, nodes)
+        found = finding("errors", "no-unexpected-failure", "", ending, message=message)
+        return self._sighting(Finding.of(found), None).is_accepted
+
+    def mark(
+        self, verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits], run: Run
+    ) -> list[Sighting]:
+        """Set ``is_accepted`` in the findings of failed checkers, and return all causes."""
+        failed = {name: one for name, one in verdicts.items() if one.valid is False}
+        if not failed:
+            return []
+        # What workloads do to each other in a trial is no bug; they must be run apart instead.
+        is_disturbed = any(one.facts.get(DISTURBED) for one in verdicts.values())
+        acceptance = NOTHING_ACCEPTED if is_disturbed else self
+        faults = FaultsBefore(run)
+        sightings = []
+        for name, verdict in failed.items():
+            is_about_data = traits[name].promise == "data"
+            for found, signed in _causes(name, verdict, traits[name]):
+                sightings.append(acceptance._sighting(signed, faults if is_about_data else None))  # noqa: SLF001
+                if sightings[-1].is_accepted:
+                    found["is_accepted"] = True
+        return [*dict.fromkeys(sightings)]
+
+    def _sighting(self, found: Finding, faults: FaultsBefore | None) -> Sighting:
+        signature = cause_in(found).signature
+        words = escaped(signature.words)
+        before, to_blame = faults.of(found) if faults else (frozenset[str](), frozenset[str]())
+        known = "" if faults else known_as(signature.message, self.weaknesses.get(found.node, ()))
+        of_dependency = bool(known) and found.node in self.dependencies
+        return Sighting(
+            cause=signature.stored,
+            entry=str(Entry(words, to_blame)),
+            is_accepted=of_dependency or is_covered(str(Entry(words, before)), self.entries),
+            known=known,
+            checker=signature.checker,
+            of_dependency=of_dependency,
+        )
+
+
+NOTHING_ACCEPTED: Final = Acceptance()
+
+
+def _causes(
+    checker: str, verdict: Verdict, traits: Traits
+) -> Iterator[tuple[dict[str, Any], Finding]]:
+    """Yield each finding that is a cause, and a copy with the signature that results give it."""
+    numbered = [{**found, "place": place} for place, found in enumerate(verdict.evidence)]
+    for signed in filter(is_cause, in_order(checker, numbered, traits)):
+        yield verdict.evidence[signed["place"]], signed
+
+
+def is_excused(verdict: Verdict) -> bool:
+    """Return whether a checker has failed for nothing but accepted causes and consequences."""
+    findings = [*map(Finding.of, verdict.evidence)]
+    is_explained = any(one.is_accepted or one.is_consequence for one in findings)
+    return verdict.valid is False and is_explained and not any(map(is_cause, findings))
+
+
+def was_read_back(verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits]) -> bool:
+    """Return whether the system served after its faults, so that wrong data would have shown."""
+    facts = {name: value for one in verdicts.values() for name, value in one.facts.items()}
+    findings = [Finding.of(found) for one in verdicts.values() for found in one.evidence]
+    return (
+        any(one.promise == "data" for one in traits.values())
+        and facts.get("recovered_after_ns") != -1
+        and not any(one.invariant == "data-is-readable" for one in findings)
+        # The whole system failed while a node was down, and that may have had a second reason.
+        and not any(one.is_consequence and not one.node for one in findings)
+    )
+
+
+def masking(verdicts: Mapping[str, Verdict], *, is_read_back: bool) -> Verdict | None:
+    """Return the verdict `MASKED` for a run whose causes are all accepted, if it needs one."""
+    findings = [Finding.of(found) for one in verdicts.values() for found in one.evidence]
+    is_undecided = any(one.valid == "unknown" for one in verdicts.values())
+    stays_down = any(one.stays_down for one in findings)
+    if is_read_back and not (is_undecided and stays_down):
+        return None
+    what = "one of them kept the run from reading its data back after all its faults"
+    if stays_down:
+        what += "; a hook repair(node) can get a node past it (docs/accepting.md)"
+    return untested(MASKED, {}, what)

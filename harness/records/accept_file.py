@@ -1,0 +1,82 @@
+"""The file of ``--accept``: a line for each known cause, and comments after ``#``.
+
+`AcceptFile` reads and writes the lines, also for ``explore``, whose entries have another form.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
+from typing import Final
+
+from harness.checkers.entries import is_covered, mistake_in, without_covered
+from harness.errors import UserMistake
+from harness.store import write_atomically
+from harness.text_files import read_text
+
+_HEAD: Final = "# Known causes, which do not fail `reprise run` or `reprise search` with --accept."
+_BEFORE_COMMENT: Final = re.compile(r"(?:\\.?|[^\\#])*")
+
+
+class AcceptFile:
+    """The `lines` of the file at `path`."""
+
+    def __init__(self, path: Path, mistake_in: Callable[[str], str], head: str = "") -> None:
+        """Read the file. With a `head` it may be missing, and then begins with that line.
+
+        `mistake_in` says what is wrong with an entry. Raises UserMistake.
+        """
+        self._path = path
+        try:
+            text = read_text(path)
+        except FileNotFoundError:
+            if not path.parent.is_dir():
+                raise UserMistake(f"--accept: there is no folder {path.parent}") from None
+            if not head:
+                raise UserMistake(f"--accept: {path} is missing; --accept-all writes it") from None
+            text = head
+        except OSError as error:
+            raise UserMistake(f"--accept: {path} cannot be read: {error.strerror}") from None
+        # Not splitlines: a form feed in a comment ends no line in an editor.
+        self.lines = text.removesuffix("\n").split("\n") if text else []
+        for number, entry in enumerate(map(entry_in, self.lines), 1):
+            if entry and (mistake := mistake_in(entry)):
+                raise UserMistake(f"{path}:{number} is no cause; {mistake}")
+
+    @property
+    def entries(self) -> list[str]:
+        """The lines without their comments."""
+        return [entry for entry in map(entry_in, self.lines) if entry]
+
+    def write(self, lines: Sequence[str]) -> None:
+        """Replace the file by `lines` in UTF-8, and keep its line endings. Raises UserMistake."""
+        self.lines = [*lines]
+        try:
+            old = self._path.read_bytes() if self._path.exists() else b""
+            ending = "\r\n" if b"\r" in old else "\n"
+            write_atomically(self._path.resolve(), "".join(one + ending for one in lines).encode())
+        except OSError as error:
+            raise UserMistake(f"--accept-all cannot write {self._path}: {error.strerror}") from None
+
+
+def entry_in(line: str) -> str:
+    """Return the entry in a line; ``""`` if it has only a comment."""
+    return " ".join(_BEFORE_COMMENT.findall(line)[0].split())
+
+
+def read_accepted(path: Path, *, may_be_missing: bool = False) -> list[str]:
+    """Return the entries of a file for runs and searches. Raises UserMistake."""
+    return AcceptFile(path, mistake_in, _HEAD if may_be_missing else "").entries
+
+
+def add_accepted(path: Path, entries: Iterable[str]) -> list[str]:
+    """Append those of `entries` that the file does not cover, and return them. Raises UserMistake.
+
+    None is removed: a search that has missed a cause does not show that it is gone.
+    """
+    file = AcceptFile(path, mistake_in, _HEAD)
+    new = sorted(one for one in without_covered(entries) if not is_covered(one, file.entries))
+    if new or not path.exists():
+        file.write([*file.lines, *new])
+    return new
