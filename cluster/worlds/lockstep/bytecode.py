@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import os
 import re
+import struct
 from hashlib import blake2b
 from typing import Final
 
@@ -18,6 +19,8 @@ from cluster.worlds.lockstep.fixed_world import HIDDEN, memory_folder
 
 CACHE: Final = "/__pycache__"
 _TEMPORARY_NAME: Final = re.compile(r"/[^/]+\.pyc\.\d+")
+_HEADER: Final = struct.Struct("<4xIII")
+"""The beginning of a ``.pyc`` file (PEP 552)."""
 _FOLDER: Final = f"{HIDDEN}/bytecode"
 
 
@@ -48,6 +51,9 @@ class Bytecode:
             and self.is_folder(folder + cache)
         ):
             self._files[path] = _own_name(path)
+        elif path not in self._files and _is_stale(folder, name) and self.is_folder(folder + cache):
+            # Python reads the clock for each file that it opens, so a stale one must be missing.
+            return _own_name(path)
         return self._files.get(path)
 
     def rename(self, old: str, new: str) -> bool:
@@ -58,6 +64,18 @@ class Bytecode:
         self._files[new] = _own_name(new)
         os.replace(file, self._files[new])
         return True
+
+
+def _is_stale(folder: str, name: str) -> bool:
+    """Return whether a file in the cache of `folder` records another version of its source."""
+    try:
+        source = os.stat(f"{folder}{name.partition('.')[0]}.py")
+        with open(folder + CACHE + name, "rb", buffering=0) as file:
+            flags, modified_s, size = _HEADER.unpack(file.read(_HEADER.size))
+    except (OSError, struct.error):
+        return False
+    has_timestamp = name.endswith(".pyc") and flags == 0
+    return has_timestamp and (modified_s, size) != (int(source.st_mtime), source.st_size)
 
 
 def _own_name(path: str) -> str:

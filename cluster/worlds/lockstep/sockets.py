@@ -231,7 +231,8 @@ class Sockets:
         if one is None and (address is None or other is None or not is_udp(other)):
             if other is not None:
                 self._bind_without_chance(thread, other)
-                if (other.family, other.type) == (socket.AF_UNIX, socket.SOCK_DGRAM):
+                kind = other.getsockopt(socket.SOL_SOCKET, socket.SO_TYPE)
+                if (other.family, kind) == (socket.AF_UNIX, socket.SOCK_DGRAM):
                     self._network.note_bypass()  # a sender need not connect
             return
         if (error := _address_error(thread, (one or other).family)) or address is None:
