@@ -31,6 +31,7 @@ COMMANDS: Final[dict[str, str]] = {
     "explore": "Check every state in which a crash can leave the files of a program or server.",
     "replay": "Repeat a recorded run and compare it byte for byte.",
     "shrink": "Reduce a failing run to the smallest one that still fails.",
+    "bisect": "Find the commit that brought the failure of a run.",
     "check": "Check a history recorded by this or another tool.",
     "bugs": "List the seeded bugs, or measure how many of them are found.",
     "convert": "Convert a history to the format of another tool.",

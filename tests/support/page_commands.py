@@ -35,6 +35,7 @@ RUN_BY = {
     r" -m dask | --scheduler tcp:": "tests/real/test_many_machines.py",
     r" --debug |^gdb |^py-spy ": "tests/real/test_debugger.py",
     r" -o (first_)?versions=": "tests/real/test_system_upgrades.py",
+    r"reprise bisect ": "tests/real/test_bisect.py",
     r"reprise serve": "tests/unit/reports/test_site.py",
     r"reprise fetch": "tests/real/test_entry_script.py",
     r"reprise test": ".ci/run",

@@ -235,6 +235,13 @@ def _chosen(run: RunFolder, given: str | None) -> ProgramCopy:
     raise _gone(run, str(places["original"] / project.main), system)
 
 
+def copy_in(root: Path, run: RunFolder, project: Project) -> ProgramCopy:
+    """Return the copy in the folder `root`, such as another checkout, for a run with `project`."""
+    if is_file(system := _system_of(run)):
+        return choose_copy(run, str(root / project.main))
+    return _copy("original", root, system, project)
+
+
 def original_or_kept(folder: Path, project: Project) -> ProgramCopy:
     """Return the copy for a `folder` without a scenario, such as that of a crash state."""
     original = _copy("original", Path(project.root), "", project)

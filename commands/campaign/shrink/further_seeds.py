@@ -37,22 +37,36 @@ def outcome_of(finished: Finished, cause: Cause) -> Outcome:
 
 
 def further_seeds(
-    scenario: Scenario, cause: Cause, *, seeds: range, jobs: int, end_s: float
+    scenario: Scenario,
+    cause: Cause,
+    *,
+    seeds: range,
+    jobs: int,
+    end_s: float,
+    is_strict: bool = False,
 ) -> Generator[tuple[Scenario, Outcome]]:
     """Yield the outcomes of `scenario` with these `seeds`, in their order.
 
-    No run goes on after `end_s` of the monotonic clock, or after the iterator is closed.
+    No run goes on after `end_s` of the monotonic clock, or after the iterator is closed. Nodes
+    that do not start make a run unknown; if `is_strict`, they raise RunFailed.
     """
     interrupt = partial(give_up_at, time.time() + end_s - time.monotonic())
     seeded = [msgspec.structs.replace(scenario, seed=seed) for seed in seeds]
     with closing(Threads(jobs)) as executor, suppress(OutOfTime):
-        outcomes = executor.map(partial(_outcome, cause=cause, interrupt=interrupt), seeded)
+        run = partial(_outcome, cause=cause, interrupt=interrupt, is_strict=is_strict)
+        outcomes = executor.map(run, seeded)
         yield from zip(seeded, outcomes, strict=True)
 
 
-def _outcome(scenario: Scenario, cause: Cause, interrupt: Callable[[], None]) -> Outcome:
+def _outcome(
+    scenario: Scenario, cause: Cause, interrupt: Callable[[], None], *, is_strict: bool
+) -> Outcome:
     interrupt()
     try:
         return outcome_of(simulate_system(scenario, interrupt=interrupt), cause)
-    except (RunFailed, RunStuck):
+    except RunStuck:
+        return "unknown"
+    except RunFailed:
+        if is_strict:
+            raise
         return "unknown"

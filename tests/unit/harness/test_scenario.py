@@ -107,7 +107,10 @@ def test_every_key_is_written() -> None:
     [
         ("x", "the scenario is not TOML: Expected '=' after a key"),
         ("nodes = 3", "workload: this key is missing and needed"),
-        (HEAD + "noodes = 3", "noodes: there is no such key; did you mean 'nodes'? allowed: accept, bug,"),
+        (
+            HEAD + "noodes = 3",
+            "noodes: there is no such key; did you mean 'nodes'? allowed: accept, bug,",
+        ),
         ('workload = "regster"', "workload: 'regster' is unknown; did you mean 'register'?"),
         (HEAD + 'world = "mars"', "world: 'mars' is unknown; allowed: local, sim"),
         (HEAD + 'nemesis = ["power", "kil"]', "nemesis[1]: 'kil' is unknown; did you mean 'kill'?"),

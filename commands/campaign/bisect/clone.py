@@ -1,0 +1,145 @@
+"""A temporary clone of the user's repository, in which ``git bisect`` runs.
+
+A worktree would be cheaper, but git records it in the user's repository. That is only read here.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+from commands.campaign.bisect.rules import Mark
+from harness.errors import UserMistake
+
+_PREFIX: Final = "reprise-bisect-"
+_CLONE: Final = "clone"
+_ONLY_SKIPPED_LEFT: Final = 2
+"""An exit code of ``git bisect``."""
+_NAMING_A_REPOSITORY: Final = (
+    "GIT_DIR",
+    "GIT_COMMON_DIR",
+    "GIT_WORK_TREE",
+    "GIT_INDEX_FILE",
+    "GIT_OBJECT_DIRECTORY",
+)
+
+
+def own_environment() -> dict[str, str]:
+    """Return our environment without what would lead git to the user's checkout, as in a hook."""
+    return {name: value for name, value in os.environ.items() if name not in _NAMING_A_REPOSITORY}
+
+
+def top_of(folder: Path) -> Path | None:
+    """Return the top folder of the repository that contains `folder`, if there is one."""
+    top = _git(folder, "rev-parse", "--show-toplevel", allowed=128)
+    return Path(top) if top else None
+
+
+def commit_range(repository: Path, good: str, bad: str) -> tuple[str, str]:
+    """Return the commits that the user's two revisions name. Raises UserMistake."""
+    first = _commit(repository, "--good", good)
+    last = _commit(repository, "--bad", bad)
+    if first == last or _git(repository, "merge-base", first, last, allowed=1) != first:
+        raise UserMistake(f"--good {good} must be a commit that {bad} descends from")
+    return first, last
+
+
+class Clone:
+    """A bisection in `folder`. Methods raise UserMistake if git fails."""
+
+    def __init__(self, folder: Path, good: str, bad: str) -> None:
+        self.folder = folder
+        _git(folder, "update-ref", "--no-deref", "HEAD", bad)
+        _git(folder, "bisect", "start", "--no-checkout", bad, good)
+
+    def next_commit(self) -> str:
+        """Return the commit that git wants tested. At the end it is one that was tested before."""
+        return _git(self.folder, "rev-parse", "BISECT_HEAD")
+
+    def mark(self, commit: str, mark: Mark) -> None:
+        """Tell git what a commit is."""
+        _git(self.folder, "bisect", mark, commit, allowed=_ONLY_SKIPPED_LEFT)
+
+    def candidates(self) -> list[str]:
+        """Return the commits that may still be the first bad one, the newest first."""
+        revisions = ("refs/bisect/bad", "--not", "--glob=refs/bisect/good-*")
+        return _git(self.folder, "rev-list", *revisions).split()
+
+    def subject(self, commit: str) -> str:
+        """Return the first line of a commit's message."""
+        return _git(self.folder, "log", "-1", "--no-show-signature", "--format=%s", commit)
+
+    def check_out(self, commit: str) -> None:
+        """Leave only the files of `commit`: the program of another one must not be tested again."""
+        _git(self.folder, "checkout", "--quiet", "--force", "--detach", commit)
+        _git(self.folder, "clean", "--quiet", "-ffdx")
+
+
+@contextmanager
+def cloned(repository: Path, good: str, bad: str) -> Iterator[Clone]:
+    """Begin a bisection in a clone, and remove that afterwards."""
+    _remove_abandoned_clones()
+    with tempfile.TemporaryDirectory(prefix=_PREFIX) as name, _locked(Path(name)):
+        Path(name).chmod(0o711)  # nodes may run as another user
+        # Its name cannot be guessed, and it is as open to others as the original.
+        parent = Path(name, _CLONE)
+        parent.mkdir()
+        parent.chmod(0o711)
+        folder = Path(tempfile.mkdtemp(dir=parent)).resolve()
+        folder.chmod(repository.stat().st_mode & 0o755 | 0o700)
+        _git(repository, "clone", "--quiet", "--shared", "--no-checkout", ".", str(folder))
+        yield Clone(folder, good, bad)
+
+
+def _remove_abandoned_clones() -> None:
+    """Remove what killed bisections have left. A live one has its lock before it has a clone."""
+    for clone in Path(tempfile.gettempdir()).glob(f"{_PREFIX}*/{_CLONE}"):
+        with suppress(OSError), _locked(clone.parent):
+            if clone.parent.lstat().st_uid == os.getuid():
+                shutil.rmtree(clone.parent)
+
+
+@contextmanager
+def _locked(folder: Path) -> Iterator[None]:
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        yield
+    finally:
+        os.close(descriptor)
+
+
+def _commit(repository: Path, option: str, revision: str) -> str:
+    words = ("rev-parse", "--quiet", "--verify", "--end-of-options", f"{revision}^{{commit}}")
+    if commit := _git(repository, *words, allowed=1):
+        return commit
+    raise UserMistake(
+        f"{option} {revision} is no commit of {repository}; "
+        "a shallow clone needs git fetch --unshallow"
+    )
+
+
+def _git(folder: Path, *words: str, allowed: int = 0) -> str:
+    """Return the output of git; `allowed` is an exit code besides 0 that is no failure."""
+    try:
+        done = subprocess.run(
+            ["git", "-C", str(folder), "-c", f"core.hooksPath={os.devnull}", *words],
+            env=own_environment(),
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            errors="replace",
+            check=False,
+        )
+    except FileNotFoundError:
+        raise UserMistake("bisect needs git; install it") from None
+    if done.returncode not in (0, allowed):
+        raise UserMistake(f"git {words[0]} has failed: {' '.join(done.stderr.split())}")
+    return done.stdout.strip()

@@ -1,0 +1,88 @@
+"""When the runs of a commit say enough about it, and how sure a bisection is. Pure.
+
+One run that shows the cause proves a commit bad. No number of runs proves it good, so the chance of
+a wrong answer is shared out among the steps of the bisection.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, Literal
+
+import msgspec
+
+from harness.records.confidence import CONFIDENCE, chance_of_missing, clean_runs_needed
+from harness.records.shrunk import FailureRate
+
+Mark = Literal["good", "bad", "skip"]
+"""The words of ``git bisect``."""
+
+RATE_HITS: Final = 8
+RATE_RUNS_MAX: Final = 60
+"""The rate is measured until the cause has shown so often, or for so many runs."""
+_WASTED_MIN: Final = 6
+_WASTED_PER_CLEAN_RUN: Final = 4
+"""A commit is skipped when so many runs, and so many more for each clean one, have told nothing."""
+
+
+class Runs(msgspec.Struct, kw_only=True):
+    """What the runs of one commit have shown."""
+
+    hits: int = 0
+    clean: int = 0
+    masked: int = 0
+    """They failed for another cause, which may hide the one that is looked for."""
+    unknown: int = 0
+    error: str = ""
+    """Why there are no further runs."""
+
+    @property
+    def rate(self) -> FailureRate:
+        """The rate of the cause among the runs that could have shown it."""
+        return FailureRate(self.hits, self.hits + self.clean)
+
+    @property
+    def total(self) -> int:
+        """The number of runs."""
+        return self.hits + self.clean + self.masked + self.unknown
+
+
+class TestedCommit(msgspec.Struct, frozen=True, kw_only=True):
+    """One step of a bisection. `log` has the output of its build and its runs."""
+
+    commit: str
+    subject: str
+    mark: Mark
+    runs: Runs
+    log: str
+
+
+def is_rate_measured(runs: Runs) -> bool:
+    """Return whether the bad commit needs no further run."""
+    return runs.hits >= RATE_HITS or runs.total >= RATE_RUNS_MAX
+
+
+def clean_runs_for_a_step(rate: FailureRate, commits: int) -> int:
+    """Return how many clean runs make a commit good, in a bisection of so many `commits`."""
+    steps = commits.bit_length() + 1  # the commit that the user calls good is tested too
+    return clean_runs_needed(rate.failed, rate.runs, 1 - (1 - CONFIDENCE) / steps)
+
+
+def mark_of(runs: Runs, clean_needed: int) -> Mark | None:
+    """Return what a commit is; None while it needs further runs."""
+    if runs.hits:
+        return "bad"
+    if runs.clean >= clean_needed:
+        return "good"
+    wasted_max = _WASTED_MIN + _WASTED_PER_CLEAN_RUN * runs.clean
+    return "skip" if runs.error or runs.masked + runs.unknown >= wasted_max else None
+
+
+def confidence_in(tested: Sequence[TestedCommit], rate: FailureRate) -> float:
+    """Return a lower bound for the chance that no commit with the cause was taken for good."""
+    doubts = [
+        chance_of_missing(rate.failed, rate.runs, one.runs.clean)
+        for one in tested
+        if one.mark == "good"
+    ]
+    return max(0.0, 1 - sum(doubts))

@@ -1,0 +1,163 @@
+"""``reprise bisect``: find the commit that brought the cause of a failing run."""
+
+from __future__ import annotations
+
+import math
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+
+import click
+
+from commands.cli.exit_codes import Exit
+from commands.cli.find_run import StoredPath, cause_option
+from commands.cli.options import host_options, jobs_option, output_options, reach_from, store_option
+from commands.cli.parameter_types import DURATION
+from harness.errors import UserMistake
+
+if TYPE_CHECKING:
+    from commands.campaign.bisect.bisection import Bisection
+    from commands.campaign.bisect.rules import TestedCommit
+    from harness.records.project import Project
+    from harness.store import RunFolder
+
+_CANDIDATES_SHOWN: Final = 10
+_HEADLINES: Final = {
+    "found": "this commit brought it:",
+    "skipped": "some commits could not be tested, so it may have come with any of these:",
+    "not shown": "the bad commit does not show it; check --bad and --build, commit your changes, "
+    "or shrink the run so that more seeds fail",
+    "already there": "the good commit shows it too; give an older one with --good, and check that "
+    "the system names its program by a path relative to its own file",
+    "budget": "the budget is used up; give a longer --budget, or go on with what is known",
+    "interrupted": "interrupted",
+}
+
+
+@click.command(name="bisect")
+@click.argument("run", type=StoredPath(path_type=Path))
+@click.option("--good", metavar="REV", required=True, help="A commit without the bug.")
+@click.option("--bad", metavar="REV", default="HEAD", help="A commit with it (default: HEAD).")
+@click.option(
+    "--build",
+    metavar="COMMAND",
+    default="",
+    help="The shell command that builds your program in a clean checkout, as you would type it in "
+    "the current folder.",
+)
+@click.option("--budget", "budget_s", type=DURATION, help="Stop after this time (default: never).")
+@cause_option
+@jobs_option
+@store_option
+@host_options
+@output_options
+def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values: Any) -> int:
+    """Find the commit that brought the failure of the run in the folder RUN.
+
+    It drives git bisect in a temporary clone, and leaves your checkout as it is. Shrink the run
+    first: a small scenario is faster, and fails with more seeds.
+
+    \b
+    The exit code says whether a commit was found:
+      0    one commit
+      2    several or none
+    """  # noqa: D301 - click needs the backspace itself
+    import msgspec
+
+    from commands.campaign.bisect.bisection import bisect
+    from commands.campaign.bisect.clone import cloned, commit_range
+    from commands.campaign.project.copies import ProgramCopy
+    from commands.campaign.run.replay import failure_of
+    from commands.campaign.systems.repeats import folder_for_repeats
+    from commands.cli.bisect_commit import CommitTester, Request
+    from commands.cli.output import print_json
+    from harness.store import open_run
+
+    end_s = time.monotonic() + (budget_s or math.inf)
+    folder = open_run(run)
+    cause = failure_of(folder, "bisect", UserMistake, values["cause"] or "")
+    project, repository, place = _find_project(folder)
+    good, bad = commit_range(repository, values["good"], values["bad"])
+    here = Path.cwd() if Path.cwd().is_relative_to(repository) else repository
+    logs = folder_for_repeats(folder, ProgramCopy()) / "bisect"
+    logs.mkdir(exist_ok=True)
+    with cloned(repository, good, bad) as clone:
+        tester = CommitTester(
+            clone=clone,
+            request=Request(
+                run=str(folder.path.absolute()),
+                cause=cause,
+                project=project,
+                root=str(clone.folder / place),
+                jobs=values["jobs"],
+                reach=reach_from(values),
+            ),
+            original=repository / place,
+            build=values["build"],
+            build_folder=clone.folder / here.relative_to(repository),
+            logs=logs,
+            end_s=end_s,
+        )
+
+        def test(commit: str, clean_needed: int | None) -> TestedCommit:
+            if not quiet:
+                click.echo(f"testing {commit[:12]} {clone.subject(commit)}", err=True)
+            return tester.test(commit, clean_needed)
+
+        result = bisect(clone, good, bad, test)
+    if not (json and quiet):
+        click.echo("\n".join([cause.signature.words, *_lines(result), f"  logs: {logs}"]))
+    if json:
+        print_json({**msgspec.to_builtins(result), "cause": msgspec.to_builtins(cause)})
+    return {"found": Exit.VALID, "interrupted": Exit.INTERRUPTED}.get(result.end, Exit.UNKNOWN)
+
+
+def _find_project(run: RunFolder) -> tuple[Project, Path, Path]:
+    """Return the project of `run`, the top of its repository, and the path between the two.
+
+    The current repository comes first, because the run may be from another machine.
+    """
+    from commands.campaign.bisect.clone import top_of
+    from harness.records.project import read_project
+
+    project = read_project(run.path)
+    if project is None or not run.read_results().system:
+        raise UserMistake(
+            f"{run.path}: the run has recorded no program of yours; bisect needs a run of a system "
+            "whose file or program is in your repository"
+        )
+    current = top_of(Path.cwd())
+    roots = [current / project.place] if current else []
+    for root in [*roots, Path(project.root), Path.cwd()]:
+        if (root / project.main).exists() and (top := top_of(root)):
+            return project, top, root.resolve().relative_to(top)
+    raise UserMistake(f"found no git repository with {project.main}; run bisect in your checkout")
+
+
+def _lines(result: Bisection) -> list[str]:
+    lines = [f"  {one.mark:4} {one.commit[:12]}  {_reason(one)}" for one in result.tested]
+    lines.append(_HEADLINES[result.end])
+    candidates = [f"  {commit[:12]} {subject}" for commit, subject in result.candidates.items()]
+    if candidates and result.end in ("budget", "interrupted"):
+        lines.append("it came with one of these:")
+    lines += candidates[:_CANDIDATES_SHOWN]
+    if len(candidates) > _CANDIDATES_SHOWN:
+        lines.append(f"  showing {_CANDIDATES_SHOWN} of {len(candidates)}")
+    if result.confidence is not None:
+        percent = min(99, math.floor(100 * result.confidence))
+        lines.append(
+            f"  {percent} % sure, if it showed as often in older commits as in the bad one"
+        )
+    elif candidates:
+        lines.append("  no commit was shown to be good, so it may also be older")
+    return lines
+
+
+def _reason(tested: TestedCommit) -> str:
+    runs = tested.runs
+    parts = [f"shown by {runs.hits} of {runs.total} runs"] if runs.total else []
+    if runs.masked:
+        parts.append(f"{runs.masked} failed for another cause")
+    if runs.unknown:
+        parts.append(f"{runs.unknown} proved nothing")
+    return "; ".join([*parts, runs.error] if runs.error else parts)

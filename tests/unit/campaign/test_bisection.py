@@ -1,0 +1,112 @@
+"""Bisection with real git and made-up runs, and the rule for how many runs are enough."""
+
+import random
+import subprocess
+
+import pytest
+
+from commands.campaign.bisect import rules
+from commands.campaign.bisect.bisection import bisect
+from commands.campaign.bisect.clone import cloned, commit_range
+from commands.campaign.bisect.rules import Runs, mark_of
+from commands.campaign.run.cutting_off import OutOfTime
+from harness.errors import UserMistake
+from harness.records.confidence import chance_of_missing, clean_runs_needed
+
+pytestmark = pytest.mark.slow
+
+RUNS = {"g": Runs(clean=9), "B": Runs(hits=8), "m": Runs(masked=6), "x": Runs(error="no build")}
+
+
+@pytest.fixture(scope="module")
+def repository(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("repository")
+    git = ["git", "-C", folder, "-c", "user.name=test", "-c", "user.email=test@localhost"]
+    subprocess.run([*git, "init", "-q"], check=True)
+    for number in range(8):
+        subprocess.run([*git, "commit", "-q", "--allow-empty", "-m", str(number)], check=True)
+    return folder
+
+
+def bisected(repository, letters):
+    """Bisect the first commits, which have the `RUNS` of their letters; ? ends the budget."""
+    good, bad = commit_range(repository, "HEAD~7", f"HEAD~{8 - len(letters)}")
+    with cloned(repository, good, bad) as clone:
+
+        def run(commit, needed):
+            runs = RUNS.get(letters[int(clone.subject(commit))])
+            if runs is None:
+                raise OutOfTime
+            mark = mark_of(runs, needed or 1)
+            return rules.TestedCommit(commit=commit, subject="", mark=mark, runs=runs, log="")
+
+        result = bisect(clone, good, bad, run)
+    assert not clone.folder.exists()
+    return result
+
+
+@pytest.mark.parametrize(
+    ("letters", "end", "candidates"),
+    [
+        ("gB", "found", "1"),
+        ("gBBBBBBB", "found", "1"),
+        ("gggggggB", "found", "7"),
+        ("gxmxgBmB", "found", "5"),
+        ("xgggBBBB", "found", "4"),
+        ("gggmxBBB", "skipped", "543"),
+        ("xBBBBBBB", "skipped", "10"),
+        ("BBBBBBBB", "already there", ""),
+        ("ggggBBBg", "not shown", ""),
+        ("ggggBBBx", "not shown", ""),
+        ("g??B", "budget", "321"),
+        ("???B", "budget", ""),
+    ],
+)
+def test_a_commit_is_blamed_only_if_its_parent_was_good(repository, letters, end, candidates):
+    """Commits that do not build, or in which another cause masks ours, stay candidates."""
+    result = bisected(repository, letters)
+
+    assert (result.end, "".join(result.candidates.values())) == (end, candidates)
+    assert (result.commit is not None) == (end == "found")
+
+
+@pytest.mark.parametrize(
+    ("good", "words"),
+    [("nothing", "is no commit"), ("--all", "is no commit"), ("HEAD", "descends")],
+)
+def test_a_wrong_revision_is_refused(repository, good, words):
+    """The message names the option."""
+    with pytest.raises(UserMistake, match=f"--good {good} .*{words}"):
+        commit_range(repository, good, "HEAD~1")
+
+
+def test_only_abandoned_clones_are_removed(repository, tmp_path, monkeypatch):
+    """A bisection cleans up after a killed one, and leaves a running one alone."""
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    abandoned = tmp_path / "reprise-bisect-killed"
+    (abandoned / "clone").mkdir(parents=True)
+    ends = commit_range(repository, "HEAD~1", "HEAD")
+
+    with cloned(repository, *ends) as running, cloned(repository, *ends):
+        assert running.folder.exists()
+        assert not abandoned.exists()
+
+
+def test_one_failure_in_one_run_is_no_rate_of_one():
+    """The chance of a miss is the integral of 2p(1-p)^n."""
+    assert chance_of_missing(1, 1, 4) == pytest.approx(2 / (5 * 6))
+    assert clean_runs_needed(1, 1) == 5
+
+
+def test_a_bug_that_is_still_there_rarely_passes_for_gone():
+    """Over bugs of all rates, each measured until its first failure, under 5 % are missed."""
+    draw = random.Random(1)
+    missed = 0
+    for _ in range(3000):
+        rate = draw.random()
+        runs = 1
+        while draw.random() >= rate:
+            runs += 1
+        missed += (1 - rate) ** clean_runs_needed(1, runs)
+
+    assert 0.02 < missed / 3000 < 0.05
