@@ -19,7 +19,7 @@ from cluster.systems.compose.surroundings import text_of
 
 _OF_TOOLS = (".git", ".venv", "__pycache__")
 """Folders whose files are neither read nor kept with a run."""
-_STORED = re.compile(r"(.*/)?(\d{8}T\d{6}\.\d{3}|check-[^/]+/\d{8}T\d{6})Z(-[^/]+)?")
+_STORED = re.compile(r"(.*/)?(\d{8}T\d{6}\.\d{3}|(check-|nights/)[^/]+/\d{8}T\d{6})Z(-[^/]+)?")
 """The folder of a run, an exploration, a night or a check is named after its start time."""
 _OUR_TITLE, _HEAD_BYTES = "\N{EN DASH} Reprise</title>".encode(), 4096
 _HASHED_BYTES_MAX = 1 << 20
@@ -61,6 +61,8 @@ def is_stored(path: Path) -> bool:
             if _STORED.fullmatch(str(path)):
                 return True
             names = {one.name for one in path.iterdir()}
+            if path.parent.name == "memory" and "causes.json" in names:  # of a nightly plan
+                return True
             is_renamed_run = {"scenario.toml", "history.jsonl"} <= names
             # A store keeps the folder of a test whose runs were all removed.
             parts = [path / one for one in names if not _tells_nothing(path / one)]

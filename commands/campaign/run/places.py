@@ -123,6 +123,12 @@ def make_hosts(
 
 _images: dict[ImageSource, str] = {}
 """The images of systems that this process has built."""
+_image_ids: dict[str, str] = {}
+
+
+def prepared_image_ids() -> dict[str, str]:
+    """Return the ids of these images. A tag stays the same when its image changes."""
+    return dict(_image_ids)
 
 
 def prepared_image(say: Say, source: ImageSource | None = None) -> str:
@@ -136,6 +142,8 @@ def prepared_image(say: Say, source: ImageSource | None = None) -> str:
         if source is None:
             return node_image(client, base, say)
         _images[source] = system_image(client, source, base, say)
+        name = source.image or source.dockerfile or source.install
+        _image_ids[f"image {name}"] = str(client.images.get(_images[source]).id)
         return _images[source]
 
 

@@ -32,6 +32,7 @@ from cluster.worlds.tape import Tape
 from commands.campaign.project.copies import name_of_copy
 from commands.campaign.project.extensions import keep_files
 from commands.campaign.project.keeping import Used
+from commands.campaign.project.libraries import program_hashes
 from commands.campaign.project.systems import changed_options, is_file, load_system, name_of
 from commands.campaign.run.cutting_off import for_safety
 from commands.campaign.run.outcome import Finished, judge_run
@@ -171,6 +172,10 @@ def execute_system(
     logs.store(observed.began_ns)
     plans = plans or [plan_system(scenario, tape, system, all_methods(scenario.workload))]
     finished = judge_system(plans[0], system, observed)
+    if scenario.world == "local" and not deployment_in(system):
+        # An installed program is no file of the project, and can change under the same version.
+        programs = [shutil.which(command[0]) for command in observed.commands if command]
+        finished.results["environment"] |= program_hashes(filter(None, programs))
     return msgspec.structs.replace(finished, replayable=finished.results.valid is False)
 
 
