@@ -1,0 +1,101 @@
+"""What the default search finds in each shipped system with safe settings, and at which pace.
+
+    python benchmarks/shipped_searches.py causes [--only etcd,redis] [--budget 3m] [-- --jobs 1]
+    python benchmarks/shipped_searches.py pace --beside CHECKOUT [--pairs 3]
+
+``causes`` prints every cause with a run that shows it. Each is a weakness of the system or a false
+alarm of Reprise, and somebody has to find out which.
+
+``pace`` searches Redis and etcd for a minute, in turns with another checkout, and compares the
+faults of their finished seeds. Disks leave no zeros, so that both systems stay healthy.
+
+Both can be stopped, and go on from what --store has.
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from pathlib import Path
+from statistics import median
+
+from recorded_searches import ROOT, recorded_search
+
+sys.path.insert(0, str(ROOT))
+
+from cluster.systems.catalogue import SHIPPED
+from harness.checkers.invariant_names import named_cause
+from harness.run_result import RunResult
+from harness.store import open_run
+from reports.guarantees import fault_count
+
+OPTIONS = {"maelstrom": ["-o", f"command=python3 {ROOT}/examples/maelstrom/broadcast.py"]}
+SEED_STEP = 1009
+
+
+def faults_of(summary: dict[str, str]) -> int:
+    """Return the faults of all seeds of a search."""
+    totals = open_run(Path(summary["run"])).read_results()["search"]
+    return fault_count(RunResult.of({"facts": totals["facts"]}))
+
+
+def causes(given: argparse.Namespace) -> None:
+    """Print the verdict and the causes of one search of each system."""
+    for system in given.only.split(",") if given.only else [one.name for one in SHIPPED]:
+        words = ["--system", system, *OPTIONS.get(system, ()), "--seed", given.seed]
+        words += ["--budget", given.budget, "--keep-going", *given.search]
+        found = recorded_search(given.store / system, words)
+        if found["valid"] is None:
+            print(f"{system}: no verdict: {found['error']}", flush=True)
+            continue
+        print(
+            f"{system} ({found.get('program')}): valid={found['valid']}, {faults_of(found)} faults, "
+            f"{len(found['seeds_not_valid'])} of {found['seeds']} seeds not valid",
+            flush=True,
+        )
+        for group in found["causes"]:
+            print(
+                f"  {group['runs']} x {named_cause(group['cause'])}\n    {group['run']}", flush=True
+            )
+
+
+def pace(given: argparse.Namespace) -> None:
+    """Print the faults per minute of both checkouts, and the median of their ratios."""
+    for system in (given.only or "redis,etcd").split(","):
+        ratios = []
+        for pair in range(given.pairs):
+            words = ["--system", system, "--seed", given.seed + SEED_STEP * pair, "--no-zeros"]
+            words += ["--budget", "1m", "--keep-going", *given.search]
+            rates = []
+            for checkout in (ROOT, given.beside.resolve()):
+                found = recorded_search(given.store / system, words, checkout / "reprise")
+                if found["valid"] is None:
+                    sys.exit(f"{checkout}: {found['error']}")
+                rates.append(60 * faults_of(found) / found["took_s"])
+            print(f"{system}: {rates[0]:.0f} faults a minute, beside {rates[1]:.0f}", flush=True)
+            ratios.append(rates[0] / rates[1])
+        print(f"{system}: median ratio {median(ratios):.2f}", flush=True)
+
+
+def main() -> None:
+    """Measure and print."""
+    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser.add_argument("question", choices=("causes", "pace"))
+    parser.add_argument("--only", default="", help="systems, separated by commas")
+    parser.add_argument("--budget", default="3m", help="of each search for causes")
+    parser.add_argument("--seed", type=int, default=550_000)
+    parser.add_argument("--beside", type=Path, help="another checkout")
+    parser.add_argument("--pairs", type=int, default=3)
+    parser.add_argument("--store", type=Path, default=Path("store/shipped-searches"))
+    parser.add_argument("search", nargs="*", help="more options of the search")
+    given = parser.parse_intermixed_args()
+    if given.question == "causes":
+        causes(given)
+    elif given.beside:
+        pace(given)
+    else:
+        parser.error("pace needs --beside")
+
+
+if __name__ == "__main__":
+    main()
