@@ -308,6 +308,18 @@ class WorkLost(_Fact, frozen=True, tag="work_lost"):
     names: tuple[str, ...]
 
 
+class Repaired(_Fact, frozen=True, tag="repaired"):
+    """The hook ``repair`` ran after this incarnation had refused to start, or raised `error`."""
+
+    error: str = ""
+
+
+class ExitExcused(_Fact, frozen=True, tag="exit_excused"):
+    """This incarnation ended by itself while the node `needed` was away, or just afterwards."""
+
+    needed: str
+
+
 class ZerosLeft(_Fact, frozen=True, tag="zeros_left"):
     """A power loss kept the new length of these `files`, with zeros in place of the lost bytes."""
 
@@ -431,6 +443,8 @@ Event = (
     | ReadAnswered
     | WorkLost
     | ZerosLeft
+    | Repaired
+    | ExitExcused
     | Asserted
     | AssertionsUnread
 )

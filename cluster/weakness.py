@@ -6,12 +6,12 @@ from typing import NamedTuple
 
 
 class Weakness(NamedTuple):
-    """`pattern` is a regular expression for the message in its signature. `words` explain it."""
+    """`pattern` is a regular expression for the entry that accepts it. `words` explain it."""
 
     pattern: str
     words: str
 
 
-def known_as(message: str, weaknesses: Iterable[Weakness]) -> str:
-    """Return the words of the weakness that has this message; ``""`` if none has."""
-    return next((one.words for one in weaknesses if re.search(one.pattern, message)), "")
+def known_as(entry: str, weaknesses: Iterable[Weakness]) -> str:
+    """Return the words of the weakness that has this entry; ``""`` if none has."""
+    return next((one.words for one in weaknesses if re.search(one.pattern, entry)), "")

@@ -50,7 +50,10 @@ TRIAL = "trial"
 """The kind of run that has no faults, and lasts until the system has served for a second."""
 
 WORKLOAD_RULES = "workload_rules"
-FIRST_RULES, READ_BACK_RULES, NEWEST_RULES = 1, 3, 3
+FIRST_RULES = 1
+READ_BACK_RULES = 3
+OUTAGE_RULES = 4
+NEWEST_RULES = OUTAGE_RULES
 """The option for which loads and checkers the workloads of a system have, and its values. A stored
 run is repeated with those that it had.
 """

@@ -127,7 +127,7 @@ def judge(
     is_accepted = any(one.is_accepted for one in sightings)
     valid = _merged_checkers(verdicts, excusing=is_accepted)
     is_read_back = not sightings or was_read_back(verdicts, traits)
-    masked = masking(verdicts, is_read_back=is_read_back) if is_accepted else None
+    masked = masking(verdicts, run, is_read_back=is_read_back) if is_accepted else None
     if masked is not None and valid is not False:
         valid = "unknown"
         verdicts[MASKED] = masked

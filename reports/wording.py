@@ -19,6 +19,7 @@ from cluster.trace import (
     Committed,
     EpochBegun,
     Event,
+    ExitExcused,
     FalseClaim,
     Fault,
     Halted,
@@ -32,6 +33,7 @@ from cluster.trace import (
     ReadAsked,
     ReadConfirmed,
     Reconfigured,
+    Repaired,
     RoleChanged,
     SnapshotTaken,
     Started,
@@ -356,6 +358,14 @@ def _work_lost(event: WorkLost) -> str:
     return f"lost all or part of what it had not fsynced: {', '.join(lost[:LOST_MAX])}{more}"
 
 
+def _repaired(event: Repaired) -> str:
+    return f"could not be repaired: {event.error}" if event.error else "was repaired"
+
+
+def _exit_excused(event: ExitExcused) -> str:
+    return f"was allowed to exit, because {event.needed} was away"
+
+
 def _zeros_left(event: ZerosLeft) -> str:
     return f"has zeros in place of the lost bytes of {_some_files(event.files)}"
 
@@ -432,6 +442,8 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     Fault: _fault,
     WorkLost: _work_lost,
     ZerosLeft: _zeros_left,
+    Repaired: _repaired,
+    ExitExcused: _exit_excused,
 }
 
 

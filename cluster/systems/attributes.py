@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 from cluster.node_names import OWN
+from cluster.systems.dependency import Dependency
 from cluster.systems.placeholders import NAMES
 from cluster.systems.services import names_a_service, services_of
 from cluster.systems.system import Service, System
@@ -94,7 +95,7 @@ _KEYS: Mapping[str, Rule] = {
     "protocol": _TEXT,
     "environment": _TEXTS,
     **dict.fromkeys(
-        ("prepare", "setup", "ready", "after_start", "remove_member", "add_member"),
+        ("prepare", "setup", "ready", "after_start", "repair", "remove_member", "add_member"),
         (_list_of(is_command), 'a list of commands, such as [["mydb", "--init"]]'),
     ),
 }
@@ -102,7 +103,7 @@ _KEYS: Mapping[str, Rule] = {
 
 _METHODS = (
     *("command", "client", "prepare", "setup", "environment", "ready", "launcher"),
-    *("after_start", "remove_member", "add_member"),
+    *("after_start", "repair", "remove_member", "add_member"),
 )
 _NUMBERS = ("nodes", "port", "settle_s", "timeout_s", "ready_timeout_s")
 _TABLES = ("options", "promises", "versions", "faults", "sizes", "draws", "maintenance")
@@ -160,6 +161,8 @@ def check_attributes(kind: type[System]) -> None:
 def _check_service(kind: Any) -> None:
     if not inspect.isclass(kind) or not issubclass(kind, Service) or issubclass(kind, System):
         raise ValueError("it must be a class derived from reprise.Service, and no System")
+    if issubclass(kind, Dependency):
+        return
     if inspect.isabstract(kind):
         raise ValueError(f"it has no {' and no '.join(sorted(kind.__abstractmethods__))}")
     for name in vars(System):

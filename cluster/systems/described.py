@@ -9,7 +9,7 @@ The keys are the attributes of `System`, and ``protocol`` selects the client; or
 command of a client program (docs/test-your-database.md). Commands may have the placeholders of
 `cluster.systems.placeholders`, and the names of options.
 
-Each table ``[services.NAME]`` is a further `Service`.
+Each table ``[services.NAME]`` is a further `Service`, and so is ``services.NAME = "postgresql"``.
 """
 
 from __future__ import annotations
@@ -26,8 +26,10 @@ import msgspec
 from cluster.node_names import OWN
 from cluster.systems import maelstrom
 from cluster.systems.attributes import check_service_name, check_values
+from cluster.systems.dependency import dependency
 from cluster.systems.placeholders import filled, unknown_placeholders
 from cluster.systems.system import Node, Service, System
+from cluster.systems.weaknesses import OF_ANY_SERVICE
 
 
 def _etcd(node: Node, options: Mapping[str, Any]) -> Any:
@@ -80,6 +82,7 @@ class ServiceDescription(msgspec.Struct, frozen=True, kw_only=True, forbid_unkno
     ready: list[list[str]] = []
     setup: list[list[str]] = []
     after_start: list[list[str]] = []
+    repair: list[list[str]] = []
     environment: dict[str, str] = {}
     log_errors: list[str] | None = None
     assertions: bool = True
@@ -125,6 +128,7 @@ class DescribedService(Service):
 
     description: ServiceDescription
     here: Path
+    known_weaknesses = OF_ANY_SERVICE
 
     def prepare(self, node: Node) -> None:
         self._run(self.description.prepare, node)
@@ -153,6 +157,9 @@ class DescribedService(Service):
 
     def _after_start(self, node: Node) -> None:
         self._run(self.description.after_start, node)
+
+    def _repair(self, node: Node) -> None:
+        self._run(self.description.repair, node)
 
     def _ready(self, node: Node) -> None:
         self._run(self.description.ready, node)
@@ -236,9 +243,10 @@ def described(text: str, path: Path) -> type[System]:
             fields[field] = given
     if found.remove_member:
         fields["remove_member"] = vars(_Described)["_remove_member"]
+    further = [one.description for one in services.values() if issubclass(one, DescribedService)]
     words = [
         word
-        for one in (found, *(service.description for service in services.values()))
+        for one in (found, *further)
         for words in (one.client, *_commands(one), one.environment.values())
         for word in words
     ]
@@ -249,9 +257,11 @@ def described(text: str, path: Path) -> type[System]:
     return type("Described", (_Described,), fields)
 
 
-def _service(name: str, keys: Any, system: Description, here: Path) -> type[DescribedService]:
+def _service(name: str, keys: Any, system: Description, here: Path) -> type[Service]:
     """Return the class for the table ``[services.NAME]``. Raises ValueError."""
     check_service_name(name, system.options)
+    if isinstance(keys, str):
+        return dependency(keys)
     try:
         fields = fields_of(_service_description(keys), here)
     except ValueError as error:
@@ -280,6 +290,7 @@ def _converted(table: Any, kind: type[_Table]) -> _Table:
 
 def _commands(found: ServiceDescription) -> list[list[str]]:
     commands = [found.command, *found.prepare, *found.ready, *found.setup, *found.after_start]
+    commands += found.repair
     if isinstance(found, Description):
         commands += [*found.remove_member, *found.add_member]
     return commands
@@ -314,7 +325,7 @@ def fields_of(found: ServiceDescription, here: Path) -> dict[str, Any]:
     methods = vars(DescribedService)
     if found.protocol:
         fields |= {"ready": methods["_ready_by_protocol"], "client": methods["_client_of_protocol"]}
-    for name in ("client", "ready", "after_start"):
+    for name in ("client", "ready", "after_start", "repair"):
         if getattr(found, name):
             fields[name] = methods[f"_{name}"]
     return fields

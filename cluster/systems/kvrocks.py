@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster.systems.redis import Redis
-from cluster.systems.system import Node
+from cluster.systems.system import Node, Service
 
 
 class Kvrocks(Redis):
@@ -21,6 +21,8 @@ class Kvrocks(Redis):
     install = "micromamba install -c conda-forge kvrocks"
     version = ("kvrocks", "--version")
     log_errors = (r"\]\[[EF]\]\[", r"[Cc]orruption")
+    known_weaknesses = ()
+    repair = Service.repair  # it has no append-only file
 
     def command(self, node: Node) -> Sequence[str]:
         words = f"kvrocks --bind {node.address} --port {node.port} --log-dir stdout --workers 2"

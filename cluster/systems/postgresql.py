@@ -12,6 +12,7 @@ from typing import Any
 from cluster.systems.replies import BadReply, decoding, is_raised_in
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
+from cluster.systems.weaknesses import POSTGRESQL_LOCK_FILE
 
 _PROMISES = {
     "serializable": "serializable",
@@ -82,6 +83,8 @@ class PostgreSQL(Shipped):
     install = "apt-get install postgresql"
     version = ("postgres", "--version")
     log_errors = (r"\bPANIC: ", r"\bwas terminated by signal (6|7|11)\b")
+    known_weaknesses = (POSTGRESQL_LOCK_FILE,)
+    options_as_dependency = {"empty_lock_file": "keep"}  # it is repaired, and so gets listed
 
     def __init__(self, **given: Any) -> None:
         super().__init__(**given)
@@ -105,11 +108,17 @@ class PostgreSQL(Shipped):
         script = _REMOVE_BLANK if self.meets_zeros else _REMOVE_EMPTY
         return ["sh", "-c", script, f"{node.data}/pg/postmaster.pid"]
 
+    def repair(self, node: Node) -> None:
+        """Remove the lock file; no process of the server is left."""
+        node.run(["rm", "-f", f"{node.data}/pg/postmaster.pid"])
+
     async def ready(self, node: Node) -> None:
         async with aclosing(Client(node, database=DATABASE)) as client:
             await client.ready()
 
     async def setup(self, nodes: Sequence[Node]) -> None:
+        if self.is_dependency:  # the application may have tables with the names of ours
+            return
         async with aclosing(Client(nodes[0], database=DATABASE)) as client:
             await client.setup(self.value_bytes)
 

@@ -10,6 +10,8 @@ from cluster.systems.redis_client import ErrorReply, KeyValueClient
 from cluster.systems.replies import decoding
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
+from cluster.systems.weaknesses import REDIS_LOG, REDIS_UNSYNCED_READ
+from cluster.weakness import Weakness
 
 _CAS = """
 if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
@@ -33,6 +35,8 @@ class Redis(Shipped):
     install = "apt-get install redis-server"
     version = ("redis-server", "--version")
     log_errors = (r"REDIS BUG REPORT START", r"Bad file format reading the append only file")
+    known_weaknesses: Sequence[Weakness] = (REDIS_LOG, REDIS_UNSYNCED_READ)
+    _check_aof = "redis-check-aof"
 
     def command(self, node: Node) -> Sequence[str]:
         words = (
@@ -42,6 +46,11 @@ class Redis(Shipped):
             f"--auto-aof-rewrite-min-size {self.options.get('rewrite_at', '64mb')}"
         )
         return [*words.split(), "--dir", str(node.data), "--save", ""]
+
+    def repair(self, node: Node) -> None:
+        """Cut the log at its first bad byte, as the server's message advises."""
+        manifest = node.data / "appendonlydir" / "appendonly.aof.manifest"
+        node.run(["sh", "-c", 'echo y | "$0" --fix "$1"', self._check_aof, str(manifest)])
 
     async def ready(self, node: Node) -> None:
         async with aclosing(Client(node)) as client:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from cluster.node_names import OWN, names_in, service_of
 from cluster.systems.compose.deployment import containers_of
+from cluster.systems.dependency import dependency, may_name_database
 from cluster.systems.system import Service, System
 
 
@@ -13,12 +14,13 @@ def services_of(system: System | type[System]) -> Mapping[str, type[Service]]:
     """Return `System.services`. A file may use that name for something of its own."""
     found: object = system.services
     is_ours = isinstance(found, Mapping) and any(map(names_a_service, found.values()))
-    return system.services if is_ours else {}
+    given = system.services if is_ours else {}
+    return {name: dependency(one) if isinstance(one, str) else one for name, one in given.items()}
 
 
 def names_a_service(value: object) -> bool:
     """Return whether `value` can only be meant as a service, although perhaps in a wrong form."""
-    return isinstance(value, type | Service)
+    return isinstance(value, type | Service) or may_name_database(value)
 
 
 def all_nodes(system: System | type[System], own: int) -> tuple[str, ...]:
@@ -55,6 +57,11 @@ def kind_of(system: System, service: str) -> type[Service]:
 def has_client(kind: type[Service]) -> bool:
     """Return whether clients go to the nodes of a service."""
     return kind.client is not Service.client
+
+
+def is_worker(kind: type[Service]) -> bool:
+    """Return whether nothing tells that the nodes of a service serve, except that they run."""
+    return not kind.port and kind.ready is Service.ready
 
 
 def tells_leader(kind: type[Service]) -> bool:

@@ -23,6 +23,10 @@ class Shipped(System):
 
     meets_zeros = True
     """Whether the power losses of this run can leave zeros in its files."""
+    is_dependency = False
+    """Whether it is a service of an application, see `cluster.systems.dependency`."""
+    options_as_dependency: ClassVar[Mapping[str, Any]] = {}
+    """The options that differ from their defaults then."""
 
     unpromised: ClassVar[str] = ""
     """When the promise does not hold with any options: ``at a power loss``."""

@@ -110,7 +110,7 @@ class Service(ABC):
     nodes: ClassVar[int] = 1
     """How many nodes it has."""
     port: int = 0
-    """The port on which every node serves."""
+    """The port on which every node serves; a worker has none."""
     user: str = ""
     """The user that runs the program, if that is not the user of the harness."""
     install: str = ""
@@ -170,10 +170,17 @@ class Service(ABC):
     async def ready(self, node: Node) -> Any:
         """Return when the node serves clients, and raise an exception while it does not.
 
-        By default a connection to `port` is enough.
+        By default a connection to `port` is enough; without a port, that the program runs.
         """
-        _, writer = await asyncio.open_connection(node.address, node.port)
-        writer.close()
+        if node.port:
+            _, writer = await asyncio.open_connection(node.address, node.port)
+            writer.close()
+
+    def repair(self, node: Node) -> Any:
+        """Do what an operator would do for a node that refuses to start for an accepted cause.
+
+        The node is down meanwhile, and is started afterwards.
+        """
 
     def client(self, node: Node) -> Any:
         """Return a client, as `System.client` does. Without this method no client is sent here."""
@@ -202,8 +209,11 @@ class System(Service):
     """The name in results; by default that of the class in lower case."""
     nodes: ClassVar[int] = 1
     """How many own nodes a run has unless ``--nodes`` says otherwise; 1: it is no cluster."""
-    services: Mapping[str, type[Service]] = {}
-    """Further services by name. Each starts when the one before is ready, the own nodes last."""
+    services: Mapping[str, type[Service] | str] = {}
+    """Further services by name. Each starts when the one before is ready, the own nodes last.
+
+    The name of a database that ships stands for that, as a dependency which is not under test.
+    """
     compose: ClassVar[str] = ""
     """A compose file, relative to the system's file, in place of `command`, `nodes` and
     `services`.

@@ -16,6 +16,7 @@ class Valkey(Redis):
     install = "apt-get install valkey-server"
     version = ("valkey-server", "--version")
     log_errors = (r"VALKEY BUG REPORT START", r"Bad file format reading the append only file")
+    _check_aof = "valkey-check-aof"
 
     def command(self, node: Node) -> Sequence[str]:
         return ["valkey-server", *super().command(node)[1:]]

@@ -22,8 +22,10 @@ from harness.checkers.finding import Finding
 from harness.checkers.finding_order import alike, is_cause
 from harness.checkers.finding_order import summary as summary_of
 from harness.checkers.invariant_names import named_cause
+from harness.checkers.raft.unexpected_exits import EXITS_EXCUSED
 from harness.checkers.run.circumstances import CIRCUMSTANCES, UNSYNCED, ZEROS
 from harness.checkers.run.crash_facts import in_vain
+from harness.checkers.run.rejoin import REPAIRS
 from harness.checkers.run.shared_data import DISTURBED
 from harness.checkers.run.unused_disks import NOT_FSYNCED, SYNCFS
 from harness.records.cause_groups import groups_of_run
@@ -128,7 +130,7 @@ def print_summary(
 
 
 def _accepted_lines(summary: Summary) -> list[str]:
-    """Return each accepted cause; of a search with the number of its runs, and one of them."""
+    """Return each accepted cause, and how many repairs and exits the verdict has allowed."""
     lines = []
     for group in summary.accepted:
         entries = group["entries"] or [f"{named_cause(group['cause'])}, of a dependency"]
@@ -137,6 +139,10 @@ def _accepted_lines(summary: Summary) -> list[str]:
         if summary.is_search:
             kept = f"; kept: {group['run']}" if group["run"] else ""
             lines.append(f"    in {counted(group['runs'], 'run')}{kept}")
+    if repairs := summary.facts.get(REPAIRS):
+        lines.append(f"  repaired:  {counted(repairs, 'refusal')} to start")
+    if exits := summary.facts.get(EXITS_EXCUSED):
+        lines.append(f"  allowed:   {counted(exits, 'exit')} while a dependency was away")
     return lines
 
 

@@ -11,15 +11,16 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.trace import Stopped
+from cluster.trace import Repaired, Stopped
 from cluster.weakness import Weakness, known_as
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.entries import EVERY_CAUSE, Entry, escaped, is_covered
-from harness.checkers.evidence import finding, untested
+from harness.checkers.evidence import finding, obstructed, untested
 from harness.checkers.exits import message_of
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import in_order, is_cause
 from harness.checkers.run.circumstances import FaultsBefore
+from harness.checkers.run.logged_errors import LoggedErrors
 from harness.checkers.run.shared_data import DISTURBED
 from harness.checkers.signature import cause_in
 from harness.checkers.traits import Traits
@@ -56,7 +57,8 @@ class Acceptance(msgspec.Struct, frozen=True):
     def accepts_exit(self, ending: Stopped, nodes: Sequence[str]) -> bool:
         """Return whether the cause for which a node has ended is accepted."""
         message = message_of(ending, nodes)
-        found = finding("errors", "no-unexpected-failure", "", ending, message=message)
+        # Every entry with this message covers the line in the log, see `Entry.covers`.
+        found = finding(LoggedErrors.name, "no-unexpected-failure", "", ending, message=message)
         return self._sighting(Finding.of(found), None).is_accepted
 
     def mark(
@@ -83,11 +85,12 @@ class Acceptance(msgspec.Struct, frozen=True):
         signature = cause_in(found).signature
         words = escaped(signature.words)
         before, to_blame = faults.of(found) if faults else (frozenset[str](), frozenset[str]())
-        known = "" if faults else known_as(signature.message, self.weaknesses.get(found.node, ()))
-        of_dependency = bool(known) and found.node in self.dependencies
+        entry = str(Entry(words, to_blame))
+        known = known_as(entry, self.weaknesses.get(found.node, ()))
+        of_dependency = bool(known) and not faults and found.node in self.dependencies
         return Sighting(
             cause=signature.stored,
-            entry=str(Entry(words, to_blame)),
+            entry=entry,
             is_accepted=of_dependency or is_covered(str(Entry(words, before)), self.entries),
             known=known,
             checker=signature.checker,
@@ -127,14 +130,19 @@ def was_read_back(verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits])
     )
 
 
-def masking(verdicts: Mapping[str, Verdict], *, is_read_back: bool) -> Verdict | None:
+def masking(verdicts: Mapping[str, Verdict], run: Run, *, is_read_back: bool) -> Verdict | None:
     """Return the verdict `MASKED` for a run whose causes are all accepted, if it needs one."""
+    last_repairs = {one.node: one for one in run.trace if isinstance(one, Repaired)}
+    if failed := next((one for one in last_repairs.values() if one.error), None):
+        return obstructed(MASKED, {}, f"the hook repair failed at {failed.node}: {failed.error}")
     findings = [Finding.of(found) for one in verdicts.values() for found in one.evidence]
     is_undecided = any(one.valid == "unknown" for one in verdicts.values())
     stays_down = any(one.stays_down for one in findings)
     if is_read_back and not (is_undecided and stays_down):
         return None
     what = "one of them kept the run from reading its data back after all its faults"
-    if stays_down:
+    if stays_down and last_repairs:
+        what += "; the hook repair did not help"
+    elif stays_down:
         what += "; a hook repair(node) can get a node past it (docs/accepting.md)"
     return untested(MASKED, {}, what)

@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from typing import Final
 
 from cluster.telling_line import is_error, without_particulars
-from cluster.trace import Event, Started, Stopped
+from cluster.trace import Event, ExitExcused, Started, Stopped
 
 _BY_ITSELF: Final = ("error", "halt")
 _SIGNALLED: Final = 128
@@ -14,10 +14,20 @@ _SIGNALLED: Final = 128
 _SIGNALS: Final = {4: "SIGILL", 6: "SIGABRT", 7: "SIGBUS", 8: "SIGFPE", 9: "SIGKILL", 11: "SIGSEGV"}
 
 
+def signal_of(ending: Stopped) -> str:
+    """Return the name of the fatal signal that has ended a process; ``""`` if none has."""
+    code = ending.exit_code
+    return _SIGNALS.get(-code if code < 0 else code - _SIGNALLED, "")
+
+
+def excused_exits(trace: Sequence[Event]) -> set[tuple[str, int]]:
+    """Return node and incarnation of the processes that ended while a needed node was away."""
+    return {(one.node, one.incarnation) for one in trace if isinstance(one, ExitExcused)}
+
+
 def message_of(ending: Stopped, nodes: Collection[str]) -> str:
     """Return the message in the signature of an exit."""
-    code = ending.exit_code
-    signal = _SIGNALS.get(-code if code < 0 else code - _SIGNALLED)
+    signal = signal_of(ending)
     if signal and not is_error(ending.message):
         # It had no time to say why. What it happened to log last differs from seed to seed.
         return f"ended by {signal}"

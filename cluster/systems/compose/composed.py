@@ -41,8 +41,7 @@ class ComposedService(DescribedService):
 
     async def ready(self, node: Node) -> None:
         """Connect, if a port is known. The world runs the health check."""
-        if node.port:
-            await super().ready(node)
+        await super().ready(node)
 
     async def _set_up_protocol(self, nodes: Sequence[Node]) -> None:
         """Use the first node that accepts it; replicas refuse, and get it from their primary."""
@@ -92,7 +91,9 @@ def composed(deployment: Deployment, path: Path, base: type[System] = System) ->
     own = {"name": name.lower(), **deployment.settings, **own}
     defined = {key for kind in base.__mro__ if kind not in System.__mro__ for key in vars(kind)}
     if "client" in defined:
-        own["description"] = _description({"setup": own["description"].setup}, ["-"])
+        own["description"] = _description(
+            {key: getattr(own["description"], key) for key in ("setup", "repair")}, ["-"]
+        )
     own = {key: value for key, value in own.items() if key not in defined}
     own |= {"services": services, "nodes": len(groups[OWN]), "__module__": base.__module__}
     own |= {"node_groups": groups, "nodes_without_clients": _without_clients(deployment, groups)}

@@ -14,7 +14,7 @@ from cluster.systems.compose.deployment import Container, Deployment
 LOGIN = ("user", "password", "database")
 KEEP_VARIABLES = "keep_variables"
 AS_IN_TOML = (
-    *("protocol", "client", "port", "ready", "setup", "after_start"),
+    *("protocol", "client", "port", "ready", "setup", "after_start", "repair"),
     *("faults", "may_exit", "log_errors", "assertions"),
 )
 """The keys of a service that mean the same as in a system's TOML file."""

@@ -146,6 +146,7 @@ class NodeProcesses(WallTimeline):
             slot.starved = self._is_up and not slot.served
             if slot.host.killed_by is not None and slot.host.killed_by.crash.power:
                 await self._record_lost_work(slot, torn=slot.host.killed_by.crash.torn)
+            await self._before_start(slot)
             slot.node.version = changes.get("version", slot.node.version)
             command = command_of(service, slot.node)
             environment = dict(service.environment(slot.node))
@@ -181,6 +182,14 @@ class NodeProcesses(WallTimeline):
     def _mask(self, secrets: Secrets) -> None:
         """Keep these out of all that the run stores, which only the whole world knows."""
 
+    @abstractmethod
+    async def _before_start(self, slot: NodeSlot) -> None:
+        """Repair the files of a node if that is due."""
+
+    @abstractmethod
+    def _after_exit(self, slot: NodeSlot, ending: Stopped) -> None:
+        """Note the end of a process, before its node is started again."""
+
     def version_of(self, node: str) -> str:
         """See `Versions`."""
         return self._slots[node].node.version
@@ -210,18 +219,18 @@ class NodeProcesses(WallTimeline):
         if incarnation.number == 1 and (not slot.intent or self._closing):
             slot.went_to_background = LEFT_RUNNING in tail
         self._trace += slot.new_assertions(self.start_ns)
-        self._trace.append(
-            Stopped(
-                at_ns=incarnation.ended_ns,
-                node=slot.node.name,
-                incarnation=incarnation.number,
-                cause=cause,
-                exit_code=exit_code,
-                message=slot.crash_point()
-                if slot.intent
-                else error_in(slot.host.log, incarnation.log_start),
-            )
+        ending = Stopped(
+            at_ns=incarnation.ended_ns,
+            node=slot.node.name,
+            incarnation=incarnation.number,
+            cause=cause,
+            exit_code=exit_code,
+            message=slot.crash_point()
+            if slot.intent
+            else error_in(slot.host.log, incarnation.log_start),
         )
+        self._trace.append(ending)
+        self._after_exit(slot, ending)
         if not slot.intent and not slot.stays_down and self._is_up and not self._closing:
             self.spawn(self._restart(slot, incarnation.number))
 

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
-from cluster.systems.services import has_client
+from cluster.systems.services import has_client, is_worker
 from cluster.systems.system import System
 from cluster.trace import Event, Fault
 from cluster.worlds.errors import SystemMistake, WorldFailed
@@ -21,6 +21,8 @@ SERVE_S = 0.5
 """How long a node that was crashed during its recovery serves before the next fault."""
 SERVE_TIMEOUT_NS = 10_000_000_000
 """How long the next fault waits for such a node."""
+WORKER_START_NS = 500_000_000
+"""How long a program without port and ready check must run to count as ready."""
 READY_INTERVAL_S = 0.05
 READY_TIMEOUT_S = 3.0
 """How long one ready check may take, unless an operation may take longer."""
@@ -59,6 +61,8 @@ async def _why_not_ready(system: System, slot: NodeSlot) -> str:
         return slot.changing or "it is down"
     if slot.starting:
         return slot.starting
+    if is_worker(type(slot.service)) and time.monotonic_ns() < slot.began_ns + WORKER_START_NS:
+        return "it has only just started"
     thread = CallThread()
     try:
         async with asyncio.timeout(max(READY_TIMEOUT_S, system.timeout_s)):

@@ -2,7 +2,7 @@
 
 It knows nothing about the program but what its `System` says: a command, a ready check, a client.
 This module has the start and the end of a run, and what the harness asks about the nodes; the
-faults are in `processes`, `faults` and `members`.
+faults are in `processes`, `faults` and `members`, repairs in `recovery`.
 """
 
 from __future__ import annotations
@@ -47,13 +47,13 @@ from cluster.worlds.system.container_commands import ContainerCommands
 from cluster.worlds.system.dependencies import FirstStart, first_start_s
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.leadership import Leadership
-from cluster.worlds.system.members import Members
 from cluster.worlds.system.node import NodeSlot, matches
 from cluster.worlds.system.preparation import make_slots, prepare
 from cluster.worlds.system.programs import program_versions, service_versions
+from cluster.worlds.system.recovery import Recovery
 
 
-class SystemWorld(Members):
+class SystemWorld(Recovery):
     """A world for any program; see `cluster.worlds.world.World`."""
 
     def __init__(
@@ -234,10 +234,14 @@ class SystemWorld(Members):
         return await readiness.not_ready(self.system, asked)
 
     def grace_ns(self, limit_ns: int) -> int:
-        """See `nemesis.ready.ReadyChecks`. A time that the system states holds as it is."""
+        """See `nemesis.ready.ReadyChecks`. A time that the system states holds as it is, but any
+        time begins anew with a repair.
+        """
+        repairs_ns = max(0, self.repairs_ended_ns() - self.awaited_since_ns)
         if self.system.recovery_timeout_s is not None:
-            return 0
-        return readiness.grace_ns(limit_ns, os.getloadavg()[0] / (os.cpu_count() or 1), self._trace)
+            return repairs_ns
+        load_per_core = os.getloadavg()[0] / (os.cpu_count() or 1)
+        return repairs_ns + readiness.grace_ns(limit_ns, load_per_core, self._trace)
 
     def give_up(self, nodes: Iterable[str]) -> None:
         for node in nodes:

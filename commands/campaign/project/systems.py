@@ -22,10 +22,11 @@ from cluster.systems.attributes import check_attributes
 from cluster.systems.catalogue import GROUP, SHIPPED, registered_systems
 from cluster.systems.compose.composed import composed
 from cluster.systems.compose.loading import load_deployment
+from cluster.systems.dependency import Dependency
 from cluster.systems.described import Description, described
 from cluster.systems.missing_library import with_remedy
 from cluster.systems.option_paths import with_folder
-from cluster.systems.services import named_groups
+from cluster.systems.services import named_groups, services_of
 from cluster.systems.system import System
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.images.command_files import with_test_commands
@@ -129,6 +130,9 @@ def with_options(kind: type[System], given: Mapping[str, Any]) -> System:
     wrong value.
     """
     require_client(kind, name_of(kind))
+    for service in services_of(kind).values():
+        if issubclass(service, Dependency):  # its ready check needs the client
+            require_client(service.shipped, name_of(service.shipped))
     checked = {name: _option(kind, name, value) for name, value in given.items()}
     for name, declared in kind.options.items():
         if isinstance(declared, type) and not given.get(name):

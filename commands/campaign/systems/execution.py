@@ -38,6 +38,7 @@ from commands.campaign.run.cutting_off import for_safety
 from commands.campaign.run.outcome import Finished, judge_run
 from commands.campaign.run.places import make_hosts
 from commands.campaign.run.world_errors import world_errors
+from commands.campaign.systems.exit_rules import acceptance_of
 from commands.campaign.systems.faults import check_faults
 from commands.campaign.systems.known_client import known_methods
 from commands.campaign.systems.observation import Beside, Observed, observe
@@ -48,7 +49,7 @@ from commands.campaign.systems.plan import (
     plan_system,
     system_with_options,
 )
-from commands.campaign.systems.services import acceptance_of, check_services
+from commands.campaign.systems.services import check_services
 from commands.campaign.systems.versions import first_versions, running_versions
 from harness.checkers.run.cut_off import longest_wait
 from harness.errors import UserMistake

@@ -18,8 +18,8 @@ from cluster.worlds.system.world import SystemWorld
 from cluster.worlds.tape import Tape
 from commands.campaign.run.cutting_off import LOOK_S, OutOfTime, is_cut, may_be_cut
 from commands.campaign.run.world_errors import world_errors
+from commands.campaign.systems.exit_rules import RulesOfRun, acceptance_of
 from commands.campaign.systems.plan import SystemPlan, plan_system
-from commands.campaign.systems.services import acceptance_of
 from harness.checkers.run.cut_off import Wait
 from harness.checkers.run.late_jobs import ENDED_LATE
 from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH
@@ -140,6 +140,7 @@ async def _carry_out(
     if watches_effects:
         await world.effects.begin()
     folder.begin()
+    world.exit_rules = RulesOfRun(world.system, scenario)
     world.begin()
     if not goes_on:
         return

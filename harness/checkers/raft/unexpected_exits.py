@@ -12,7 +12,7 @@ from typing import Any
 from cluster.trace import Fault, HitPoint, Started, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import LastCrash, capped, finding
-from harness.checkers.exits import message_of
+from harness.checkers.exits import excused_exits, message_of
 from harness.checkers.raft.replica_state import (
     DISK_HEALED,
     ROW_CORRUPT,
@@ -21,6 +21,9 @@ from harness.checkers.raft.replica_state import (
 )
 from harness.checkers.raft.trace_views import rare_events
 from harness.checkers.traits import Traits
+
+EXITS_EXCUSED = "exits_during_outages"
+"""The fact that counts the exits of nodes while another that they need was away."""
 
 _CORRUPT_ROW = "RegistryValueMalformed"
 _INJECTED = "(injected: "
@@ -46,6 +49,7 @@ class UnexpectedExits:
         corrupt: dict[str, bool] = {}
         """Node -> whether a row of its store was corrupted on purpose, and not repaired yet."""
         crashes = LastCrash()
+        excused = excused_exits(rare_events(run.trace))
         facts = {"errors_forced": 0, "errors_unforced": 0}
         evidence: list[dict[str, Any]] = []
         for event in rare_events(run.trace):
@@ -66,7 +70,7 @@ class UnexpectedExits:
                 )
                 if event.cause == "error" and (was_broken.get(node, False) or injected):
                     facts["errors_forced"] += 1
-                elif event.cause == "error":
+                elif event.cause == "error" and (node, event.incarnation) not in excused:
                     facts["errors_unforced"] += 1
                     what = (
                         f"{node} ended with exit code "
@@ -77,4 +81,6 @@ class UnexpectedExits:
                     evidence.append(found)
                 was_broken[node] = broken.get(node, False)
             crashes.observe(event)
+        if excused:
+            facts[EXITS_EXCUSED] = len(excused)
         return Verdict(valid=not evidence, facts=facts, evidence=capped(evidence))

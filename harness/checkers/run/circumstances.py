@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from cluster.node_names import is_majority
-from cluster.trace import Event, Fault, Stopped, WorkLost, ZerosLeft
+from cluster.trace import Event, Fault, Repaired, Stopped, WorkLost, ZerosLeft
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.finding import Finding
 from harness.checkers.raft.replica_state import is_disk_fault, is_file_damage
@@ -41,10 +41,11 @@ _LASTING = {
 _CLEAN_STOP = "a clean stop"
 _DAMAGE = "damaged files"
 _FAILING_DISK = "a failing disk"
+_REPAIR = "a repair"
 FAULT_WORDS = (
     *_CRASHES.values(),
     *(words for words, _ in _LASTING.values()),
-    *(_CLEAN_STOP, _DAMAGE, _FAILING_DISK),
+    *(_CLEAN_STOP, _DAMAGE, _FAILING_DISK, _REPAIR),
 )
 """All kinds of fault that can be named with a finding."""
 
@@ -70,7 +71,9 @@ class FaultsBefore:
 
     def __init__(self, run: Run) -> None:
         self._history = run.history
-        self._events = [one for one in run.trace if isinstance(one, Fault | Stopped | WorkLost)]
+        self._events = [
+            one for one in run.trace if isinstance(one, Fault | Repaired | Stopped | WorkLost)
+        ]
 
     @cached_property
     def _operations(self) -> dict[int, Paired]:
@@ -86,7 +89,7 @@ class FaultsBefore:
         losses = [one for one in self._events if isinstance(one, WorkLost)]
         if any(since_ns < one.at_ns <= until_ns for one in losses):
             kinds |= {_CRASHES["power"]}  # also if the node was down already
-            return kinds, kinds & {_CRASHES["power"], _DAMAGE}
+            return kinds, kinds & {_CRASHES["power"], _DAMAGE, _REPAIR}
         return kinds, kinds
 
     def _span_ns(self, found: Finding) -> tuple[int, int]:
@@ -278,6 +281,8 @@ def _struck(trace: Sequence[Event], since_ns: int, until_ns: int) -> list[tuple[
             break
         if isinstance(event, Stopped) and event.cause in _CRASHES and event.at_ns > since_ns:
             struck[_CRASHES[event.cause], event.node] = ""
+        elif isinstance(event, Repaired) and event.at_ns > since_ns:
+            struck[_REPAIR, event.node] = ""
         elif not isinstance(event, Fault) or event in failed:
             continue
         elif event.action == "clean-stop" and event.at_ns > since_ns:

@@ -1,7 +1,8 @@
 """Reports lines of a program's log that tell of an error, such as a panic.
 
 Which lines these are is decided by the patterns of the system under test. Errors of a node whose
-disk was broken on purpose are expected, until it starts with a healed disk.
+disk was broken on purpose are expected, until it starts with a healed disk. So is the error with
+which a node ends while another that it needs is away.
 """
 
 from collections.abc import Iterator, Sequence
@@ -11,7 +12,7 @@ from cluster.telling_line import follows_from, without_particulars
 from cluster.trace import Logged, Stopped
 from harness.checkers.checker import Run, Verdict
 from harness.checkers.evidence import capped, finding
-from harness.checkers.exits import message_of
+from harness.checkers.exits import excused_exits, message_of
 from harness.checkers.run.rejoin import broken_at
 from harness.checkers.traits import Traits
 
@@ -25,10 +26,10 @@ class LoggedErrors:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``logged_errors``, ``logged_errors_expected``."""
         lines = [event for event in run.trace if isinstance(event, Logged)]
-        found = [event for event in lines if event.node not in broken_at(run.trace, event.at_ns)]
-        evidence = capped([*self._findings(found, run)]) if found else []
+        unforced = [one for one in lines if one.node not in broken_at(run.trace, one.at_ns)]
+        found = [*self._findings(unforced, run)] if unforced else []
         facts = {"logged_errors": len(found), "logged_errors_expected": len(lines) - len(found)}
-        return Verdict(valid=not found, facts=facts, evidence=evidence)
+        return Verdict(valid=not found, facts=facts, evidence=capped(found))
 
     def _findings(self, lines: Sequence[Logged], run: Run) -> Iterator[dict[str, Any]]:
         last_words = {
@@ -36,6 +37,7 @@ class LoggedErrors:
             for one in run.trace
             if isinstance(one, Stopped) and one.cause == "error"
         }
+        excused = excused_exits(run.trace)
         dying: dict[tuple[str, int], str] = {}
         previous: dict[tuple[str, int], str] = {}
         for one in lines:
@@ -49,5 +51,7 @@ class LoggedErrors:
             fatal = last_words.get(process)
             if fatal and (message in fatal or fatal in message):
                 dying[process] = fatal
+            if process in dying and process in excused:
+                continue
             message = dying.get(process, message)
             yield finding(self.name, "no-unexpected-failure", what, one, message=message)

@@ -10,9 +10,9 @@ from itertools import takewhile
 from math import inf
 from typing import Any
 
-from cluster.trace import Event, Fault, Started
+from cluster.trace import Event, Fault, Repaired, Started, Stopped
 from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
+from harness.checkers.evidence import capped, finding
 from harness.checkers.exits import exit_that_keeps_down, message_of
 from harness.checkers.raft.replica_state import DISK_HEALED, is_disk_fault, is_file_damage
 from harness.checkers.run.availability import CATCH_UP
@@ -21,6 +21,8 @@ from harness.history.operation import NEMESIS, Operation
 
 CANNOT_START = "it fails at every start"
 """The reason for a node that the run stopped waiting for before the limit."""
+REPAIRS = "nodes_repaired"
+"""The fact that counts the calls of the hook ``repair``."""
 
 _SECOND_NS = 1_000_000_000
 _REFUSED = {
@@ -78,7 +80,20 @@ class Rejoin:
             if not is_downgraded and node not in broken_at(run.trace, operation.time_ns)
         ]
         crashes = sum(len(_table(one, "struck")) for one in done)
-        return Verdict(valid=not evidence, facts={"disk_crashes": crashes}, evidence=evidence)
+        facts = {"disk_crashes": crashes}
+        if repairs := [*self._repairs(run)]:
+            facts[REPAIRS] = len(repairs)
+            evidence += capped(repairs)
+        return Verdict(valid=not evidence, facts=facts, evidence=evidence)
+
+    def _repairs(self, run: Run) -> Iterator[dict[str, Any]]:
+        """Yield a finding for each repair. Where programs may exit, no other tells of its cause."""
+        repaired = {(one.node, one.incarnation) for one in run.trace if isinstance(one, Repaired)}
+        for one in run.trace:
+            if isinstance(one, Stopped) and (one.node, one.incarnation) in repaired:
+                what = f"{one.node} needed a repair: {one.message}"
+                message = message_of(one, run.nodes)
+                yield finding(self.name, "cluster-recovers", what, one, message=message)
 
     def _problems(
         self, done: Sequence[Operation], run: Run

@@ -1,0 +1,44 @@
+"""The documented weaknesses of the databases that ship; see docs/shipped-systems.md.
+
+Only a program's own line identifies a weakness. Wrong data may always have another reason, and the
+words say so.
+"""
+
+from typing import Final
+
+from cluster.weakness import Weakness
+
+REDIS_LOG: Final = Weakness(
+    r"Bad file format reading the append only file \S+\.incr\.aof",
+    "Redis and Valkey do not start if a power loss has left zeros at the end of their log; "
+    "redis-check-aof --fix cuts them off",
+)
+REDIS_UNSYNCED_READ: Final = Weakness(
+    r"^linearizable: .*; after: .*a power loss",
+    "even with appendfsync=always, a value that was read after a kill can be lost with the power; "
+    "the loss of an acknowledged write has the same signature",
+)
+POSTGRESQL_LOCK_FILE: Final = Weakness(
+    r'lock file "postmaster\.pid" is empty|bogus data in lock file "postmaster\.pid"',
+    "PostgreSQL does not start if a crash has left its lock file blank; no data is lost, and the "
+    "file can be removed",
+)
+ETCD_WATCHES: Final = (
+    Weakness(
+        r"^watch: event-missing",
+        "a watch of etcd 3.4 misses a delete at the revision of a compaction (etcd #18089); "
+        "any other missing event has the same signature",
+    ),
+    Weakness(
+        r"^watch: event-repeated",
+        "a watch of etcd 3.4 repeats old events after its member got a snapshot (etcd #20221); "
+        "any other repeated event has the same signature",
+    ),
+)
+ZOOKEEPER_EMPTY_LOG: Final = Weakness(
+    r"java\.io\.EOFException",
+    "ZooKeeper does not start if a power loss has left a file of its log empty",
+)
+
+OF_ANY_SERVICE: Final = (REDIS_LOG, POSTGRESQL_LOCK_FILE)
+"""No other program prints these lines, so they are also known in TOML and compose files."""

@@ -1,0 +1,194 @@
+"""What follows when a node ends by itself: it is excused if a node that it needs was away, and
+repaired if it refuses to start for an accepted cause.
+
+This module watches and acts. `ExitRules` decide, and the trace gets both for the checkers.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Final, Protocol
+
+from cluster.systems.dependency import Dependency
+from cluster.systems.system import Service, System
+from cluster.trace import Event, ExitExcused, Repaired, Stopped
+from cluster.worlds.system import readiness
+from cluster.worlds.system.hosts import SystemHosts
+from cluster.worlds.system.members import Members
+from cluster.worlds.system.node import NodeSlot
+from cluster.worlds.world import DiskCrash, DiskFault
+
+REPAIRS_MAX: Final = 3
+"""How often in a row a node is repaired in vain."""
+NOTICE_NS: Final = 5_000_000_000
+"""How long after an outage a program may still find a connection broken by it."""
+NOTICE_IF_SERVING_NS: Final = 1_000_000_000
+"""The same for a program that has answered a client since."""
+
+
+class ExitRules(Protocol):
+    """What a run allows nodes that end by themselves."""
+
+    @property
+    def needs(self) -> Mapping[str, Sequence[str]]:
+        """Node -> the nodes without which it may exit."""
+
+    def is_disturbed(self, node: str, trace: Sequence[Event]) -> bool:
+        """Return whether a fault is in force that may keep others from using `node`."""
+
+    def is_crash(self, ending: Stopped) -> bool:
+        """Return whether a program has not chosen to end, which no outage excuses."""
+
+    def may_repair(self, ending: Stopped, trace: Sequence[Event]) -> bool:
+        """Return whether a refusal to start is accepted, and the disk fit for a repair."""
+
+
+class _Repairs:
+    """What the repairs of one node need to remember."""
+
+    def __init__(self) -> None:
+        self.refusal: Stopped | None = None
+        """The exit for which a repair is due."""
+        self.in_a_row = 0
+        self.armed: DiskCrash | None = None
+        self.turn = asyncio.Lock()
+        """Held during a repair. Faults of the disk wait, because they are meant for the program."""
+
+
+class Recovery(Members):
+    """The part of `cluster.worlds.system.world.SystemWorld` that follows `exit_rules`."""
+
+    def __init__(
+        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path
+    ) -> None:
+        super().__init__(system, nodes, hosts, folder)
+        self.exit_rules: ExitRules | None = None
+        self._repairs = {node: _Repairs() for node in nodes}
+        self._repaired_ns = 0
+        self._away: set[str] = set()
+        """The needed nodes that have not been ready since a fault or an exit."""
+        self._back_ns: dict[str, int] = {}
+        """CLOCK_MONOTONIC at which each of them last returned."""
+
+    def _after_exit(self, slot: NodeSlot, ending: Stopped) -> None:
+        repairs, rules = self._repairs[ending.node], self.exit_rules
+        if slot.host.killed_by is not None:
+            repairs.armed = None
+        if slot.served or slot.intent:
+            repairs.in_a_row = 0
+        if rules is None:
+            return
+        self._note_outage(ending.node, rules)
+        if ending.cause != "error":
+            return
+        missed = [node for node in rules.needs.get(ending.node, ()) if self._has_missed(slot, node)]
+        if missed and not rules.is_crash(ending):
+            slot.failed_starts = 0
+            self._record(
+                ExitExcused(node=ending.node, incarnation=ending.incarnation, needed=missed[0])
+            )
+        elif self._refuses_to_start(slot) and self._can_repair(slot, ending):
+            slot.failed_starts = 0
+            repairs.refusal = ending
+
+    # -- nodes that others need --------------------------------------------------------------------
+
+    def _fault(self, action: str, target: str) -> None:
+        super()._fault(action, target)
+        if (rules := self.exit_rules) and rules.needs:
+            for node in self.nodes:
+                if rules.is_disturbed(node, self._trace):
+                    self._note_outage(node, rules)
+
+    def _note_outage(self, node: str, rules: ExitRules) -> None:
+        is_needed = any(node in needed for needed in rules.needs.values())
+        if is_needed and node not in self._away and not self._closing:
+            self._away.add(node)
+            self.spawn(self._await_return(self._slots[node], rules))
+
+    async def _await_return(self, slot: NodeSlot, rules: ExitRules) -> None:
+        node = slot.node.name
+
+        def is_calm() -> bool:
+            return self.running(node) and not rules.is_disturbed(node, self._trace)
+
+        while not self._closing:
+            # The next fault may strike while the ready check is under way.
+            if is_calm() and not await readiness.not_ready(self.system, [slot]) and is_calm():
+                self._away.remove(node)
+                self._back_ns[node] = time.monotonic_ns()
+                return
+            await asyncio.sleep(readiness.READY_INTERVAL_S)
+
+    def _has_missed(self, slot: NodeSlot, node: str) -> bool:
+        """Return whether an outage of `node` can be why the process of `slot` has just ended."""
+        needed = self._slots[node]
+        if needed.is_done:
+            return False
+        # The application may notice a kill before we hear of the end of that process.
+        if node in self._away or needed.intent or needed.host.killed_by is not None:
+            return True
+        back_ns = self._back_ns.get(node, 0)
+        notice_ns = NOTICE_IF_SERVING_NS if slot.succeeded_ns > back_ns else NOTICE_NS
+        return slot.began_ns <= back_ns and time.monotonic_ns() <= back_ns + notice_ns
+
+    # -- repairs -----------------------------------------------------------------------------------
+
+    def _refuses_to_start(self, slot: NodeSlot) -> bool:
+        if not slot.service.may_exit:
+            return not slot.served
+        # Such a program also exits while it only waits for its peers.
+        is_calm = not any(one.intent or one.paused for one in self._slots.values())
+        return slot.failed_starts > 1 and is_calm and not self._is_cut
+
+    def _can_repair(self, slot: NodeSlot, refusal: Stopped) -> bool:
+        return (
+            type(slot.service).repair is not Service.repair
+            and self._repairs[refusal.node].in_a_row < REPAIRS_MAX
+            and self.exit_rules is not None
+            and self.exit_rules.may_repair(refusal, self._trace)
+        )
+
+    async def _before_start(self, slot: NodeSlot) -> None:
+        repairs = self._repairs[slot.node.name]
+        if refusal := repairs.refusal:
+            async with repairs.turn:
+                if self._can_repair(slot, refusal):  # its disk may have failed since
+                    await self._repair(slot, refusal)
+            repairs.refusal = None
+        elif isinstance(slot.service, Dependency) and slot.incarnations:
+            # After a kill, Redis and ZooKeeper build on writes that they never sync. What a later
+            # power loss does to these would look like a bug of the application.
+            await slot.host.settle()
+
+    async def _repair(self, slot: NodeSlot, refusal: Stopped) -> None:
+        repairs = self._repairs[refusal.node]
+        repairs.in_a_row += 1
+        await asyncio.to_thread(slot.host.arm, None)
+        error = await readiness.try_hook(self.system, slot.service.repair, slot.node)
+        await slot.host.settle()  # an operator is slower than the kernel's writeback
+        await asyncio.to_thread(slot.host.arm, repairs.armed)
+        self._repaired_ns = self.now_ns()
+        self._record(Repaired(node=refusal.node, incarnation=refusal.incarnation, error=error))
+
+    def repairs_ended_ns(self) -> int:
+        """Return when the last repair has ended; now if one is under way or about to begin."""
+        due = [self._slots[node] for node, one in self._repairs.items() if one.refusal]
+        is_waiting = any(not (slot.intent or slot.stays_down or slot.is_out) for slot in due)
+        return self.now_ns() if is_waiting else self._repaired_ns
+
+    async def arm_disk(self, node: str, crash: DiskCrash | None) -> None:
+        async with self._repairs[node].turn:
+            self._repairs[node].armed = crash
+            await super().arm_disk(node, crash)
+
+    async def disk_fault(self, node: str, fault: DiskFault) -> None:
+        async with self._repairs[node].turn:
+            await super().disk_fault(node, fault)
+
+    async def limit_disk(self, node: str, disk_bytes: int) -> None:
+        async with self._repairs[node].turn:
+            await super().limit_disk(node, disk_bytes)

@@ -1,0 +1,91 @@
+"""What the run of a system accepts, and which nodes may exit while which others are away. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from cluster.node_names import OWN, service_of
+from cluster.systems.compose.deployment import Container, containers_of
+from cluster.systems.dependency import Dependency
+from cluster.systems.services import all_nodes, is_worker, kind_of, services_of
+from cluster.systems.system import System
+from cluster.trace import Event, Stopped
+from harness.checkers.acceptance import Acceptance
+from harness.checkers.exits import signal_of
+from harness.checkers.run import paired_faults
+from harness.checkers.run.rejoin import broken_at
+from harness.scenario import NEWEST_RULES, OUTAGE_RULES, WORKLOAD_RULES, Scenario
+
+_CRASHES: Final = ("SIGILL", "SIGBUS", "SIGFPE", "SIGSEGV")
+"""Not SIGABRT: that is how an uncaught exception ends a program in C++."""
+
+
+def acceptance_of(system: System, scenario: Scenario) -> Acceptance:
+    """Return what a run of `system` accepts, and which weaknesses its nodes are known for."""
+    kinds = {node: kind_of(system, service_of(node)) for node in all_nodes(system, scenario.nodes)}
+    weaknesses = {node: kind.known_weaknesses for node, kind in kinds.items()}
+    return Acceptance(
+        scenario.accept,
+        weaknesses={"": system.known_weaknesses, **weaknesses},
+        dependencies=frozenset(node for node in kinds if issubclass(kinds[node], Dependency)),
+    )
+
+
+class RulesOfRun:
+    """Implements `cluster.worlds.system.recovery.ExitRules`."""
+
+    def __init__(self, system: System, scenario: Scenario) -> None:
+        self._nodes = all_nodes(system, scenario.nodes)
+        self._acceptance = acceptance_of(system, scenario)
+        excuses_exits = scenario.options.get(WORKLOAD_RULES, NEWEST_RULES) >= OUTAGE_RULES
+        self.needs = needs_of(system, self._nodes) if excuses_exits else {}
+
+    def is_disturbed(self, node: str, trace: Sequence[Event]) -> bool:
+        """See `ExitRules`."""
+        return any(
+            node in re.split("[ >]", fault.target)
+            for fault in paired_faults.faults_in_force(trace)
+            if paired_faults.kind_of(fault.action) != "clock" and fault.action != "cut-clients"
+        )
+
+    def is_crash(self, ending: Stopped) -> bool:
+        """See `ExitRules`."""
+        return signal_of(ending) in _CRASHES
+
+    def may_repair(self, ending: Stopped, trace: Sequence[Event]) -> bool:
+        """See `ExitRules`."""
+        is_accepted = self._acceptance.accepts_exit(ending, self._nodes)
+        return is_accepted and ending.node not in broken_at(trace)
+
+
+def needs_of(system: System, nodes: Sequence[str]) -> dict[str, list[str]]:
+    """Return for each node that may exit during an outage of others, which these are."""
+    if containers := containers_of(system):
+        needs = {node: _used_by(node, containers) for node in nodes if containers[node].restarts}
+    else:
+        needs = {
+            node: [other for other in nodes if _uses(system, service_of(node), service_of(other))]
+            for node in nodes
+        }
+    return {node: needed for node, needed in needs.items() if needed}
+
+
+def _uses(system: System, service: str, other: str) -> bool:
+    """Return whether a service may connect to the `other`, as far as the system tells."""
+    user, used = kind_of(system, service), kind_of(system, other)
+    if issubclass(user, Dependency) or not used.port or service == other:
+        return False
+    order = [*services_of(system), OWN]
+    starts_later = order.index(service) > order.index(other)
+    return starts_later or is_worker(user) or issubclass(used, Dependency)
+
+
+def _used_by(node: str, containers: Mapping[str, Container]) -> list[str]:
+    """Return the containers on which `node` depends, directly or through others."""
+    found = {*containers[node].depends_on}
+    for name, container in reversed([*containers.items()]):  # each comes after what it depends on
+        if name in found:
+            found.update(container.depends_on)
+    return sorted(found)
