@@ -49,7 +49,8 @@ def causes(given: argparse.Namespace) -> None:
             print(f"{system}: no verdict: {found['error']}", flush=True)
             continue
         print(
-            f"{system} ({found.get('program')}): valid={found['valid']}, {faults_of(found)} faults, "
+            f"{system} ({found.get('program')}): valid={found['valid']}, "
+            f"{faults_of(found)} faults, "
             f"{len(found['seeds_not_valid'])} of {found['seeds']} seeds not valid",
             flush=True,
         )
