@@ -1,25 +1,28 @@
 """The public API of Reprise: ``import reprise``. Every other module is internal and may change.
 
 * Systems: `System`, `Service`, `Node`, `Fail`, `BadReply`, `decoding`, and the clients
-  `MySQLClient`, `PostgreSQLClient`, `RedisClient`.
+  `HttpClient`, `MySQLClient`, `PostgreSQLClient`, `RedisClient`.
 * Runs: `run`, `search`, `replay`, `shrink`, `Result`, `Answer`, `load`, `load_nights`, `check`,
   `load_history`, `Operation`, `HarnessError`, `find_project`.
 * Crash states of any program: `explore`.
+* Promises: `Promise`, `operation`, `read`, `unique`, `argument_of`, `result_of`, `always`,
+  `eventually`, and the types `Action` and `Call`.
 * Workloads: `Workload`, and the generators of operations `any_of`, `cycle`, `delay`, `each_thread`,
   `limit`, `mix`, `phases`, `repeat`, `stagger`, `time_limit`, `until_ok`.
 * Checkers: `Checker`, `Run`, `Verdict`, `finding`, `Traits`, and those that ship: `Bank`,
   `CounterSums`, `DurableRegisters`, `FencedLock`, `Linearizability`, `SetFull`, `Watch`.
-* Faults: `Nemesis`, `Package`, `World`.
+* Faults: `Nemesis`, `Package`, `World`, `LinkFault`.
 
 docs/python.md has examples.
 """
 
+from cluster.systems.http_client import HttpClient
 from cluster.systems.mariadb import Client as MySQLClient
 from cluster.systems.postgresql import Client as PostgreSQLClient
 from cluster.systems.redis import Client as RedisClient
 from cluster.systems.replies import BadReply, decoding
 from cluster.systems.system import Fail, Node, Service, System
-from cluster.worlds.world import World
+from cluster.worlds.world import LinkFault, World
 from commands.campaign.project.lookup import find_project
 from commands.cli.programs import Result, check, explore, load, replay, run, search, shrink
 from harness.check.durable_registers import DurableRegisters
@@ -54,26 +57,43 @@ from harness.version import VERSION
 from nemesis.package import Package
 from reports.results.nights import load_nights
 from reprise_child import Answer
+from workloads.promise.base import Promise
+from workloads.promise.calls import Call
+from workloads.promise.parts import (
+    Action,
+    always,
+    argument_of,
+    eventually,
+    operation,
+    read,
+    result_of,
+    unique,
+)
 
 __version__ = VERSION
 
 __all__ = [
+    "Action",
     "Answer",
     "BadReply",
     "Bank",
+    "Call",
     "Checker",
     "CounterSums",
     "DurableRegisters",
     "Fail",
     "FencedLock",
     "HarnessError",
+    "HttpClient",
     "Linearizability",
+    "LinkFault",
     "MySQLClient",
     "Nemesis",
     "Node",
     "Operation",
     "Package",
     "PostgreSQLClient",
+    "Promise",
     "RedisClient",
     "Result",
     "Run",
@@ -86,12 +106,15 @@ __all__ = [
     "Workload",
     "World",
     "__version__",
+    "always",
     "any_of",
+    "argument_of",
     "check",
     "cycle",
     "decoding",
     "delay",
     "each_thread",
+    "eventually",
     "explore",
     "find_project",
     "finding",
@@ -100,13 +123,17 @@ __all__ = [
     "load_history",
     "load_nights",
     "mix",
+    "operation",
     "phases",
+    "read",
     "repeat",
     "replay",
+    "result_of",
     "run",
     "search",
     "shrink",
     "stagger",
     "time_limit",
+    "unique",
     "until_ok",
 ]

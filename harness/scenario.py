@@ -21,7 +21,7 @@ from typing import Annotated, Any
 import msgspec
 
 from harness.errors import UserMistake, allowed_names
-from harness.history.joint import JOINABLE
+from harness.history.joint import JOINABLE, may_join
 from harness.history.operation import Kind
 from harness.toml_reader import NotToml, parse_toml
 from harness.toml_writer import dumps
@@ -306,7 +306,7 @@ def parse_concurrency(text: str, nodes: int) -> int:
 def workloads_in(name: str) -> tuple[str, ...]:
     """Return the workloads of a joint run such as ``register+set``; of any other, its one."""
     parts = name.split("+")
-    is_joint = len({*parts}) == len(parts) and {*parts} <= {*JOINABLE}
+    is_joint = len({*parts}) == len(parts) and all(map(may_join, parts))
     return tuple(parts) if is_joint else (name,)
 
 
@@ -315,7 +315,7 @@ def _check_joint(name: str, known: Known) -> None:
     if "+" in name and name not in known.workloads and len(workloads_in(name)) == 1:
         raise ScenarioError(
             f"workload: {name!r} is not allowed; + joins any of these, each once: "
-            f"{', '.join(JOINABLE)}"
+            f"{', '.join(JOINABLE)}, and files with a promise"
         )
 
 

@@ -19,6 +19,7 @@ from typing import Any, Final
 import msgspec
 
 from harness.history.operation import NEMESIS, Operation
+from harness.history.promised import is_call
 from reports.wording import compact
 
 JSON_ROWS_MAX: Final = 20_000
@@ -130,7 +131,9 @@ def _text(invoked: Operation, completed: Operation | None) -> str:
     text = compact(invoked.value)
     if completed is not None:
         result = compact(completed.value)
-        if result and result != text:
+        if is_call(completed.value):  # it has the arguments too
+            text = result
+        elif result and result != text:
             text += f" → {result}"
         if completed.error:
             text += f" ({completed.error})"

@@ -48,6 +48,7 @@ from cluster.trace import (
 from harness.checkers.invariant_names import DURABLE_WRITES, writer_name
 from harness.checkers.run.assertions import unread_words
 from harness.checkers.run.assertions import words as assertion_words
+from harness.history.promised import ARGS, RESULT, has_answer, is_call
 
 VALUE_LENGTH_MAX: Final = 120
 
@@ -136,6 +137,9 @@ def compact(value: Any) -> str:
     if type(value) is dict and type(identity := value.get("full_node_id")) is int:
         rest = {name: part for name, part in value.items() if name != "full_node_id"}
         return f"{writer_name(identity)} {compact(rest)}"
+    if is_call(value):
+        args = f"({', '.join(compact(one) or 'null' for one in value[ARGS])})"
+        return f"{args} → {compact(value[RESULT]) or 'null'}" if has_answer(value) else args
     text = msgspec.json.encode(value, enc_hook=repr).decode()
     return text if len(text) <= VALUE_LENGTH_MAX else text[: VALUE_LENGTH_MAX - 1] + "…"
 

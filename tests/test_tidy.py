@@ -104,6 +104,8 @@ EDGES = {
     "commands/cli/": "the command line",
     "harness/text_files.py": "a temporary copy of a compressed file",
     "harness/records/night_folder.py": "a journal that is locked and synced",
+    "workloads/promise/load.py": "gives a user's function a random.Random, seeded from the tape",
+    "workloads/promise/parts.py": "tries that function once, with a fixed seed",
     "commands/templates/": "files for users, with clients and servers of their own",
 }
 """Where time, randomness, processes and sockets may be touched, and why."""

@@ -12,7 +12,7 @@ The reads are ordinary operations of the history. The workload's checker judges 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final
+from typing import Final, Protocol
 
 import msgspec
 from msgspec.structs import replace
@@ -33,6 +33,7 @@ from harness.generator import (
     phases,
 )
 from harness.history.operation import READ_BACK, Operation
+from harness.history.paired import NEVER
 from harness.runner.timeouts import ClientTimeouts
 from workloads.acknowledged import Acknowledged
 
@@ -56,6 +57,14 @@ class ReadLimits(msgspec.Struct, frozen=True, kw_only=True):
     recovery_ns: int
     settle_ns: int
     may_be_stale: bool
+    pause_max_ns: int = NEVER
+
+
+class Settling(Protocol):
+    """Knows what the final reads are waiting for."""
+
+    def is_settled(self, read: Operation) -> bool:
+        """Return whether the answer to a final read stands."""
 
 
 def ending(
@@ -71,8 +80,15 @@ def ending(
     def further_keys() -> Generatorish:
         return [{"f": READ_BACK, "value": [key, None]} for key in known.further_keys if reads_keys]
 
-    reads = _Insisting(generator([final, _when_due(further_keys)]), known, read_limits)
-    return phases(limit(_RELEASES_MAX, _Release(known)), on_threads(threads, each_thread(reads)))
+    reads = at_each_node([final, when_due(further_keys)], known, threads, read_limits)
+    return phases(limit(_RELEASES_MAX, _Release(known)), reads)
+
+
+def at_each_node(
+    reads: Generatorish, known: Settling, threads: range, read_limits: ReadLimits
+) -> Generator:
+    """Return `reads` for each of `threads`; each is repeated until its answer stands."""
+    return on_threads(threads, each_thread(_Insisting(generator(reads), known, read_limits)))
 
 
 def all_lists(known: Acknowledged, first_key: int) -> Generator:
@@ -86,10 +102,10 @@ def all_lists(known: Acknowledged, first_key: int) -> Generator:
             for at in range(0, len(keys), _LISTS_AT_ONCE)
         ]
 
-    return _when_due(transactions)
+    return when_due(transactions)
 
 
-def _when_due(make: Callable[[], Generatorish]) -> Generator:
+def when_due(make: Callable[[], Generatorish]) -> Generator:
     """Return the generator that `make` returns after the load."""
     return numbered(lambda done: None if done else make())
 
@@ -116,7 +132,7 @@ class _Insisting(msgspec.Struct, frozen=True):
     """For one thread: repeats each operation of `inner` until it has an answer that stands."""
 
     inner: Generator
-    known: Acknowledged
+    known: Settling
     read_limits: ReadLimits
     unanswered: Operation | None = None
     """With the time of its next attempt."""
@@ -158,6 +174,7 @@ class _Insisting(msgspec.Struct, frozen=True):
         ):
             # The pauses double, or a long wait would fill the history with large reads.
             pause_ns = max(RETRY_NS, event.time_ns - self.began_ns)
+            pause_ns = min(pause_ns, self.read_limits.pause_max_ns)
             again = replace(self.unanswered, time_ns=min(event.time_ns + pause_ns, settled_ns))
             return replace(self, unanswered=again, failing_since_ns=-1)
         inner = self.inner.update(context, event)

@@ -141,7 +141,7 @@ class _Qualified(msgspec.Struct, frozen=True):
         return self if inner is self.inner else _Qualified(self.workload, inner)
 
     def _moved(self, operation: Operation) -> Any:
-        if operation.f == "txn":
+        if (self.workload, operation.f) == ("append", "txn"):
             return [[f, key + FIRST_LIST, value] for f, key, value in operation.value]
         if (self.workload, operation.f) == ("set", "add"):
             return operation.value + FIRST_ELEMENT

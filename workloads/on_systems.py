@@ -53,7 +53,8 @@ from harness.history.operation import (
 )
 from harness.runner.test import Workload
 from harness.runner.timeouts import ClientTimeouts, RecoveryLimits, recovery_limits
-from workloads import bank, watch
+from harness.scenario import NEWEST_RULES
+from workloads import bank, jobs, watch
 from workloads.acknowledged import Acknowledged
 from workloads.client_calls import (
     carry_append,
@@ -72,6 +73,10 @@ from workloads.joint import FIRST_LIST
 from workloads.lock import load_with_old_tokens, load_without_writes
 from workloads.old_tokens import LastOldToken
 from workloads.operation_mix import NumbersUsed
+from workloads.promise.checker import LastWriteChecker, PromiseChecker, definition_in
+from workloads.promise.definition import Definition
+from workloads.promise.ending import Ending, patience_ns
+from workloads.promise.load import Load
 from workloads.stuck_keys import KeyWrites, LastWrite
 from workloads.system_client import Carry, Clients, NodeCaller, SystemClient
 from workloads.system_loads import (
@@ -264,6 +269,7 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
             for lacking in (["compact"], ["delete"], ["compact", "delete"])
         ),
     ),
+    "jobs": (replace(ANY_METHODS, methods=("submit", "effects"), **one_of(PROMISES["jobs"])),),
 }
 """Workload -> its variants, the best first."""
 
@@ -335,14 +341,13 @@ def on_system(
     aside = tuple(one.name for one in workload.checkers if _needs_trace(one))
     reads_back = clients is not None and clients.read_back
     own, stimuli = _own_checkers(workload, variant, promise, reads_back=reads_back)
-    is_built_in = variant.checker is not None
+    definition = definition_in(own)
+    is_built_in = variant.checker is not None and definition is None
+    replies = definition.actions if definition else _needing_replies(variant, promise, final)
     checkers = (
         *own,
-        (LockAwareRecovery if reads_back and is_built_in else Recovery)(limits.serve_ns),
-        Stats((*variant.may_fail, *BESIDE_THE_LOAD), limits.serve_ns),
-        WrongAnswers(),
-        *([ClientDoubts(_MAY_BE_REFUSED if is_built_in else ())] if reads_back else ()),
-        *([DeadReplies(_needing_replies(variant, promise, final))] if reads_back else ()),
+        *_client_checkers(variant, limits, is_built_in=is_built_in, reads_back=reads_back),
+        *([DeadReplies(replies)] if reads_back else ()),
         *node_checkers(limits, may_exit=may_exit),
     )
     first = clients.first if clients else 0
@@ -354,6 +359,10 @@ def on_system(
         final_generator=generator(_last_reads(final, last_readers, limits.serve_ns, timeouts)),
         stimuli=stimuli,
     )
+    if definition is not None:
+        clients = clients or Clients()
+        read_limits = _read_limits("", promise, clients, timeouts, limits)
+        return _as_promise(adapted, definition, clients, last_readers, read_limits), aside
     if reads_back and not is_built_in:
         client = SystemClient(with_answers_of(variant.reads, final), timeouts)
         return replace(adapted, client=client, checkers=(*checkers, FinalAnswers())), aside
@@ -361,14 +370,7 @@ def on_system(
         return adapted, aside
     variant = replace(variant, carry=partial(carry_with_hooks, variant.carry))
     if reads_back:
-        # A weaker model allows stale reads, so the system may not have said how long they last.
-        has_old_snapshots = workload.name == "append" and promise != variant.promise
-        read_limits = ReadLimits(
-            timeouts=timeouts,
-            recovery_ns=limits.serve_ns,
-            settle_ns=max(clients.settle_ns, limits.serve_ns if has_old_snapshots else 0),
-            may_be_stale=promise in MAY_BE_STALE or has_old_snapshots,
-        )
+        read_limits = _read_limits(workload.name, promise, clients, timeouts, limits)
         adapted = replace(adapted, final_generator=final)
         adapted, variant = _with_ending(adapted, variant, clients, last_readers, read_limits)
     elif variant.writes_keys:
@@ -377,6 +379,56 @@ def on_system(
         adapted = replace(adapted, epilogue=writes.epilogue(), checkers=(*checkers, StuckKeys()))
     reads = final if variant.final is None and workload.options.get("read_percent") else None
     return _with_hooks(adapted, variant, clients, timeouts, reads=reads, nodes=nodes), aside
+
+
+def _client_checkers(
+    variant: OnSystem, limits: RecoveryLimits, *, is_built_in: bool, reads_back: bool
+) -> list[Checker]:
+    """Return the checkers of how the operations of any workload ended."""
+    return [
+        (LockAwareRecovery if reads_back and is_built_in else Recovery)(limits.serve_ns),
+        Stats((*variant.may_fail, *BESIDE_THE_LOAD), limits.serve_ns),
+        WrongAnswers(),
+        *([ClientDoubts(_MAY_BE_REFUSED if is_built_in else ())] if reads_back else ()),
+    ]
+
+
+def _read_limits(
+    workload: str, promise: str, clients: Clients, timeouts: ClientTimeouts, limits: RecoveryLimits
+) -> ReadLimits:
+    # A weaker model allows stale reads, so the system may not have said how long they last.
+    has_old_snapshots = workload == "append" and promise != ON_SYSTEMS["append"][0].promise
+    return ReadLimits(
+        timeouts=timeouts,
+        recovery_ns=limits.serve_ns,
+        settle_ns=max(clients.settle_ns, limits.serve_ns if has_old_snapshots else 0),
+        may_be_stale=promise in MAY_BE_STALE or has_old_snapshots,
+    )
+
+
+def _as_promise(
+    workload: Workload, definition: Definition, clients: Clients, threads: range, limits: ReadLimits
+) -> Workload:
+    """Return `workload` with the load, the ending and the checkers of a `reprise.Promise`."""
+    load = Load(definition)
+    rules = PromiseChecker(definition, patience_ns(limits.recovery_ns, limits.settle_ns))
+    checkers = (
+        WithCircumstances(rules),
+        *(one for one in workload.checkers if definition_in([one]) is not definition),
+        *([ReadBack(limits.recovery_ns)] if definition.reads else []),
+        LastWriteChecker(may_refuse=not issubclass(definition.kind, jobs.AtLeastOnce)),
+    )
+    final = Ending(load, threads, limits, lingers=definition.kind is not jobs.AtLeastOnce)
+    workload = replace(
+        workload, generator=load.generator(), final_generator=final.generator(), checkers=checkers
+    )
+    # A method that is called `read` or `write` need not mean what it does in our workloads.
+    clients = replace(clients, methods=frozenset(), key_bytes=0, rules=NEWEST_RULES)
+    # Readers show early which nodes serve reads. A single node needs none.
+    ready = [one for one in definition.reads if one.weight and load.can_draw(one)]
+    reads = load.generator(ready) if ready and len(threads) > 1 else None
+    variant = replace(ANY_METHODS, carry=load.carry)
+    return _with_hooks(workload, variant, clients, limits.timeouts, reads=reads, nodes=len(threads))
 
 
 def _needing_replies(variant: OnSystem, promise: str, final: Generatorish) -> set[str]:

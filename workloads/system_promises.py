@@ -26,6 +26,9 @@ from harness.checkers.objects.set_full import SetFull
 from harness.checkers.objects.watch import Watch
 from harness.errors import UserMistake, allowed_names
 from workloads.drain import AcknowledgedQueue, DrainedQueue
+from workloads.jobs import AtLeastOnce, ExactlyOnce
+from workloads.promise.checker import PromiseChecker
+from workloads.promise.definition import define
 
 Promises = Mapping[str, Callable[[], Checker]]
 
@@ -34,6 +37,10 @@ CONSTANT_TOTAL: Final[Promises] = {"constant-total": partial(Bank, 0, negative_b
 PROMISES: Final[Mapping[str, Promises]] = {
     "bank": {"durable": LastBalances, **CONSTANT_TOTAL},
     "counter": {"linearizable": CounterSums},
+    "jobs": {
+        "exactly-once": partial(PromiseChecker, define(ExactlyOnce)),
+        "at-least-once": partial(PromiseChecker, define(AtLeastOnce)),
+    },
     "lock": {"fencing-tokens": FencedWrites},
     "queue": {
         "linearizable": partial(LinearizableObject, "queue"),

@@ -16,7 +16,8 @@ from commands.cli.progress import progress
 from harness.checkers.checker import verdict_word
 
 if TYPE_CHECKING:
-    from commands.campaign.systems.client_lint import MethodLint
+    from commands.campaign.systems.lint_verdicts import MethodLint
+    from workloads.promise.definition import Definition
 
 
 @click.command(name="lint")
@@ -41,6 +42,7 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
         with_options,
     )
     from commands.campaign.run.evidence import temporary_run
+    from commands.campaign.systems.promise_lint import named_promises
     from commands.cli.isolation import ensure_isolation
     from commands.cli.output import print_result
 
@@ -48,6 +50,7 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
         system, "the client of the reference cluster has tests of its own; name another system"
     )
     under_test = with_options(kind, dict(option))
+    promises = named_promises(kind, system)
     ensure_isolation()
     if is_python_file(system):
         watch_client(system)
@@ -56,7 +59,7 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
         temporary_run("reprise-lint-") as folder,
         progress(f"losing replies of {name}", 0, quiet=quiet),
     ):
-        found, unchecked, failure = _lint(under_test, folder.path)
+        found, unchecked, failure = _lint(under_test, folder.path, promises)
     valid = _verdict(found)
     lost, took_s = sum(one.lost for one in found), time.monotonic() - started_s
     lines = [
@@ -105,7 +108,9 @@ def _lines(found: list[MethodLint], unchecked: list[str]) -> list[str]:
     return lines
 
 
-def _lint(system: Any, folder: Path) -> tuple[list[MethodLint], list[str], str]:
+def _lint(
+    system: Any, folder: Path, promises: list[Definition]
+) -> tuple[list[MethodLint], list[str], str]:
     """Start the system and check its client.
 
     Return the verdicts, the names of other methods, and why there is no client, if so.
@@ -114,6 +119,6 @@ def _lint(system: Any, folder: Path) -> tuple[list[MethodLint], list[str], str]:
 
     try:
         with world_errors():
-            return *lint_system(system, folder), ""
+            return *lint_system(system, folder, promises), ""
     except ClientFails as failure:
         return [], [], str(failure)

@@ -258,7 +258,10 @@ def _scenarios(request: Request, probe: Probe, *, wide: bool, mixed: bool) -> li
     """Return the scenario to search, or one for each workload if the request names none. Raise
     UserMistake if the options exclude each other.
     """
+    from commands.campaign.project.extensions import is_file
+    from commands.campaign.run.options import UnknownOption
     from commands.cli.scenarios import scenarios_from
+    from harness.scenario import workloads_in
 
     if wide and mixed:
         raise UserMistake("give --wide or --mixed, not both")
@@ -283,6 +286,10 @@ def _scenarios(request: Request, probe: Probe, *, wide: bool, mixed: bool) -> li
             named = msgspec.structs.replace(request, workload=workload)
             scenarios += scenarios_from(named, workload=None, worlds=worlds)
         except UserMistake as mistake:  # an option may belong to another workload
+            # A mistake in the user's own workload must not let the search pass without it.
+            is_own = any(map(is_file, workloads_in(workload)))
+            if is_own and not isinstance(mistake, UnknownOption):
+                raise
             mistakes.append(mistake)
     if not scenarios:
         raise mistakes[0]

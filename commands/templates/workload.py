@@ -1,36 +1,21 @@
 """Unique ids: no two operations get the same one."""
 
-from collections.abc import Mapping
-from typing import Any
+from collections import Counter
 
-from reprise import Run, Verdict, Workload, finding, repeat
-
-METHODS = ("new_id",)
-"""What a system's client needs."""
+from reprise import Promise, always, operation
 
 
-class UniqueIds:
-    """Checks the history of a run."""
+class NewNamePromise(Promise):
+    """What the system promises. docs/promises.md has arguments, reads, further rules and models."""
 
     name = "unique ids"
 
-    def check(self, run: Run) -> Verdict:
-        """Return the verdict, with a finding for each id that was given out twice."""
-        ids = [one.value for one in run.history if one.f == "new_id" and one.type == "ok"]
-        twice = sorted({one for one in ids if ids.count(one) > 1})
-        evidence = [
-            finding(self.name, "unique", f"the id {one} was given out twice") for one in twice
-        ]
-        return Verdict(
-            valid=not twice if ids else "unknown", facts={"ids": len(ids)}, evidence=evidence
-        )
+    # Each operation calls the method with its name on the system's client.
+    new_id = operation()
 
-
-def workload(_options: Mapping[str, Any]) -> Workload:
-    """Return the load and its checkers."""
-    return Workload(
-        name="new-name",
-        generator=repeat({"f": "new_id"}),
-        final_generator={"f": "new_id"},
-        checkers=(UniqueIds(),),
-    )
+    @always()
+    def no_id_repeats(self) -> None:
+        """A rule is a method with asserts. This one looks at the whole run."""
+        ids = Counter(repr(call.result) for call in self.acknowledged(self.new_id))
+        for one, times in ids.items():
+            assert times == 1, f"the id {one} was given out {times} times"

@@ -21,6 +21,7 @@ Plain values can be used wherever a generator is expected (`generator` converts 
   given;
 * a list or tuple: everything of its first element, then of the second ...; only the current element
   is updated;
+* an iterator, such as a generator of Python: the same, but each element is fetched when it is due;
 * a function without arguments or with the context as argument: what it returns is used as a
   generator until that is exhausted, then the function is called again, until it returns None.
 
@@ -31,8 +32,9 @@ generator does not change.
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from enum import Enum
+from functools import cached_property
 from types import FunctionType, MethodType
 from typing import Any, Final, Protocol, TypeAlias, cast
 
@@ -219,6 +221,25 @@ class _Numbered(Deaf, frozen=True, gc=True):
         return item, rest if left is NOTHING else _Sequence(left, (rest,))
 
 
+class _Iterated:
+    """The rest of an iterator. It keeps the element that it fetched, so asking changes nothing."""
+
+    def __init__(self, elements: Iterator[Generatorish]) -> None:
+        self._elements = elements
+
+    @cached_property
+    def _fetched(self) -> Generator:
+        for element in self._elements:
+            return _Sequence(generator(element), (_Iterated(self._elements),))
+        return NOTHING
+
+    def operation(self, context: Context) -> Answer:
+        return self._fetched.operation(context)
+
+    def update(self, context: Context, event: Operation) -> Generator:
+        return self
+
+
 def generator(what: Generatorish) -> Generator:
     """Return `what` as a generator. Raises GeneratorFailed if it cannot be used as one."""
     kind = type(what)
@@ -231,11 +252,13 @@ def generator(what: Generatorish) -> Generator:
         return _Sequence(elements[0], elements[1:]) if elements else NOTHING
     if hasattr(what, "operation") and hasattr(what, "update"):
         return cast("Generator", what)
+    if isinstance(what, Iterator):
+        return _Iterated(what)
     if callable(what):
         return _function(what)
     raise GeneratorFailed(
         f"{what!r} cannot be used as a generator: it is a {kind.__name__}, and allowed are None, "
-        "dict, "
+        "an iterator, dict, "
         "list, tuple, a function, or anything with operation(context) and update(context, event)"
     )
 

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from harness.errors import UserMistake
 from harness.history.operation import NEMESIS, Operation
 
-JOINABLE: Final = ("append", "bank", "counter", "lock", "queue", "register", "set", "watch")
-"""The workloads that can be part of a joint run."""
+JOINABLE: Final = ("append", "bank", "counter", "jobs", "lock", "queue", "register", "set", "watch")
+"""The shipped workloads that can be part of a joint run."""
 
 OF_CONVENTION: Final = {
     "bank": "bank",
@@ -30,6 +30,11 @@ CHOOSE_A_MODEL: Final = "choose the --model of one of them"
 _BLANK: Final = Operation(process=NEMESIS, type="info", f="")
 
 
+def may_join(workload: str) -> bool:
+    """Return whether a joint run can have a workload of this name. A file must hold a promise."""
+    return workload in JOINABLE or workload.endswith(".py")
+
+
 def qualified(workload: str, f: str) -> str:
     """Return the name that the operation `f` of `workload` has in a joint run."""
     return f"{workload}/{f}"
@@ -37,13 +42,13 @@ def qualified(workload: str, f: str) -> str:
 
 def workload_of(f: str) -> str:
     """Return the workload in the name of an operation, ``""`` if it has none."""
-    workload, slash, _ = f.partition("/")
-    return workload if slash and workload in JOINABLE else ""
+    workload = f.rpartition("/")[0]
+    return workload if may_join(workload) else ""
 
 
 def plain_name(f: str) -> str:
     """Return the name of an operation without its workload."""
-    return f.partition("/")[2] if workload_of(f) else f
+    return f.rpartition("/")[2] if workload_of(f) else f
 
 
 def workloads_among(fs: Iterable[str]) -> list[str]:

@@ -7,8 +7,11 @@ here until each refusal has ended, or has lasted for the recovery timeout.
 from collections.abc import Collection
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from harness.history.joint import plain_name, workload_of
 from harness.history.operation import NEMESIS, Operation
+from harness.history.promised import ARGS, RESULT, is_call, is_read
 
 _WRITES: Final = ("write", "add", "enqueue", "transfer")
 _READS: Final = ("read", "txn", "dequeue")
@@ -16,31 +19,53 @@ _READS: Final = ("read", "txn", "dequeue")
 
 
 class Refused(NamedTuple):
-    """What is refused: all at one ``node``, the writes of one ``key``, or all ``writes``."""
+    """What is refused: all at one ``node``, the writes of one ``key``, all ``writes``, or the
+    effects of all ``jobs``.
+    """
 
     kind: str
     name: str = ""
 
 
+_JOBS: Final = Refused("jobs")
+_OF_JOBS: Final = ("submit", "effects", "jobs/submit", "jobs/effects")
+
+
+def _counts_as(event: Operation) -> str:
+    """Return the name of an operation; for one of a promise, that of a shipped one like it."""
+    f = plain_name(event.f)
+    if not is_call(event.value):
+        return f
+    if is_read(event.value):
+        return "read"
+    # An application may have good reasons to refuse, such as an empty stock.
+    return "" if event.type == "fail" else "add"
+
+
 class Refusals:
     """Follows the operations that began since `count_from`."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, has_jobs: bool = False) -> None:
+        self._has_jobs = has_jobs
         self._since_ns = 0
         self._invoked_ns: dict[int, int] = {}
         self._ever_granted: set[Refused] = set()
         self._granted: set[Refused] = set()
         self._last_failure: dict[Refused, Operation] = {}
         self._writing: set[str] = set()
+        self._jobs: set[int] = set()
+        self._first_effects: int | None = None
 
     def count_from(self, time_ns: int) -> None:
         """Forget what was granted and refused so far."""
         self._since_ns = time_ns
         self._granted, self._last_failure, self._writing = set(), {}, set()
+        self._jobs.clear()
+        self._first_effects = None
 
     def see(self, event: Operation) -> None:
         """Note an event of the history."""
-        f = plain_name(event.f)
+        f = _counts_as(event)
         if event.process == NEMESIS or workload_of(event.f) == "lock":
             return
         if event.type == "invoke":
@@ -58,8 +83,26 @@ class Refusals:
         if event.type == "ok":
             self._granted.update(asked)
             self._ever_granted.update(asked)
+            if self._has_jobs and event.f in _OF_JOBS:
+                self._see_jobs(event)
         elif f in _WRITES or f in _READS:
             self._last_failure.update(dict.fromkeys(asked, event))
+
+    def _see_jobs(self, event: Operation) -> None:
+        """Note whether jobs still take effect. If a worker hangs, every call goes on succeeding."""
+        if not is_read(event.value):
+            self._jobs.update(event.value[ARGS])
+        elif isinstance(effects := event.value[RESULT], list):
+            if self._first_effects is None:
+                self._first_effects = len(effects)
+            if effects:
+                self._ever_granted.add(_JOBS)
+            is_new = (type(job) is int and job in self._jobs for job in effects)
+            if len(effects) > self._first_effects or any(is_new):
+                self._granted.add(_JOBS)
+            elif self._jobs:
+                error = f"job {min(self._jobs)} is acknowledged, and has had no effect"
+                self._last_failure[_JOBS] = replace(event, error=error)
 
     def lasting(self, nodes: Collection[str], tried_since_ns: int) -> dict[Refused, str]:
         """Return what once worked and now only fails, with its last error. Only these `nodes`

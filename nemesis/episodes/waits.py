@@ -8,6 +8,7 @@ from cluster.worlds.world import World
 from harness.generator import SECOND_NS
 from harness.history.joint import plain_name
 from harness.history.operation import NEMESIS, REVISION, Operation
+from harness.history.promised import is_call, is_read
 
 POLL_NS: Final = SECOND_NS // 50
 
@@ -79,6 +80,8 @@ class Clients:
 
 
 def _only_reads(operation: Operation) -> bool:
+    if is_call(operation.value):
+        return is_read(operation.value)
     f = plain_name(operation.f)
     if f == "txn":
         return all(step[0] == "r" for step in operation.value)

@@ -54,7 +54,7 @@ LOAD_S = 1.5
 DOWN_NS, UP_NS = 700 * MS, 750 * MS
 LEASE_NS, LAG_NS = 100 * MS, 150 * MS
 INVENTED = 987_654_321
-READS = ("read", "elements", "count", "balances", "watch")
+READS = ("read", "elements", "effects", "count", "balances", "watch")
 LOOKS = (*READS, "txn", "dequeue", "acquire")
 """The methods whose answer tells what the store holds."""
 
@@ -110,6 +110,12 @@ class Data:
 
     def elements(self):
         return [*self.lists["set"]]
+
+    def submit(self, job):
+        self.lists["jobs"].append(job)
+
+    def effects(self):
+        return [*self.lists["jobs"]]
 
     def txn(self, operations):
         done = []
@@ -217,7 +223,7 @@ def apply(data: Data, now_ns: int, method: str, arguments: Any) -> Any:
 def with_value(method: str, result: Any, value: Any) -> Any:
     """The `result` of `method`, with `value` where a stored one belongs."""
     match method:
-        case "elements":
+        case "elements" | "effects":
             return [*result, value]
         case "balances":
             return {**result, "a0": value}

@@ -138,7 +138,7 @@ class LyingStore(Store):
         data = self.views.get(node, self.data)
         done = [one for one in self.calls if one.outcome == "ok" and one.result is not False]
         keys = {key for one in done for key in keys_of(one.method, one.arguments, written=True)}
-        reads = [("elements", ()), ("count", ()), ("balances", ())]
+        reads = [("elements", ()), ("effects", ()), ("count", ()), ("balances", ())]
         reads += [("watch", ("watched", data.compacted))]
         reads += [("read", (key,)) for key in sorted(keys)]
         reads += [("txn", ([["r", key, None]],)) for key in sorted(keys)]

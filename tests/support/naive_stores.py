@@ -36,6 +36,8 @@ def could_be_correct(store: LyingStore, workload: str, promise: str, until_ns: f
     calls.sort(key=lambda one: one.called_ns)
     if workload == "append":
         return _lists(calls, fresh, promise)
+    if workload == "jobs":
+        return _all_done(calls, fresh, promise)
     if promise == "at-least-once":
         return _all_delivered(calls)
     if workload == "watch" and not _one_log(calls, store.held, promise):
@@ -170,6 +172,19 @@ def _all_delivered(calls: list[Call]) -> bool:
     missing = {one.arguments[0] for one in puts if one.outcome == "ok"} - got
     excused = sum(one.outcome == "info" for one in takes)
     return got <= {one.arguments[0] for one in puts} and len(missing) <= excused
+
+
+def _all_done(calls: list[Call], fresh: list[Call], promise: str) -> bool:
+    """Whether each answer has only submitted jobs, and the last ones have all that are due."""
+    submits = [one for one in calls if one.method == "submit"]
+    for read in filter(_reads, calls):
+        sent = {one.arguments[0] for one in submits if one.called_ns < read.returned_ns}
+        due = {one.arguments[0] for one in submits if one.returned_ns < read.called_ns}
+        done = {*read.result}
+        is_repeated = promise == "exactly-once" and len(done) < len(read.result)
+        if is_repeated or not done <= sent or (read in fresh and not due <= done):
+            return False
+    return True
 
 
 def _one_log(calls: list[Call], held: list[Call], promise: str) -> bool:

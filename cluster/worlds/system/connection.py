@@ -75,6 +75,8 @@ class SystemConnection:
                 self._forget()
                 return refused("no client", _one_line(error))
         function = getattr(self._client, method)
+        if not self.checks_types:
+            arguments = _spread(function, arguments)
         began_ns = time.monotonic_ns()
         try:
             async with asyncio.timeout(seconds):
@@ -145,6 +147,18 @@ class SystemConnection:
 
 _closing: set[asyncio.Task[None]] = set()
 """Clients that are being closed; the event loop itself keeps no strong reference to its tasks."""
+
+
+def _spread(function: Callable[..., Any], arguments: Sequence[Any]) -> Sequence[Any]:
+    """Return the items of a single list as the arguments, if `function` needs several."""
+    if len(arguments) == 1 and isinstance(arguments[0], list | tuple) and len(arguments[0]) > 1:
+        try:
+            inspect.signature(function).bind(*arguments)
+        except TypeError:
+            return [*arguments[0]]
+        except ValueError:  # Python does not know the parameters of some built-in functions
+            pass
+    return arguments
 
 
 async def _close(close: Any) -> None:

@@ -5,11 +5,13 @@ package as entry points of the groups ``reprise.workloads`` (a module) and ``rep
 function). Both look like those that ship: a module with a function ``workload(options)``, and a
 function that returns a `nemesis.package.Package`, in a file called ``nemesis``.
 
-``METHODS`` of a workload lists the methods that it needs of a system's client.
+``METHODS`` of a workload lists the methods that it needs of a system's client. A module with a
+`reprise.Promise` needs neither that nor the function.
 """
 
 from __future__ import annotations
 
+import inspect
 import shutil
 import sys
 import tomllib
@@ -22,16 +24,20 @@ from typing import Any
 
 import msgspec
 
+from cluster.systems.system import System
+from commands.campaign.project import systems
 from commands.campaign.project.files import is_readable
-from harness.errors import UserMistake
+from harness.errors import UserMistake, allowed_names
 from harness.runner.test import Workload
-from harness.scenario import Scenario
+from harness.scenario import Scenario, workloads_in
 from harness.store import RunFolder
 from harness.user_files import load_module, missing_file
 from nemesis.catalogue import NEMESES
 from nemesis.package import Package
 from workloads.catalogue import WORKLOADS, entry_of
 from workloads.on_systems import ANY_METHODS, ON_SYSTEMS
+from workloads.promise.base import Promise
+from workloads.promise.definition import define
 
 _FILES: dict[str, str] = {}
 """Name -> where the file is, if that is not where its name says: beside a scenario, or in a stored
@@ -72,7 +78,8 @@ def register(workloads: Iterable[str], nemeses: Iterable[str], folder: Path | No
 
     `folder` is that of the file with these names; it is searched first.
     """
-    workloads, nemeses = [*workloads], [*nemeses]
+    workloads = [part for name in workloads for part in workloads_in(name)]
+    nemeses = [*nemeses]
     if folder is not None:
         for name in filter(is_file, [*workloads, *nemeses]):
             if (folder / name).is_file():
@@ -80,7 +87,7 @@ def register(workloads: Iterable[str], nemeses: Iterable[str], folder: Path | No
     workload_entries, nemesis_entries = installed_in(*sys.path)
     for one in workload_entries:
         if one.name not in WORKLOADS:
-            _add_workload(one.name, one.load())
+            _add_workload(one.name, _with_promise(one.load()))
     for one in nemesis_entries:
         NEMESES.setdefault(one.name, one.load())
     for name in filter(is_file, workloads):
@@ -89,6 +96,25 @@ def register(workloads: Iterable[str], nemeses: Iterable[str], folder: Path | No
     for name in filter(is_file, nemeses):
         if name not in NEMESES:
             NEMESES[name] = _module(name, "nemesis", folder).nemesis
+
+
+def register_named(kind: type[System], system: str) -> list[str]:
+    """Add the `workloads` of a system with this name or file, and return them. Raises
+    UserMistake.
+    """
+    if not kind.workloads:
+        return []
+    folder = Path(system if systems.is_file(system) else inspect.getfile(kind)).absolute().parent
+    names = [part for name in kind.workloads for part in workloads_in(name)]
+    for name in filter(is_file, names):
+        WORKLOADS.pop(name, None)  # another system may have a file of that name
+        _FILES.pop(name, None)
+    register(names, [], folder)
+    for name in names:
+        if name not in ON_SYSTEMS:
+            hint = allowed_names(name, ON_SYSTEMS)
+            raise UserMistake(f"{system}: workloads: {name!r} is unknown; {hint}, or a .py file")
+    return [*kind.workloads]
 
 
 def register_stored(
@@ -133,7 +159,8 @@ def keep_files(run: RunFolder, *, copies: bool = True) -> None:
 
 def extension_files(scenario: Scenario) -> dict[str, Path]:
     """Return the files of the workload and the nemeses of `scenario`, by their names in it."""
-    return {name: _file(name) for name in filter(is_file, [scenario.workload, *scenario.nemesis])}
+    names = [*workloads_in(scenario.workload), *scenario.nemesis]
+    return {name: _file(name) for name in filter(is_file, names)}
 
 
 def project_folders() -> list[str]:
@@ -146,7 +173,10 @@ def files_in(scenario: Mapping[str, Any]) -> tuple[list[str], list[str]]:
     files, unchecked.
     """
     nemeses = scenario.get("nemesis")
-    given = ([scenario.get("workload")], nemeses if isinstance(nemeses, list) else [])
+    given = (
+        workloads_in(str(scenario.get("workload"))),
+        nemeses if isinstance(nemeses, list) else [],
+    )
     workloads, nemeses = (
         [name for name in names if isinstance(name, str) and is_file(name)] for names in given
     )
@@ -191,11 +221,28 @@ def _add_workload(name: str, module: ModuleType) -> None:
     ON_SYSTEMS[name] = (msgspec.structs.replace(ANY_METHODS, methods=methods, reads=reads),)
 
 
+def _with_promise(module: ModuleType) -> ModuleType:
+    """Give a module with a promise what other workloads spell out. Raises UserMistake."""
+    classes = {one for one in vars(module).values() if isinstance(one, type)}
+    own = {one for one in classes if issubclass(one, Promise) and one.__module__ == module.__name__}
+    promises = own - {base for one in own for base in one.__bases__}
+    if len(promises) == 1:
+        [promise] = promises
+        vars(module).setdefault("workload", lambda _options: promise.workload())
+        vars(module).setdefault("METHODS", tuple(define(promise).actions))
+    elif promises and not hasattr(module, "workload"):
+        names = ", ".join(sorted(one.__name__ for one in promises))
+        raise UserMistake(
+            f"{module.__file__} has several promises ({names}); keep one in each file"
+        )
+    return module
+
+
 def _load(file: Path) -> ModuleType:
     """Import a file; its functions raise UserMistake if they return something else than
     they must.
     """
-    module = load_module(file)
+    module = _with_promise(load_module(file))
     for name, kind in (("workload", Workload), ("nemesis", Package)):
         if callable(function := getattr(module, name, None)):
             setattr(module, name, _returns(kind, function, file))
@@ -220,5 +267,6 @@ def _module(name: str, function: str, folder: Path | None) -> ModuleType:
         raise missing_file(name, folder or Path())
     module = _load(_file(name))
     if not callable(getattr(module, function, None)):
-        raise UserMistake(f"{name} has no function {function}(options)")
+        other = ", and no class derived from reprise.Promise" if function == "workload" else ""
+        raise UserMistake(f"{name} has no function {function}(options){other}")
     return module

@@ -54,23 +54,31 @@ drawn.
 """
 
 
+class UnknownOption(ScenarioError):
+    """A workload has no option of that name. Another one of the same search may have it."""
+
+
 def check_options(
     given: Mapping[str, Any],
     workload: str,
     own: Mapping[str, Any],
     *,
     shared: Mapping[str, Any] = CLUSTER_OPTIONS,
+    in_file: bool = False,
 ) -> None:
     """Raise ScenarioError for the first option in `given` that does not exist or has an invalid
     value.
 
     `own` are the options of `workload`: name -> type. `shared` are those of every workload.
+    With `in_file` the workload is a user's, who can declare further ones.
     """
     allowed = {**shared, **own}
     for name, value in given.items():
         if name not in allowed:
-            raise ScenarioError(
-                f"{workload} has no option {name!r}; {allowed_names(name, allowed)}"
+            declaration = f'OPTIONS = {{"{name}": {type(value).__name__}}}'
+            remedy = f"; or declare it in the workload's file: {declaration}" if in_file else ""
+            raise UnknownOption(
+                f"{workload} has no option {name!r}; {allowed_names(name, allowed)}{remedy}"
             )
         try:
             msgspec.convert(value, allowed[name])

@@ -11,11 +11,12 @@ import msgspec
 from commands.campaign.project.copies import relative_paths
 from commands.campaign.project.extensions import is_file as is_extension
 from commands.campaign.project.systems import is_file
+from commands.campaign.systems.joint_scenarios import with_renamed
 from harness.checkers.signature import cause_in
 from harness.records.failure_cause import Cause, findings_of
 from harness.records.project import Project, read_project
 from harness.records.shrunk import TEST_FILE, FailureRate
-from harness.scenario import Scenario, dump_scenario
+from harness.scenario import Scenario, dump_scenario, workloads_in
 from harness.store import RunFolder
 
 SEEDS_MIN, SEEDS_MAX = 5, 30
@@ -92,16 +93,15 @@ def seeds_needed(rate: FailureRate | None) -> int:
 
 def _portable(scenario: Scenario, project: Project | None, run: RunFolder) -> Scenario:
     """Return `scenario` with the paths of the project relative to its root."""
-    workload = scenario.workload
-    if project is not None and workload in project.extensions:
-        workload = f"./{project.extensions[workload]}"
-    elif is_extension(workload):  # it lies apart from the system
-        workload = str(run.path.absolute() / Path(workload).name)
+    for name in filter(is_extension, workloads_in(scenario.workload)):
+        if project is not None and name in project.extensions:
+            scenario = with_renamed(scenario, name, f"./{project.extensions[name]}")
+        else:  # it lies apart from the system
+            scenario = with_renamed(scenario, name, str(run.path.absolute() / Path(name).name))
     if project is None:
-        return msgspec.structs.replace(scenario, workload=workload)
+        return scenario
     return msgspec.structs.replace(
         scenario,
-        workload=workload,
         system=f"./{project.main}" if is_file(scenario.system) else scenario.system,
         options=relative_paths(scenario.options, project.root),
     )

@@ -24,7 +24,7 @@ from commands.campaign.systems.execution import (
 from commands.campaign.systems.faults import system_faults
 from commands.campaign.systems.plan import system_with_options
 from harness.errors import UserMistake
-from harness.scenario import Scenario
+from harness.scenario import Scenario, workloads_in
 from harness.store import RunFolder, check_folder_name, folder_name
 from workloads.antithesis import TEST_COMMANDS
 from workloads.on_systems import ON_SYSTEMS
@@ -100,7 +100,8 @@ class SystemUnderTest(Subject):
         )
 
     def run_name(self, scenario: Scenario) -> str:
-        files = f"{Path(scenario.workload).stem}-{Path(scenario.system).stem}"
+        workloads = "+".join(Path(name).stem for name in workloads_in(scenario.workload))
+        files = f"{workloads}-{Path(scenario.system).stem}"
         return scenario.name or folder_name(files)
 
     def describe_nodes(self, scenario: Scenario) -> str:

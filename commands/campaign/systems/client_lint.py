@@ -28,12 +28,15 @@ from cluster.worlds.system.connection import SystemConnection
 from cluster.worlds.system.leadership import names_of
 from cluster.worlds.system.reply_cutter import ReplyCutter
 from cluster.worlds.system.world import SystemWorld
+from commands.campaign.systems.lint_verdicts import REPLIES_MAX, Lost, MethodLint, problem_of
+from commands.campaign.systems.promise_lint import PromiseLint
 from harness.user_files import mistake_in_file, words_of
+from workloads.promise.definition import Definition
 
-REPLIES_MAX = 30
-"""More replies of one operation are not lost."""
 _SETTLE_S = 0.05
 """How long a request that is sent again in the background may take."""
+_DEFERRED_S = 5.0
+"""The least time for which the effect of a job is awaited."""
 _TIMEOUT_NS = 10_000_000_000
 _ATTEMPTS = 20
 _ATTEMPTS_S = 10.0
@@ -48,31 +51,6 @@ class ClientFails(Exception):
     """The client does not work without any fault either, so nothing can be checked."""
 
 
-class Lost(msgspec.Struct, frozen=True):
-    """What followed a lost reply."""
-
-    outcome: str
-    """What the client said: ok, refused or unknown."""
-    effects: int
-    """How often the operation had taken effect in the end."""
-    asked_again: bool = True
-    """Whether the client sent something afterwards, and may know the outcome from that."""
-
-
-class MethodLint(msgspec.Struct, frozen=True):
-    """The verdict about one method."""
-
-    method: str
-    lost: int
-    """How many replies were lost."""
-    confirmed: int
-    """How many of them left an operation that had taken effect."""
-    problem: str
-    """What is wrong, and what to do; ``""``: nothing."""
-    failure: str = ""
-    """Why it could not be checked: what fails without any fault."""
-
-
 class _Probe(msgspec.Struct, frozen=True):
     """How to call a method, and how to see its effect."""
 
@@ -84,6 +62,8 @@ class _Probe(msgspec.Struct, frozen=True):
     """Return a number that every effect of the operation increases by one."""
     undo: Callable[[Any, int], Awaitable[None]] | None = None
     """Change the value, so that a second effect can be seen."""
+    is_deferred: bool = False
+    """Whether its effect may come after its reply."""
 
 
 class _Caller:
@@ -132,6 +112,10 @@ async def _prepare_add(_caller: _Caller, number: int) -> list[Any]:
 
 async def _added(caller: _Caller, number: int) -> int:
     return [*(await caller.ask("elements") or ())].count(number)
+
+
+async def _effects(caller: _Caller, number: int) -> int:
+    return [*(await caller.ask("effects") or ())].count(number)
 
 
 async def _prepare_increment(_caller: _Caller, _number: int) -> list[Any]:
@@ -200,34 +184,9 @@ METHODS: Mapping[str, _Probe] = {
     "enqueue": _Probe(("dequeue",), _prepare_add, _queued),
     "dequeue": _Probe(("enqueue",), _prepare_dequeue, _dequeued),
     "transfer": _Probe(("balances",), _prepare_transfer, _transferred),
+    "submit": _Probe(("effects",), _prepare_add, _effects, is_deferred=True),
 }
 """The methods that change something; see docs/systems.md."""
-
-
-def problem_of(lost: Sequence[Lost]) -> str:
-    """Return what is wrong with a client that ended so after lost replies, and what to do."""
-    if any(one.effects > 1 for one in lost):
-        return "took effect twice: turn off the retries of the client library"
-    failed = [one for one in lost if one.outcome == "refused" and one.effects]
-    if failed:
-        advice = (
-            "failed, but took effect: raise Fail only if the database refused the operation, "
-            "not for a broken connection or a timeout"
-        )
-        if all(one.asked_again for one in failed):
-            advice += (
-                "; if it did refuse, the client may have sent the request twice: turn off the "
-                "retries of the client library"
-            )
-        return advice
-    if any(one.outcome == "ok" and not one.effects for one in lost):
-        return "returned, but took no effect: return only when the database has confirmed it"
-    if any(one.outcome == "ok" and not one.asked_again for one in lost):
-        return (
-            "returned without an answer: let errors and timeouts out of the method, so that the "
-            "outcome counts as unknown"
-        )
-    return ""
 
 
 async def lint_client(
@@ -236,6 +195,8 @@ async def lint_client(
     methods: Sequence[str],
     network: str = "",
     has: Collection[str] = (),
+    *,
+    promises: Sequence[Definition] = (),
 ) -> list[MethodLint]:
     """Check `methods` of the client of `system`, whose running nodes are `nodes`.
 
@@ -251,14 +212,18 @@ async def lint_client(
             await _Method(system, cutter, leader, _Caller(direct), method).lint()
             for method in methods
         ]
+        for promise in promises:
+            found += await PromiseLint(promise, system, cutter, leader).lint()
         return found + (await _lint_hooks(system, nodes, has) if has else [])
     finally:
         direct.close()
         await cutter.close()
 
 
-def lint_system(system: System, folder: Path) -> tuple[list[MethodLint], list[str]]:
-    """Start `system` with its files in `folder`, and check its client.
+def lint_system(
+    system: System, folder: Path, promises: Sequence[Definition] = ()
+) -> tuple[list[MethodLint], list[str]]:
+    """Start `system` with its files in `folder`, and check its client, also for `promises`.
 
     Return a verdict for each method, and the methods whose effect cannot be read back. Raises
     ClientFails if there is no client, WorldMissing and WorldFailed.
@@ -276,9 +241,15 @@ def lint_system(system: System, folder: Path) -> tuple[list[MethodLint], list[st
                 has = await world.client_methods()
             except WorldFailed as error:
                 raise ClientFails(str(error)) from error
-            known = [name for name, probe in METHODS.items() if has >= {name, *probe.needs}]
-            unchecked.extend(sorted({*METHODS} & has - {*known}))
-            found.extend(await lint_client(system, world.places(), known, NETWORK, has))
+            own = {name for promise in promises for name in promise.actions}
+            if missing := own - has:
+                raise ClientFails(f"a promise needs the client's method {min(missing)}")
+            rest = has - own
+            known = [name for name, probe in METHODS.items() if rest >= {name, *probe.needs}]
+            unchecked.extend(sorted({*METHODS} & rest - {*known}))
+            found.extend(
+                await lint_client(system, world.places(), known, NETWORK, has, promises=promises)
+            )
         finally:
             await world.down()
 
@@ -353,11 +324,27 @@ class _Method:
         arguments = await self._probe.prepare(self._caller, key)
         before = await self._count(key)
         await self._caller.ask(self._method, *arguments)
-        if await self._count(key) == before:
+        if await self._count_after_call(key) == before:
             raise ClientFails(
                 f"the client's {self._reads} does not show what {self._method} did, without any "
                 "fault; it must return values as they were written, with their type"
             )
+
+    async def _count_after_call(self, key: int) -> int:
+        """Return `_count`, after a wait for an effect that may come late."""
+        if not self._probe.is_deferred:
+            return await self._count(key)
+        began_s = time.monotonic()
+        end_s = began_s + max(_DEFERRED_S, self._system.settle_s)
+        while not await self._count(key):
+            if time.monotonic() > end_s:
+                return 0
+            await asyncio.sleep(_SETTLE_S)
+        if self._system.promises.get("jobs") == "at-least-once":
+            return 1
+        # A second effect may take as long again.
+        await asyncio.sleep(time.monotonic() - began_s + _SETTLE_S)
+        return await self._count(key)
 
     async def _count(self, key: int) -> int:
         """Return how often the operation took effect. Raises ClientFails for a wrong answer."""
@@ -391,7 +378,7 @@ class _Method:
         if not was_cut:
             return None
         await asyncio.sleep(_SETTLE_S)
-        effects = undone + await self._count(key) - before
+        effects = undone + await self._count_after_call(key) - before
         return Lost(reply.status, effects, asked_again)
 
     async def _connect(self, connection: SystemConnection) -> None:
@@ -399,6 +386,7 @@ class _Method:
         reads = {
             "txn": ("txn", [["r", 0, None]]),
             "add": ("elements",),
+            "submit": ("effects",),
             "increment": ("count",),
             "enqueue": ("dequeue",),
             "dequeue": ("enqueue", 0),

@@ -11,6 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from commands.campaign.run.plan import EXACT
+from harness.history.joint import plain_name, qualified, workload_of
 from harness.scenario import Scenario, workloads_in
 from workloads.catalogue import WORKLOADS
 
@@ -40,8 +41,25 @@ def with_workloads(scenario: Scenario, kept: Sequence[str]) -> Scenario:
     if len(kept) == 1:
         for name, value in scenario.options.items():
             if name.startswith(f"{workload}."):
-                options[name.partition(".")[2]] = value
+                options[name.removeprefix(f"{workload}.")] = value
     return msgspec.structs.replace(scenario, workload=workload, options=options)
+
+
+def with_renamed(scenario: Scenario, old: str, new: str) -> Scenario:
+    """Return `scenario` with another path for a workload's file, also in options and operations."""
+    names = [new if name == old else name for name in workloads_in(scenario.workload)]
+    options = {
+        new + name.removeprefix(old) if name.startswith(f"{old}.") else name: value
+        for name, value in scenario.options.items()
+    }
+    if EXACT in options:
+        options[EXACT] = [
+            step | {"f": qualified(new, plain_name(step["f"]))}
+            if workload_of(step["f"]) == old
+            else step
+            for step in msgspec.to_builtins(options[EXACT])
+        ]
+    return msgspec.structs.replace(scenario, workload="+".join(names), options=options)
 
 
 def with_fewer_workloads(scenario: Scenario) -> Iterator[Scenario]:

@@ -17,6 +17,7 @@ from cluster.worlds.docker.compose_host import without_volumes
 from cluster.worlds.host.power_disk.power_disk import NameRule
 from cluster.worlds.run_signals import RunSignals
 from cluster.worlds.tape import Tape
+from commands.campaign.project.extensions import is_file
 from commands.campaign.project.systems import name_of, with_options
 from commands.campaign.run.images import IMAGE_OPTIONS
 from commands.campaign.run.options import CLUSTER_OPTIONS, check_options
@@ -70,6 +71,9 @@ from workloads.on_systems import (
     on_system,
     variant_for,
 )
+from workloads.promise.checker import definition_in
+from workloads.promise.definition import Definition
+from workloads.promise.rules import longest_wait_ns
 
 BURST = "burst"
 """The option for how many operations begin at once. They contend also at a low rate."""
@@ -122,13 +126,15 @@ class _Load(msgspec.Struct, frozen=True, kw_only=True):
     promises: dict[str, str]
     aside: tuple[str, ...]
     may_fail: tuple[str, ...] = ()
+    stated: dict[str, Definition] = {}
+    """The workloads that are a `reprise.Promise`."""
 
     @property
     def promise(self) -> str:
         """The promises in words."""
         if len(self.promises) == 1:
             return "".join(self.promises.values())
-        return ", ".join(f"{name} {promise}" for name, promise in self.promises.items())
+        return ", ".join(f"{name} {promise}".strip() for name, promise in self.promises.items())
 
 
 def system_with_options(kind: type[System], scenario: Scenario) -> System:
@@ -153,7 +159,8 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
         **dict.fromkeys(kind.options, Any),
     }
     shared = {name: CLUSTER_OPTIONS[name] for name in OPTIONS}
-    check_options(rest, f"{scenario.workload} on {name_of(kind)}", allowed, shared=shared)
+    words = f"{scenario.workload} on {name_of(kind)}"
+    check_options(rest, words, allowed, shared=shared, in_file=is_file(scenario.workload))
     system = with_options(kind, own)
     for name in TIMES.keys() & rest.keys():
         setattr(system, name, rest[name])
@@ -199,8 +206,8 @@ def plan_system(
     faults = system_faults(scenario, system, ready)
     if signals:
         signals.lasting_exits = scenario.drawn.lasting_exits
-    if signals and clients.read_back and _is_calm_between_episodes(scenario):
-        signals.recovery_ns = limits.rejoin_ns
+    if signals and clients.read_back and _is_calm_between_episodes(scenario, load):
+        signals.recovery_ns = max(limits.rejoin_ns, clients.settle_ns if load.stated else 0)
     package = faults.package
     if scenario.kind == TRIAL:
         package = msgspec.structs.replace(package, outlasts=True)
@@ -224,7 +231,7 @@ def plan_system(
         before_faults=[] if has_commands else [{"f": AWAIT_SERVICE}],
         after_healing=[{"f": CATCH_UP}, sleep(_pause_ns(load, clients))],
     )
-    overtime_ns = _overtime_ns(scenario, system, limits.rejoin_ns, timeouts.final_ns)
+    overtime_ns = _overtime_ns(scenario, system, load, limits.rejoin_ns, timeouts.final_ns)
     test = msgspec.structs.replace(
         test, overtime_ns=overtime_ns, concurrency=load.threads, client_nodes=asked
     )
@@ -254,16 +261,16 @@ def _pause_ns(load: _Load, clients: Clients) -> int:
     if not clients.read_back:  # a stronger promise leaves no time to agree
         return clients.settle_ns if "durable" in load.promises.values() else 0
     # Built-in workloads poll instead. Nothing tells when the answer of another one has settled.
-    return clients.settle_ns if load.promises.keys() - {*JOINABLE} else 0
+    return clients.settle_ns if load.promises.keys() - {*JOINABLE, *load.stated} else 0
 
 
-def _is_calm_between_episodes(scenario: Scenario) -> bool:
+def _is_calm_between_episodes(scenario: Scenario, load: _Load) -> bool:
     """Return whether the load must succeed once an episode has undone its faults.
 
     Other faults may then still be in force. A lock may be held, and a user's workload may have
     reasons of its own to fail.
     """
-    has_known_load = bool({*workloads_in(scenario.workload)} & {*JOINABLE} - {"lock"})
+    has_known_load = bool(load.stated or load.promises.keys() & {*JOINABLE} - {"lock"})
     return has_known_load and all(fault.f == EPISODE for fault in scenario.faults)
 
 
@@ -301,13 +308,16 @@ def _load(
         clients=clients,
     )
     threads = scenario.concurrency + (0 if workload.readers is NOTHING else asked)
+    definition = definition_in(workload.checkers)
+    reads_at_each_node = definition or (clients.read_back and variant.checker)
     return _Load(
         workload=workload,
-        threads=max(threads, asked) if clients.read_back and variant.checker else threads,
+        threads=max(threads, asked) if reads_at_each_node else threads,
         drawn={name: value for name, value in options.items() if name != "nodes"},
         promises={scenario.workload: promise},
         aside=aside,
         may_fail=variant.may_fail,
+        stated={scenario.workload: definition} if definition else {},
     )
 
 
@@ -332,18 +342,26 @@ def _joint_load(
     burst: int,
 ) -> _Load:
     """Return the load of several workloads at so many `nodes`. Raises UserMistake."""
-    names = workloads_in(scenario.workload)
+    # The first workload compares the nodes, which a promise cannot.
+    names = sorted(
+        workloads_in(scenario.workload), key=lambda one: one == "jobs" or one not in JOINABLE
+    )
     period = threads_each(scenario.concurrency, nodes)
     slower = min(len(names), READERS_SLOWER) if scenario.simulated or scenario.drawn.kind else 1
     parts: list[Part] = []
     drawn: dict[str, Any] = {}
     promises: dict[str, str] = {}
     aside: dict[str, None] = {}
+    stated: dict[str, Definition] = {}
     for place, name in enumerate(names):
         own = msgspec.structs.replace(clients, first=place * period, period=period, slower=slower)
         load = make_load(with_workloads(scenario, [name]), own)
         threads = range(own.first, own.first + own.threads)
-        parts.append(Part(workload=load.workload, threads=threads, may_fail=load.may_fail))
+        if name not in JOINABLE:
+            _require_joinable(name, load, parts)
+        stated |= load.stated
+        workload = msgspec.structs.replace(load.workload, name=name)
+        parts.append(Part(workload=workload, threads=threads, may_fail=load.may_fail))
         options = WORKLOADS[name].options
         drawn |= {f"{name}.{key}": value for key, value in load.drawn.items() if key in options}
         promises |= load.promises
@@ -354,7 +372,24 @@ def _joint_load(
         drawn=drawn,
         promises=promises,
         aside=tuple(aside),
+        stated=stated,
     )
+
+
+def _require_joinable(file: str, load: _Load, others: Collection[Part]) -> None:
+    """Raise UserMistake unless the workload in `file` can run beside the `others`."""
+    if (own := load.stated.get(file)) is None:
+        raise UserMistake(f"{file} cannot be joined with +, because it has no reprise.Promise")
+    for other in (part.workload for part in others):
+        if shared := own.actions.keys() & all_methods(other.name):
+            raise UserMistake(
+                f"{file} and {other.name} both call {min(shared)}, and would see each other's "
+                "data; run them one after the other"
+            )
+        if any(checker.name == own.name for checker in other.checkers):
+            raise UserMistake(
+                f"{file}: {other.name} uses the name {own.name} too; rename the class"
+            )
 
 
 def _listed_load(scenario: Scenario, system: System, load: _Load) -> Generator | None:
@@ -372,13 +407,18 @@ def _listed_load(scenario: Scenario, system: System, load: _Load) -> Generator |
     return exact_load(scenario.options[EXACT], load.threads, last=False)
 
 
-def _overtime_ns(scenario: Scenario, system: System, rejoin_ns: int, final_ns: int) -> int:
+def _overtime_ns(
+    scenario: Scenario, system: System, load: _Load, rejoin_ns: int, final_ns: int
+) -> int:
     """Return how long after the load a run counts as stuck: longer than all its waits may take."""
     reads_s = LAST_READS_SHARE * scenario.nodes * scenario.time_limit_s
     # A rolling upgrade waits for each node; the first fault, the catch-up and the final reads once;
     # the comparison of the nodes up to twice for each; the last episode and each last write once.
     waits = 3 * scenario.nodes + 6 + len(workloads_in(scenario.workload))
     waits_ns = waits * rejoin_ns + FINAL_OPERATIONS_MAX * final_ns
+    # A promise polls before its last write, and after it.
+    patience_ns = rejoin_ns + round(system.settle_s * SECOND_NS)
+    waits_ns += sum(2 * longest_wait_ns(one, patience_ns) for one in load.stated.values())
     return OVERTIME_NS + waits_ns + round((reads_s + system.settle_s) * SECOND_NS)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from math import inf
@@ -17,6 +17,7 @@ from cluster.systems.services import all_nodes
 from cluster.systems.system import System
 from cluster.worlds.errors import SystemMistake
 from cluster.worlds.system.world import SystemWorld
+from commands.campaign.project.extensions import register_named
 from commands.campaign.project.systems import load_system, with_options
 from commands.campaign.run.cutting_off import OutOfTime, give_up_at
 from commands.campaign.run.evidence import keeping_evidence
@@ -27,8 +28,9 @@ from commands.campaign.run.world_errors import world_errors
 from commands.campaign.systems.execution import check_system, store_scenario
 from commands.campaign.systems.known_client import known_methods
 from harness.errors import RunFailed, SystemFailed, UserMistake
+from harness.history.joint import JOINABLE
 from harness.run_result import Summary
-from harness.scenario import Scenario
+from harness.scenario import Scenario, workloads_in
 from harness.store import RunFolder, Store, folder_name
 from workloads.antithesis import TEST_COMMANDS
 from workloads.on_systems import ON_SYSTEMS, variant_for
@@ -63,6 +65,7 @@ def supported_workloads(scenario: Scenario, probe: Probe) -> list[str]:
     kind = load_system(scenario.system)
     own = {name: value for name, value in scenario.options.items() if name in kind.options}
     system = with_options(kind, own)
+    named = register_named(kind, scenario.system)
     methods = known_methods(system)
     if methods is None:
         plain = Scenario(
@@ -74,17 +77,28 @@ def supported_workloads(scenario: Scenario, probe: Probe) -> list[str]:
         )
         methods = _probed(plain, system, probe)
     workloads = [TEST_COMMANDS] if templates_of(system) else []
-    for workload in ON_SYSTEMS:
-        with suppress(UserMistake):
-            variant_for(workload, methods)
-            workloads.append(workload)
+    workloads += [*named, *_beside(named, system, methods)]
     if not workloads:
         raise UserMistake(
             f"the client of {scenario.system} supports no workload: give it read and write, "
-            "or name a "
-            "workload of your own"
+            "or submit and effects, or name a workload of your own in its attribute workloads"
         )
     return workloads
+
+
+def _beside(named: Sequence[str], system: System, methods: Collection[str]) -> Iterator[str]:
+    """Yield the further workloads of a client with `methods`. Raises UserMistake if one that the
+    system has `named` cannot run, since a search would pass without it.
+    """
+    parts = [part for name in named for part in workloads_in(name)]
+    needed = {part: variant_for(part, methods).methods for part in parts}
+    # A method that a user's workload calls may only share its name with one of ours.
+    taken = {method for part in parts if part not in JOINABLE for method in needed[part]}
+    for workload in ON_SYSTEMS:
+        with suppress(UserMistake):
+            is_free = taken.isdisjoint(variant_for(workload, methods).methods)
+            if workload not in parts and (is_free or workload in system.promises):
+                yield workload
 
 
 def _probed(scenario: Scenario, system: System, probe: Probe) -> frozenset[str]:

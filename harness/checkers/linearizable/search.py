@@ -9,11 +9,14 @@ taken) twice. Three rules lose no linearization:
 * Of several operations that do the same, the one that returns first goes first.
 * A crashed operation comes last, and a crashed read never.
 
+A search with `expiries` has a fourth: no operation directly follows a crashed one whose effect it
+hides. Users' models need that, because nothing can sort out their unseen writes beforehand.
+
 Configurations are stored, not hashed, so an invalid verdict is a proof. `search_kernel` is the
 compiled version for small states.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Literal
 
 import msgspec
@@ -74,13 +77,15 @@ class _Configuration(msgspec.Struct):
     low: int
     window: int
     crashed: int
+    before_crashed: State = IMPOSSIBLE
+    """The state before the last row that was taken, if that is a crashed one."""
 
     def key(self) -> tuple[State, int, int, int]:
         return self.state, self.low, self.window, self.crashed
 
 
 class _Search:
-    def __init__(self, calls: Calls, model: Model) -> None:
+    def __init__(self, calls: Calls, model: Model, expiries: Sequence[int] = ()) -> None:
         row_actions = actions(calls)
         called, returned = calls.called.tolist(), calls.returned.tolist()
         definite = [row for row, end in enumerate(returned) if end < INFINITY]
@@ -97,6 +102,7 @@ class _Search:
         self._actions: list[Action] = [row_actions[row] for row in self._rows]
         self._called: list[int] = [called[row] for row in self._rows]
         self._returned: list[int] = [returned[row] for row in self._rows]
+        self._expiries = [expiries[row] for row in self._rows] if expiries else []
         self._path: list[int] = []
 
     def run(self, budget: Budget) -> Found:
@@ -164,6 +170,7 @@ class _Search:
                     ):
                         current.window |= bit
                         self._path.append(step)
+                        current.before_crashed = IMPOSSIBLE
                         took = True
                     else:
                         ready.append(step)
@@ -188,7 +195,7 @@ class _Search:
                 continue
             tried.add(action)
             state = self._step(current.state, action)
-            if state is not IMPOSSIBLE:
+            if state is not IMPOSSIBLE and not self._hides(current, action, state):
                 window = current.window | 1 << (step - current.low)
                 yield step, _Configuration(state, current.low, window, current.crashed)
         for step in range(self._definite, len(self._rows)):
@@ -198,15 +205,26 @@ class _Search:
             action = self._actions[step]
             if current.crashed & bit or action in tried:
                 continue
+            if self._expiries and self._expiries[step] < bound:
+                continue
             tried.add(action)
             state = self._step(current.state, action)
-            if state is not IMPOSSIBLE and state != current.state:
-                yield (
-                    step,
-                    _Configuration(state, current.low, current.window, current.crashed | bit),
-                )
+            if state is IMPOSSIBLE or state == current.state or self._hides(current, action, state):
+                continue
+            crashed = current.crashed | bit
+            yield step, _Configuration(state, current.low, current.window, crashed, current.state)
+
+    def _hides(self, current: _Configuration, action: Action, after: State) -> bool:
+        """Return whether `action` also leads to `after` without the crashed row before it."""
+        if not self._expiries or current.before_crashed is IMPOSSIBLE:
+            return False
+        return bool(self._step(current.before_crashed, action) == after)
 
 
-def search(calls: Calls, model: Model, budget: Budget) -> Found:
-    """Search for a linearization of `calls`, which must all be of one key."""
-    return _Search(calls, model).run(budget)
+def search(calls: Calls, model: Model, budget: Budget, expiries: Sequence[int] = ()) -> Found:
+    """Search for a linearization of `calls`, which must all be of one key.
+
+    `expiries` has for each row the position after which it takes no effect if it has crashed.
+    Unless all are `INFINITY`, only a valid verdict is a proof.
+    """
+    return _Search(calls, model, expiries).run(budget)

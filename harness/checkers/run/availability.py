@@ -95,7 +95,10 @@ class Availability:
         if refusals and (first_ok_ns >= 0 or not tried):
             return Verdict(valid=False, facts=facts, evidence=refusals)
         if not tried:
-            what = "no operation was invoked after the last fault was undone"
+            what = (
+                "no operation was invoked after the last fault was undone; a workload of your own "
+                "needs a final_generator, such as a read of everything"
+            )
             return untested(self.name, facts, what)
         if 0 <= first_ok_ns <= first_tried_ns + self._limit_ns:
             return Verdict(valid=True, facts=facts)

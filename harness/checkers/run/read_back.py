@@ -16,6 +16,7 @@ from harness.checkers.run.rejoin import broken_at
 from harness.checkers.traits import Tick, Traits
 from harness.history.joint import plain_name, workload_of
 from harness.history.operation import READ_BACK, Operation
+from harness.history.promised import call_words, is_call, is_read
 from harness.history.shown import brief
 
 _READS: Final = ("read", "txn", "watch", "dequeue", READ_BACK)
@@ -42,7 +43,7 @@ class _FinalReads:
         """By read and node: the failures since its last answer there."""
         asked: dict[int, str] = {}
         for one in history[end_of_faults(history) :]:
-            if plain_name(one.f) not in _READS:
+            if not (is_read(one.value) if is_call(one.value) else plain_name(one.f) in _READS):
                 continue
             if one.type == "invoke":
                 asked[one.process] = f"{one.f} {one.value}"
@@ -81,7 +82,11 @@ class ReadBack:
                 continue
             if last.error_code in (READS_WORKED, ALL_NODES_DID):
                 is_due = read not in reads.complete or last.error_code == ALL_NODES_DID
-                is_due &= _all_became_ready(run.history)  # or the cause is a node that did not
+                is_due &= all_became_ready(run.history)  # or the cause is a node that did not
+            elif is_call(last.value):
+                is_due = _is_due_in_promise(
+                    run, reads, last, everywhere if read in reads.complete else None
+                )
             elif read in reads.complete:
                 # A node gets to the further keys only when it has answered the workload's reads.
                 is_due = (last.f in everywhere or last.f == READ_BACK) and (node, last.f) in serving
@@ -136,9 +141,25 @@ class FinalAnswers:
         return Verdict(valid=True, facts={})
 
 
-def _all_became_ready(history: Sequence[Operation]) -> bool:
+def _is_due_in_promise(
+    run: Run, reads: _FinalReads, failed: Operation, everywhere: set[str] | None
+) -> bool:
+    """Return whether a read of a promise had to succeed. Unlike other workloads, it may have
+    several kinds. `everywhere` are those that all nodes serve; None if no node has answered it.
+    """
+    workload = workload_of(failed.f)
+    serving = {one.node for one in reads.answers if workload_of(one.f) == workload}
+    if everywhere is not None:
+        return failed.f in everywhere and failed.node in serving
+    return bool(serving) and any(one.f == failed.f and one.type == "ok" for one in run.history)
+
+
+def all_became_ready(history: Sequence[Operation]) -> bool:
+    """Return whether all nodes were ready when the ending of a run began."""
     return not (history[end_of_faults(history)].value or {}).get("behind")
 
 
 def _words(read: Operation) -> str:
+    if is_call(read.value):
+        return call_words(read.f, read.value)
     return read.f if read.value is None else f"{read.f} {brief(read.value)}"

@@ -25,6 +25,8 @@ append   read-committed       any   X       X     X     ?       X     X       X 
 bank     durable              any   X       X     X     ?       X     X       X       stale X
 bank     constant-total       any   total   total X     ?       total X       X       total total
 counter  linearizable         any   X       X     X     ?       X     X       X       X     X
+jobs     exactly-once         any   X       X     X     ?       X     X       X       late  X
+jobs     at-least-once        any   X       X     again ?       X     X       X       late  X
 lock     fencing-tokens       any   X       X     held  ?       X     X       X       X     X
 queue    linearizable         any   X       X     X     ?       X     X       X       X     X
 queue    at-least-once        any   X       X     again ?       X     X       X       X     ?
@@ -46,7 +48,7 @@ REASONS = {
     "again": "at least once allows an element to be delivered twice",
     "end": "a set made of keys is read only at the end, when the copy has caught up",
     "held": "the second acquire finds the lock held; a second release or write changes nothing",
-    "late": "events may come late, as long as all have come in the end",
+    "late": "events and effects may come late, as long as all have come in the end",
     "past": "without real time in the model, a transaction that only reads may lie in the past",
     "same": "a key that is set twice at once has the same value",
     "stale": "durable allows stale reads, until settle_s after the last fault",

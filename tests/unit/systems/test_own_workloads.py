@@ -18,6 +18,7 @@ from commands.campaign.project.extensions import (
 )
 from commands.campaign.project.systems import load_system
 from commands.cli import main
+from harness.checkers.checker import Run
 from harness.errors import UserMistake
 from harness.history.operation import Operation
 from harness.store import RunFolder
@@ -57,10 +58,12 @@ def test_a_new_workload_judges_its_history() -> None:
 
     workload = WORKLOADS["ids.py"].make({})
     [checker] = workload.checkers
-    events = [Operation(type="ok", f="new_id", value=value) for value in (1, 2, 2)]
-    run = type("Run", (), {"history": events})()
+    call = Operation(f="new_id", value={"args": []})
+    answers = [call.completed("ok", {"args": [], "result": value}) for value in (1, 2, 2)]
+    events = [event for answer in answers for event in (call, answer)]
+    run = Run(nodes=(), history=events, trace=(), options={}, final_state={})
 
-    assert checker.check(run).valid is False  # type: ignore[arg-type]
+    assert checker.check(run).valid is False
     with pytest.raises(UserMistake, match="needs more methods of the client: new_id"):
         variant_for("ids.py", ["read"])
 

@@ -1,0 +1,59 @@
+"""What followed the replies that ``lint`` has lost, and the verdict about a method. Pure."""
+
+from collections.abc import Sequence
+
+import msgspec
+
+REPLIES_MAX = 30
+"""More replies of one operation are not lost."""
+
+
+class Lost(msgspec.Struct, frozen=True):
+    """What followed a lost reply."""
+
+    outcome: str
+    """What the client said: ok, refused or unknown."""
+    effects: int
+    """How often the operation had taken effect in the end."""
+    asked_again: bool = True
+    """Whether the client sent something afterwards, and may know the outcome from that."""
+
+
+class MethodLint(msgspec.Struct, frozen=True):
+    """The verdict about one method."""
+
+    method: str
+    lost: int
+    """How many replies were lost."""
+    confirmed: int
+    """How many of them left an operation that had taken effect."""
+    problem: str
+    """What is wrong, and what to do; ``""``: nothing."""
+    failure: str = ""
+    """Why it could not be checked: what fails without any fault."""
+
+
+def problem_of(lost: Sequence[Lost]) -> str:
+    """Return what is wrong with a client that ended so after lost replies, and what to do."""
+    if any(one.effects > 1 for one in lost):
+        return "took effect twice: turn off the retries of the client library"
+    failed = [one for one in lost if one.outcome == "refused" and one.effects]
+    if failed:
+        advice = (
+            "failed, but took effect: raise Fail only if the database refused the operation, "
+            "not for a broken connection or a timeout"
+        )
+        if all(one.asked_again for one in failed):
+            advice += (
+                "; if it did refuse, the client may have sent the request twice: turn off the "
+                "retries of the client library"
+            )
+        return advice
+    if any(one.outcome == "ok" and not one.effects for one in lost):
+        return "returned, but took no effect: return only when the database has confirmed it"
+    if any(one.outcome == "ok" and not one.asked_again for one in lost):
+        return (
+            "returned without an answer: let errors and timeouts out of the method, so that the "
+            "outcome counts as unknown"
+        )
+    return ""

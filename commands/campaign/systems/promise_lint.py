@@ -1,0 +1,112 @@
+"""Check how a client reports a lost reply to an operation of a user's promise.
+
+Nothing tells how such an operation shows in a read. So its last reply is taken for the one that
+confirms it, and only what the client says and sends after that is judged.
+"""
+
+from __future__ import annotations
+
+from contextlib import closing
+from itertools import count
+from typing import Any, Final
+
+from cluster.requests import Reply
+from cluster.systems.system import System
+from cluster.worlds.system.connection import SystemConnection
+from cluster.worlds.system.reply_cutter import ReplyCutter
+from cluster.worlds.tape import Tape
+from commands.campaign.project.extensions import register_named
+from commands.campaign.systems.lint_verdicts import REPLIES_MAX, Lost, MethodLint, problem_of
+from harness.history.joint import JOINABLE
+from harness.scenario import workloads_in
+from workloads.catalogue import WORKLOADS
+from workloads.promise.calls import Call
+from workloads.promise.checker import definition_in
+from workloads.promise.definition import Definition
+from workloads.promise.load import Load
+from workloads.promise.parts import Action
+
+_ATTEMPTS: Final = 20
+"""The application may rightly refuse some drawn arguments."""
+_NUMBERS: Final = count(2_000_000, 100)
+"""Where the unique arguments of a call begin."""
+_SENT_AGAIN: Final = (
+    "it sent more after a lost reply, and then succeeded; unless the application ignores a "
+    "repeated request, turn off the retries of the client library"
+)
+
+
+def named_promises(kind: type[System], system: str) -> list[Definition]:
+    """Return the promises among the `workloads` of a system. Raises UserMistake."""
+    names = [part for name in register_named(kind, system) for part in workloads_in(name)]
+    entries = [WORKLOADS[name] for name in dict.fromkeys(names) if name not in JOINABLE]
+    made = [entry.make(entry.swarm(Tape(0).stream("plan"), {})) for entry in entries]
+    return [found for workload in made if (found := definition_in(workload.checkers))]
+
+
+class PromiseLint:
+    """The check of one promise, at the node with the position `node`."""
+
+    def __init__(
+        self, definition: Definition, system: System, cutter: ReplyCutter, node: int
+    ) -> None:
+        self._load = Load(definition)
+        self._system = system
+        self._cutter = cutter
+        self._node = cutter.nodes[node]
+        self._random = Tape(0).stream("arguments")
+
+    async def lint(self) -> list[MethodLint]:
+        """Return the verdict about each operation that changes something."""
+        return [await self._lint(action) for action in self._load.definition.writes]
+
+    async def _lint(self, action: Action[Any]) -> MethodLint:
+        if failure := await self._failure(action):
+            return MethodLint(action.name, 0, 0, "", failure)
+        lost: list[Lost] = []
+        while len(lost) < REPLIES_MAX and (one := await self._lose(action, len(lost) + 1)):
+            lost.append(one)
+        # A client need not wait for later replies, such as the one to a goodbye.
+        awaited = [at for at, one in enumerate(lost) if one.outcome != "ok" or one.asked_again]
+        last = awaited[-1] if awaited else 0
+        waited = await self._lose(action, last + 1, closes=False)
+        judged = [*lost[last : last + 1], *([waited] if waited else [])]
+        problem = problem_of(judged)
+        losses = len(lost) + bool(waited)
+        if not problem and any(one.outcome == "ok" for one in judged):
+            return MethodLint(action.name, losses, 0, "", _SENT_AGAIN)
+        return MethodLint(action.name, losses, len(judged), problem)
+
+    async def _failure(self, action: Action[Any]) -> str:
+        """Call `action` without any fault; return ``""`` as soon as that succeeds."""
+        if not self._load.can_draw(action):
+            return "no earlier operation has supplied its arguments"
+        with closing(self._connect()) as connection:
+            for _ in range(_ATTEMPTS):
+                reply = await self._call(connection, action)
+                if reply.status == "ok":
+                    return ""
+        return f"the client's {action.name} fails without any fault: {reply.message}"
+
+    async def _lose(self, action: Action[Any], number: int, *, closes: bool = True) -> Lost | None:
+        """Call `action` and lose its reply `number`; None: it has not so many."""
+        with closing(self._connect()) as connection:
+            await self._call(connection, action)  # so that no reply to a login is lost
+            self._cutter.arm(number, closes=closes, meanwhile=_do_nothing)
+            reply = await self._call(connection, action)
+            was_cut = await self._cutter.disarm()
+            return Lost(reply.status, 1, self._cutter.asked_again) if was_cut else None
+
+    async def _call(self, connection: SystemConnection, action: Action[Any]) -> Reply:
+        args = self._load.draw(action, self._random, next(_NUMBERS))
+        reply = await connection.invoke(action.name, args, round(self._system.timeout_s * 1e9))
+        if reply.status == "ok":
+            self._load.note(Call(action.name, tuple(args), reply.value, ok=True))
+        return reply
+
+    def _connect(self) -> SystemConnection:
+        return SystemConnection(self._system, self._node, lambda _began_ns: None)
+
+
+async def _do_nothing() -> None:
+    pass

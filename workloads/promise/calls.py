@@ -1,0 +1,91 @@
+"""`Call`, an operation as rules see it, and `CallLog`, which knows the calls before any moment."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Iterable
+from copy import deepcopy
+from dataclasses import dataclass
+from operator import attrgetter
+from typing import Any, Final, Generic, NamedTuple
+
+from harness.history.paired import NEVER, Paired
+from harness.history.promised import ARGS, RESULT
+from workloads.promise.parts import Args_co
+
+IMMUTABLE: Final = frozenset({int, str, bytes, float, bool, type(None)})
+
+
+@dataclass(frozen=True)
+class Call(Generic[Args_co]):
+    """One call of the client's method `name`. If it is not `ok`, its outcome is unknown and its
+    `result` is None.
+    """
+
+    name: str
+    args: Args_co
+    result: Any = None
+    ok: bool = False
+
+
+def call_of(one: Paired) -> Call[Any]:
+    """Return an operation of the history as a call."""
+    return Call(one.f, tuple(one.argument[ARGS]), one.result[RESULT] if one.ok else None, one.ok)
+
+
+def copied(value: Any) -> Any:
+    """Return a copy that a user's code may change without changing the history."""
+    if type(value) is list and IMMUTABLE.issuperset(map(type, value)):
+        return [*value]  # the usual large answer, many times as fast
+    return deepcopy(value)
+
+
+class CallLog:
+    """The calls that have not failed, by name."""
+
+    def __init__(self, operations: Iterable[Paired] = ()) -> None:
+        """`operations` are in the order of their invocations."""
+        self.possible: defaultdict[str, list[Call[Any]]] = defaultdict(list)
+        self.acknowledged: defaultdict[str, list[Call[Any]]] = defaultdict(list)
+        self.called: defaultdict[str, list[int]] = defaultdict(list)
+        """Where in the history each of `possible` began."""
+        self.returned: defaultdict[str, list[int]] = defaultdict(list)
+        """Where each of `acknowledged` ended."""
+        possible = [one for one in operations if one.possible]
+        for one in possible:
+            self.possible[one.f].append(call_of(one))
+            self.called[one.f].append(one.called)
+        for one in sorted(possible, key=attrgetter("returned")):
+            if one.ok:
+                self.acknowledged[one.f].append(call_of(one))
+                self.returned[one.f].append(one.returned)
+
+    def add(self, call: Call[Any]) -> None:
+        """Add a call of a run that goes on. It lies before any moment that will be asked for."""
+        self.possible[call.name].append(call)
+        self.called[call.name].append(-1)
+        if call.ok:
+            self.acknowledged[call.name].append(call)
+            self.returned[call.name].append(-1)
+
+
+class Moment(NamedTuple):
+    """The view of the call that lasts from `called` to `returned`; by default, that of the end."""
+
+    log: CallLog
+    called: int = NEVER
+    returned: int = NEVER
+
+    def acknowledged(self, name: str) -> list[Call[Any]]:
+        """Return the calls that had succeeded before this one began."""
+        return self.log.acknowledged[name][: bisect_left(self.log.returned[name], self.called)]
+
+    def possible(self, name: str) -> list[Call[Any]]:
+        """Return the other calls that began before this one ended, and have not failed."""
+        began = self.log.called[name]
+        calls = self.log.possible[name][: bisect_left(began, self.returned)]
+        own = bisect_left(began, self.called)
+        if own < len(calls) and began[own] == self.called:
+            del calls[own]
+        return calls

@@ -1,0 +1,248 @@
+"""The checkers of a promise: one for its rules and its model, one for the write of its ending."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from operator import attrgetter
+from typing import Any, Final
+
+from harness.checkers.checker import Checker, Run, Verdict
+from harness.checkers.evidence import concluded, finding, obstructed, untested
+from harness.checkers.run.circumstances import WithCircumstances
+from harness.checkers.run.read_back import all_became_ready, end_of_faults
+from harness.checkers.run.rejoin import broken_at
+from harness.checkers.traits import Tick, Traits
+from harness.generator import SECOND_NS
+from harness.history.paired import NEVER, Paired, paired, shown
+from harness.history.promised import call_words, is_call, is_read
+from harness.history.values import frozen
+from workloads.promise.calls import CallLog, Moment, call_of
+from workloads.promise.definition import Definition
+from workloads.promise.parts import Rule
+from workloads.promise.rules import Polling, PromiseMistake, Unmet, Wait, violation
+
+_MODEL: Final = "model"
+_SHARE_WHILE_RUNNING: Final = 20
+"""Clients stand still while an unfinished history is checked, so its model gets less budget."""
+
+
+class PromiseChecker:
+    """Judges the rules and the model. Each has its tick, its fact and its signature."""
+
+    def __init__(self, definition: Definition, patience_ns: int = 0) -> None:
+        """`patience_ns` is that of the run's `Polling`."""
+        self.definition = definition
+        self.name = definition.name
+        self._patience_ns = patience_ns
+        ticks = {
+            rule.name: self._tick(rule.name, _words(rule), "answer" if rule.action else "operation")
+            for rule in definition.rules
+        }
+        if (model := definition.kind.model) is not None:
+            ticks[_MODEL] = self._tick(_MODEL, f"linearizable as {model.__name__}", "operation")
+        self._checks = [*ticks]
+        self.traits = Traits(judges_part=True, ticks=tuple(ticks.values()))
+
+    def _tick(self, check: str, words: str, noun: str) -> Tick:
+        return Tick(f"{self.name}: {words}", f"{{{self._fact(check)}:{noun}}}")
+
+    def _fact(self, check: str) -> str:
+        return re.sub(r"\W", "_", f"{self.name}_{check}_checks")
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`; for each rule, a fact counts what it was evaluated on."""
+        judge = _Judge(self.definition, run)
+        for rule in self.definition.rules:
+            if not rule.is_eventual:
+                judge.always(rule)
+        judge.eventually(self._patience_ns)
+        if self.definition.kind.model is not None:
+            judge.model()
+        facts = {self._fact(check): judge.counts[check] for check in self._checks}
+        facts |= judge.acknowledged()
+        if judge.obstacles and not judge.evidence:
+            return obstructed(self.name, facts, judge.obstacles[0])
+        return concluded(self.name, facts, judge.evidence, idle=next(judge.gaps(), ""))
+
+
+def definition_in(checkers: Iterable[Checker]) -> Definition | None:
+    """Return the promise that one of a workload's `checkers` judges."""
+    plain = (one.checker if isinstance(one, WithCircumstances) else one for one in checkers)
+    return next((one.definition for one in plain if isinstance(one, PromiseChecker)), None)
+
+
+def _words(rule: Rule) -> str:
+    return rule.name.replace("_", " ").strip()
+
+
+def _with_rule(words: str, rule: Rule) -> str:
+    return f"{words} (rule: {_words(rule)})"
+
+
+class _Judge:
+    """Collects the violations of one run, and the reasons why it cannot pass."""
+
+    def __init__(self, definition: Definition, run: Run) -> None:
+        self._definition = definition
+        self._run = run
+        self._operations = [
+            one
+            for one in paired(run.history)
+            if one.f in definition.actions and is_call(one.argument)
+        ]
+        self._log = CallLog(self._operations)
+        end = end_of_faults(run.history)
+        self._final = [one for one in self._operations if one.called > end]
+        self._evaluated: set[Rule] = set()
+        self._undecided: list[str] = []
+        self.counts: Counter[str] = Counter()
+        self.evidence: list[dict[str, Any]] = []
+        self.obstacles: list[str] = []
+        """Reasons that a second try would only hide."""
+
+    def acknowledged(self) -> dict[str, int]:
+        """Return the fact with the number of writes that have succeeded."""
+        count = sum(len(self._log.acknowledged[one.name]) for one in self._definition.writes)
+        return {f"{self._definition.name}_writes_acknowledged": count}
+
+    def always(self, rule: Rule) -> None:
+        """Evaluate `rule` up to its first violation; later answers mostly repeat that."""
+        try:
+            if rule.action is not None:
+                self._each_answer(rule, rule.action.name)
+            elif not self._run.is_cut_off:
+                self._count(rule, sum(one.ok for one in self._operations))
+                if words := violation(self._definition, rule, Moment(self._log), None):
+                    self._report(rule, words)
+        except PromiseMistake as mistake:
+            self.obstacles.append(str(mistake))
+
+    def _each_answer(self, rule: Rule, name: str) -> None:
+        # A call that is still pending may yet get a result which the rule needs.
+        pending = (one.called for one in self._operations if one.index == one.called)
+        known_until = next(pending, NEVER) if self._run.is_cut_off else NEVER
+        for one in self._operations:
+            if one.f == name and one.ok and one.returned < known_until:
+                self._count(rule)
+                if words := violation(self._definition, rule, self._moment(one), call_of(one)):
+                    self._report(rule, words, one)
+                    return
+
+    def eventually(self, patience_ns: int) -> None:
+        """Evaluate the eventual rules on the answers after the faults."""
+        polling = Polling(self._definition, patience_ns)
+        left: dict[Any, tuple[Paired, Unmet]] = {}
+        answers = [one for one in self._final if one.ok]
+        for one in sorted(answers, key=attrgetter("returned")):
+            if not is_read(one.argument):
+                polling.restart()
+            try:
+                unmet = polling.unmet(one.process, call_of(one), self._moment(one), one.returned_ns)
+            except PromiseMistake as mistake:
+                self.obstacles.append(str(mistake))
+                return
+            for rule in self._definition.rules_of(one.f, eventual=True):
+                self._count(rule)
+                left.pop((rule, one.process, frozen(one.argument)), None)
+            left |= {(each.rule, one.process, frozen(one.argument)): (one, each) for each in unmet}
+        for one, each in left.values():
+            self._conclude(one, each)
+
+    def _conclude(self, last: Paired, unmet: Unmet) -> None:
+        """Judge a rule that the `last` answer to a read does not meet."""
+        words = f"after a wait of {unmet.waited_ns / SECOND_NS:.0f} s, {unmet.words}"
+        whole = _with_rule(words, unmet.rule)
+        if not _all_can_serve(self._run):
+            self._undecided.append(f"{whole}; but a node is down or has a broken disk")
+        elif unmet.wait is Wait.OVERDUE:
+            self._report(unmet.rule, words, last)
+        elif unmet.wait is Wait.STILL_CHANGING:
+            self.obstacles.append(
+                f"{whole}; but the answers were still changing, so lower the --rate or raise "
+                "settle_s; a rule with within_s has a fixed limit"
+            )
+        else:
+            self._undecided.append(f"{whole}; but the wait was cut short")
+
+    def model(self) -> None:
+        """Search for a linearization of each key."""
+        from workloads.promise.model import WORK_MAX, check_model  # noqa: PLC0415 - loads numpy
+
+        work = WORK_MAX // (_SHARE_WHILE_RUNNING if self._run.is_cut_off else 1)
+        try:
+            outcomes = check_model(self._definition, self._operations, work)
+        except PromiseMistake as mistake:
+            self.obstacles.append(str(mistake))
+            return
+        self.counts[_MODEL] = sum(one.ok for one in self._operations)
+        for one in outcomes:
+            if one.valid is False:
+                fields = shown(*one.operations)
+                self.evidence.append(finding(self._definition.name, _MODEL, one.words, **fields))
+            elif one.valid is not True:
+                (self._undecided if self._run.is_cut_off else self.obstacles).append(one.words)
+
+    def gaps(self) -> Iterator[str]:
+        """Yield what the run has not tested."""
+        yield from self._undecided
+        if self._definition.writes and not any(self.acknowledged().values()):
+            yield "no operation that changes something has succeeded"
+        for rule in self._definition.rules:
+            if rule not in self._evaluated:
+                name = rule.action.name if rule.action else "operation"
+                when = " after the faults" if rule.is_eventual else ""
+                yield f"the rule {rule.name} was never evaluated: no {name} succeeded{when}"
+        answered = {(one.f, frozen(one.argument)) for one in self._final if one.ok}
+        for one in self._final:
+            if is_read(one.argument) and (one.f, frozen(one.argument)) not in answered:
+                yield f"{call_words(one.f, one.argument)} got no answer after the faults"
+
+    def _moment(self, one: Paired) -> Moment:
+        return Moment(self._log, one.called, one.returned)
+
+    def _count(self, rule: Rule, count: int = 1) -> None:
+        self.counts[rule.name] += count
+        if count:
+            self._evaluated.add(rule)
+
+    def _report(self, rule: Rule, words: str, *answers: Paired) -> None:
+        what = _with_rule(words, rule)
+        fields = shown(*answers) if answers else {}
+        invariant = _words(rule).replace(" ", "-")
+        self.evidence.append(finding(self._definition.name, invariant, what, **fields))
+
+
+def _all_can_serve(run: Run) -> bool:
+    return all_became_ready(run.history) and not broken_at(run.trace)
+
+
+class LastWriteChecker:
+    """Reports a system that answers reads after the faults, but takes no write."""
+
+    name = "writes"
+    traits = Traits(promise="progress")
+
+    def __init__(self, *, may_refuse: bool) -> None:
+        """With `may_refuse`, a `Fail` may have a good reason, such as an empty stock."""
+        self._may_refuse = may_refuse
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`."""
+        final = [one for one in run.history[end_of_faults(run.history) :] if is_call(one.value)]
+        writes = [one for one in final if one.type != "invoke" and not is_read(one.value)]
+        if not writes or any(one.type == "ok" for one in writes) or not _all_can_serve(run):
+            return Verdict(valid=True)
+        last = writes[-1]
+        what = (
+            f"no node took a write for {(last.time_ns - writes[0].time_ns) / SECOND_NS:.0f} s "
+            f"after the last fault; the last error of {last.f}: {last.error}"
+        )
+        if not any(one.type == "ok" for one in final):
+            return untested(self.name, {}, what)  # the checker of recovery reports it
+        if self._may_refuse and last.type == "fail":
+            advice = "if that refusal is right, let the client return it as a result"
+            return obstructed(self.name, {}, f"{what}; {advice}")
+        found = finding(self.name, "takes-writes", what, time_ns=last.time_ns)
+        return Verdict(valid=False, evidence=[found])

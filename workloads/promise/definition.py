@@ -1,0 +1,79 @@
+"""`Definition`: the operations, rules and model of a promise, collected from its class."""
+
+from __future__ import annotations
+
+import inspect
+import re
+from dataclasses import dataclass
+from typing import Any, Final
+
+from harness.history.operation import BESIDE_THE_LOAD
+from workloads.promise.calls import Moment
+from workloads.promise.parts import RULES, Action, Earlier, Rule, takes
+
+_RESERVED: Final = ("acknowledged", "close", "key", "model", "name", "possible", "workload")
+
+
+@dataclass(frozen=True)
+class Definition:
+    """What the subclass `kind` of `Promise` declares, with what it inherits."""
+
+    kind: Any
+    name: str
+    actions: dict[str, Action[Any]]
+    rules: tuple[Rule, ...]
+
+    @property
+    def reads(self) -> list[Action[Any]]:
+        """The operations that change nothing."""
+        return [one for one in self.actions.values() if one.reads]
+
+    @property
+    def writes(self) -> list[Action[Any]]:
+        """All other operations."""
+        return [one for one in self.actions.values() if not one.reads]
+
+    def rules_of(self, name: str, *, eventual: bool) -> list[Rule]:
+        """Return the rules of one kind about the answers of an operation."""
+        about = [one for one in self.rules if one.action and one.action.name == name]
+        return [one for one in about if one.is_eventual == eventual]
+
+    def at(self, moment: Moment) -> Any:
+        """Return the ``self`` of a rule. Each is new, since an answer may be judged repeatedly."""
+        promise = self.kind()
+        promise._moment = moment  # noqa: SLF001 - hidden from the user's subclass, not from us
+        return promise
+
+
+def define(kind: Any) -> Definition:
+    """Return the definition of a subclass of `Promise`. Raises TypeError for a mistake in it."""
+    members = {name: one for base in reversed(kind.__mro__) for name, one in vars(base).items()}
+    actions = {name: one for name, one in members.items() if isinstance(one, Action)}
+    methods = filter(inspect.isfunction, members.values())
+    rules = tuple(rule for method in methods for rule in getattr(method, RULES, ()))
+    for name, action in actions.items():
+        if name in (*_RESERVED, *BESIDE_THE_LOAD):
+            raise TypeError(f"Reprise uses the name {name} itself; give the operation another")
+        if name != action.name:
+            raise TypeError(f"{name} and {action.name} each need a declaration of their own")
+    sources = [source for action in actions.values() for source in action.sources]
+    used = [one.action for one in (*rules, *sources) if isinstance(one, Rule | Earlier)]
+    if any(one is not None and one.name not in actions for one in used):
+        raise TypeError("a rule or an argument names an operation that this class does not have")
+    if kind.model is not None:
+        _check_model(kind.model, actions)
+    name = kind.name or re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "-", kind.__name__).lower()
+    return Definition(kind, name, actions, rules)
+
+
+def _check_model(model: object, actions: dict[str, Action[Any]]) -> None:
+    if not isinstance(model, type) or not takes(model, 0):
+        raise TypeError("model must be a class that needs no arguments")
+    instance = model()
+    for name, action in actions.items():
+        method = getattr(instance, name, None)
+        if not callable(method) or not takes(method, len(action.sources)):
+            raise TypeError(
+                f"the model {model.__name__} needs a method {name} with as many arguments as the "
+                f"operation has: {len(action.sources)}"
+            )

@@ -1,0 +1,115 @@
+"""The ending of a promise, once all faults are undone. It follows `workloads.ending`.
+
+1. One thread at each node makes every read, and polls it until its eventual rules hold.
+2. A write must succeed at some node.
+3. If there are eventual rules, step 1 is repeated: a dead worker shows only with new work.
+
+A job whose worker crashed may run a second time when its lease ends, long after all jobs are done.
+So where a rule could see that, step 3 waits until ``settle_s`` is over.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from harness.generator import (
+    SECOND_NS,
+    Generator,
+    Generatorish,
+    delay,
+    on_threads,
+    phases,
+    sleep,
+    time_limit,
+    until_ok,
+)
+from harness.history.operation import Operation
+from harness.history.paired import NEVER
+from harness.history.promised import ARGS, RESULT
+from workloads.ending import LAST_READS_NS, RETRY_NS, ReadLimits, at_each_node, when_due
+from workloads.promise.calls import Call, Moment
+from workloads.promise.load import Load
+from workloads.promise.rules import Polling, PromiseMistake, Wait
+
+_PAUSE_MAX_NS: Final = 2 * SECOND_NS
+
+
+def patience_ns(recovery_ns: int, settle_ns: int) -> int:
+    """Return how long answers may stand still before an eventual rule is overdue."""
+    return max(recovery_ns, settle_ns)
+
+
+class Ending:
+    """The final operations of one run, on one of `threads` for each node."""
+
+    def __init__(self, load: Load, threads: range, limits: ReadLimits, *, lingers: bool) -> None:
+        """With `lingers`, a late effect can break a rule."""
+        self._load = load
+        self._definition = load.definition
+        self._threads = threads
+        self._limits = limits
+        self._lingers = lingers
+        self._polling = Polling(load.definition, patience_ns(limits.recovery_ns, limits.settle_ns))
+        self._answers_ns: list[int] = []
+        self._writes_seen = 0
+        self._is_lost = False
+
+    def generator(self) -> Generator:
+        """Return the three steps."""
+        steps = map(when_due, (self._reads, self._write, self._linger, self._reads_again))
+        return on_threads(self._threads, phases(*steps))
+
+    def is_settled(self, read: Operation) -> bool:
+        """Return whether the answer to a final read stands, so that it is not polled again."""
+        self._answers_ns.append(read.time_ns)
+        if self._writes_seen != self._writes():
+            self._writes_seen = self._writes()
+            self._polling.restart()
+        call = Call(read.f, tuple(read.value[ARGS]), read.value[RESULT], ok=True)
+        moment = Moment(self._load.log)
+        try:
+            unmet = self._polling.unmet(read.process, call, moment, read.time_ns)
+        except PromiseMistake:  # the checker meets it too, and reports it
+            self._is_lost = True
+            return True
+        is_over = self._limits.timeouts.is_hopeless or any(
+            one.wait is not Wait.GOES_ON for one in unmet
+        )
+        self._is_lost |= is_over
+        return is_over or not unmet
+
+    def _writes(self) -> int:
+        return sum(len(self._load.log.acknowledged[one.name]) for one in self._definition.writes)
+
+    def _reads(self) -> Generatorish:
+        # `is_settled` alone decides when polling ends.
+        limits = replace(
+            self._limits, may_be_stale=True, settle_ns=NEVER, pause_max_ns=_PAUSE_MAX_NS
+        )
+        return at_each_node(self._load.final_reads(), self, self._threads, limits)
+
+    def _write(self) -> Generatorish:
+        # A write that succeeds must not make a system that answers no read look recovered.
+        is_silent = not self._answers_ns and self._load.final_reads()
+        if is_silent or self._is_lost or not self._definition.writes:
+            return None
+        if self._answers_ns and not self._writes():
+            return None
+        attempts = until_ok(delay(RETRY_NS, self._load.generator(self._definition.writes)))
+        limit_ns = 0 if self._limits.timeouts.is_hopeless else self._limits.recovery_ns
+        return time_limit(limit_ns + LAST_READS_NS, attempts)
+
+    def _has_third_step(self) -> bool:
+        is_eventual = any(rule.is_eventual for rule in self._definition.rules)
+        is_worth_it = is_eventual or (self._lingers and self._limits.settle_ns > 0)
+        return is_worth_it and bool(self._answers_ns) and not self._is_lost
+
+    def _linger(self) -> Generatorish:
+        if not (self._has_third_step() and self._lingers and self._load.had_faults):
+            return None
+        return sleep(max(0, self._limits.settle_ns - (self._answers_ns[-1] - self._answers_ns[0])))
+
+    def _reads_again(self) -> Generatorish:
+        return self._reads() if self._has_third_step() else None

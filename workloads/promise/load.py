@@ -1,0 +1,218 @@
+"""`Load` draws the operations of a promise, carries them out, and lists what there is to read back.
+
+It learns the calls while it carries them out, because a shrunk run lists its operations and draws
+none. Nothing here judges.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterator, Sequence, Sized
+from itertools import accumulate, count, product
+from math import prod
+from random import Random
+from typing import Any, Final
+
+import msgspec
+
+from cluster.trace import Fault, Stopped
+from harness.errors import UserMistake
+from harness.generator import Generator, RandomSource
+from harness.history.operation import Operation
+from harness.history.promised import ARGS, RESULT, call_value, is_call
+from harness.history.values import frozen
+from harness.user_files import mistake_in_file, words_of
+from workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from workloads.promise.calls import Call, CallLog, copied
+from workloads.promise.definition import Definition
+from workloads.promise.parts import Action, Earlier, Supplied, Unique, require_plain
+from workloads.system_client import NodeCaller, Unsuccessful
+
+_SMALL_ANSWER: Final = 200
+"""A read with more items becomes rarer, or the history would grow with the square of the time."""
+_FEW_VALUES: Final = 100
+"""Of a longer list of values, only those that a call has used are read back."""
+_COMBINATIONS_MAX: Final = 1_000
+"""With more combinations of arguments, those of earlier calls are read back, and each value."""
+_SEEDS: Final = 1 << 30
+
+
+class Load:
+    """The calls of one run."""
+
+    def __init__(self, definition: Definition) -> None:
+        self.definition = definition
+        self.log = CallLog()
+        self.had_faults = False
+        """Whether any fault came before the ending."""
+        self._highest = 0
+        self._sizes: dict[str, int] = {}
+        sources = [source for one in definition.actions.values() for source in one.sources]
+        self._supplied: dict[Earlier, set[Any]] = {
+            source: set() for source in sources if isinstance(source, Earlier)
+        }
+        self._with_result: dict[str, list[Call[Any]]] = {name: [] for name in definition.actions}
+        self._has_ended = False
+
+    def generator(self, among: Sequence[Action[Any]] = ()) -> Generator:
+        """Return an endless mix of all operations, or of those `among`."""
+        actions = [one for one in among or self.definition.actions.values() if one.weight]
+
+        def make(random: RandomSource, number: int) -> NextOperation:
+            ready = [one for one in actions if self.can_draw(one)]
+            bounds = [*accumulate(map(self._weight, ready))]
+            action = ready[bisect_right(bounds[:-1], random.fraction() * bounds[-1])]
+            value = call_value(self.draw(action, random, number), reads=action.reads)
+            used = sum(isinstance(source, Unique) for source in action.sources)
+            return NextOperation(action.name, value, used)
+
+        return Mix(make, NumbersUsed(), self._highest + 1)
+
+    def _weight(self, action: Action[Any]) -> float:
+        return action.weight * _SMALL_ANSWER / max(_SMALL_ANSWER, self._sizes.get(action.name, 0))
+
+    def _earlier_calls(self, action: Action[Any]) -> dict[str, list[Call[Any]]]:
+        """Return the calls from which `action` can take arguments, by their name."""
+        calls: dict[str, list[Call[Any]]] = {}
+        for source in action.sources:
+            if isinstance(source, Earlier) and source.position is None:
+                calls[source.action.name] = self._with_result[source.action.name]
+            elif isinstance(source, Earlier):
+                calls.setdefault(source.action.name, self.log.acknowledged[source.action.name])
+        return calls
+
+    def can_draw(self, action: Action[Any]) -> bool:
+        """Return whether the calls have succeeded from which `action` takes arguments."""
+        return all(self._earlier_calls(action).values())
+
+    def draw(self, action: Action[Any], random: RandomSource, number: int) -> list[Any]:
+        """Return arguments for `action`; the unique ones count from `number`."""
+        earlier = self._earlier_calls(action)
+        chosen = {name: calls[random.below(len(calls))] for name, calls in earlier.items()}
+        numbers = count(number)
+        args = []
+        for source in action.sources:
+            if isinstance(source, Earlier):
+                args.append(_taken(source, chosen[source.action.name]))
+            elif isinstance(source, Supplied):
+                args.append(next(numbers))
+            elif isinstance(source, Sequence):
+                args.append(source[random.below(len(source))])
+            else:
+                args.append(_made_by(source, random.below(_SEEDS)))
+        return args
+
+    async def carry(self, caller: NodeCaller, operation: Operation) -> Any:
+        """See `Carry`."""
+        action = self.definition.actions.get(operation.f)
+        if action is None or not is_call(operation.value):
+            raise TypeError("list an operation of the promise, with a value like {args = [7]}")
+        if caller.is_final and not self._has_ended:
+            self._has_ended = True
+            self.had_faults = any(isinstance(one, Fault | Stopped) for one in caller.world.trace())
+        args = operation.value[ARGS]
+        for source, value in zip(action.sources, args, strict=True):
+            if isinstance(source, Unique):
+                self._highest = max(self._highest, value)
+            elif isinstance(source, Earlier) and frozen(value) not in self._supplied[source]:
+                # Shrinking has left that call out. To miss its data would be a false failure.
+                raise Unsuccessful("fail", f"not sent: no {source.action.name} had that value")
+        try:
+            result = await caller.ask(action.name, *copied(args), reads=action.reads)
+        except Unsuccessful as outcome:
+            if outcome.kind == "info":
+                self.note(Call(action.name, tuple(args)))
+            raise
+        result = _recordable(action.name, result)
+        self.note(Call(action.name, tuple(args), result, ok=True))
+        return {**operation.value, RESULT: result}
+
+    def note(self, call: Call[Any]) -> None:
+        """Remember a call that has not failed."""
+        self.log.add(call)
+        if not call.ok:
+            return
+        if call.result is not None:
+            self._with_result[call.name].append(call)
+        if self.definition.actions[call.name].reads and isinstance(call.result, Sized):
+            self._sizes[call.name] = 0 if isinstance(call.result, str | bytes) else len(call.result)
+        for source, values in self._supplied.items():
+            if source.action.name == call.name:
+                require_plain(_taken(source, call))
+                values.add(frozen(_taken(source, call)))
+
+    def final_reads(self) -> list[dict[str, Any]]:
+        """Return every read, with all arguments for which it can show what was written."""
+        return [
+            {"f": action.name, "value": call_value(args, reads=True)}
+            for action in self.definition.reads
+            for args in {frozen(one): one for one in self._all_arguments(action)}.values()
+        ]
+
+    def _all_arguments(self, action: Action[Any]) -> Iterator[list[Any]]:
+        # Arguments that come from one earlier call stay together, so they share an axis.
+        axes: dict[str | int, Sequence[Any]] = {}
+        axes.update(self._earlier_calls(action).items())
+        for place, source in enumerate(action.sources):
+            if not isinstance(source, Earlier):
+                axes[place] = self._values(source)
+        sizes = [*map(len, axes.values())]
+        rows: Iterator[Sequence[Any]] = product(*axes.values())
+        if prod(sizes) > _COMBINATIONS_MAX:
+            rows = ([axis[at % len(axis)] for axis in axes.values()] for at in range(max(sizes)))
+            yield from self._written_combinations(action)
+        for row in rows:
+            chosen = dict(zip(axes, row, strict=True))
+            yield [
+                _taken(one, chosen[one.action.name]) if isinstance(one, Earlier) else chosen[place]
+                for place, one in enumerate(action.sources)
+            ]
+
+    def _written_combinations(self, action: Action[Any]) -> Iterator[list[Any]]:
+        """Yield the first arguments of each write that draws them as the read `action` does."""
+        length = len(action.sources)
+        for write in self.definition.writes:
+            if write.sources[:length] == action.sources:
+                yield from ([*call.args[:length]] for call in self.log.possible[write.name])
+
+    def _values(self, source: Any) -> Sequence[Any]:
+        """Return the values of a list or a function that are worth reading."""
+        is_listed = isinstance(source, Sequence)
+        if is_listed and len(source) <= _FEW_VALUES:
+            return [*source]
+        used = {
+            frozen(value): value
+            for name, action in self.definition.actions.items()
+            for call in self.log.possible[name]
+            for origin, value in zip(action.sources, call.args, strict=True)
+            if origin is source or (is_listed and _is_among(value, source))
+        }
+        return [*used.values()] or [source[0] if is_listed else _made_by(source, 0)]
+
+
+def _is_among(value: Any, values: Sequence[Any]) -> bool:
+    # A range would compare anything but an int with each of its numbers.
+    return (type(value) is int or not isinstance(values, range)) and value in values
+
+
+def _taken(source: Earlier, call: Call[Any]) -> Any:
+    return call.result if source.position is None else call.args[source.position]
+
+
+def _made_by(function: Any, seed: int) -> Any:
+    """Return the argument that a user's function draws. Raises UserMistake."""
+    try:
+        value = function(Random(seed))  # noqa: S311 - seeded from the run's tape
+        require_plain(value)
+    except Exception as error:
+        raise UserMistake(mistake_in_file(error) or words_of(error)) from error
+    return value
+
+
+def _recordable(method: str, result: Any) -> Any:
+    """Return a copy of `result`. Raises TypeError if the history's file cannot hold it."""
+    try:
+        msgspec.json.encode(result)
+    except TypeError as error:
+        raise TypeError(f"the client's method {method} must return plain data: {error}") from None
+    return copied(result)

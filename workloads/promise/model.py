@@ -1,0 +1,245 @@
+"""Checks a history against a user's sequential class, with the search for linearizations.
+
+The search needs states that never change and can be hashed, and a user's model is neither. So each
+step runs on a copy, and the search sees only a number for each distinct state.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import defaultdict, deque
+from collections.abc import Hashable, Sequence
+from copy import deepcopy
+from enum import Enum
+from typing import Any, Final, NamedTuple
+
+import numpy as np
+
+from cluster.systems.system import Fail
+from harness.checkers.checker import Valid
+from harness.checkers.linearizable.calls import Calls, Kind
+from harness.checkers.linearizable.search import Budget, Found, search
+from harness.checkers.linearizable.sequential import IMPOSSIBLE, Action, Model
+from harness.history.paired import NEVER, Paired
+from harness.history.promised import ARGS, RESULT, call_words
+from harness.history.shown import brief
+from workloads.promise.calls import IMMUTABLE, Call, CallLog, Moment, call_of, copied
+from workloads.promise.definition import Definition
+from workloads.promise.rules import mistake_of
+
+WORK_MAX: Final = 20_000_000
+"""The budget of one search, in items of state that are copied. A clock would not be repeatable."""
+_CALL_WORK: Final = 60
+_STEP_WORK: Final = 8
+"""What a call of the model and a step of the search cost beside that."""
+_UNDECIDED_KEYS_MAX: Final = 2
+"""After so many keys have used up the budget, each further one gets a hundredth of it."""
+_REFUSED: Final = object()
+
+
+class Outcome(NamedTuple):
+    """The verdict about one key; unless it is valid, with the operations that show why."""
+
+    valid: Valid
+    words: str = ""
+    operations: Sequence[Paired] = ()
+
+
+class _OutOfBudget(Exception):
+    """The search has done all the work that it may."""
+
+
+def check_model(
+    definition: Definition, operations: Sequence[Paired], work_max: int = WORK_MAX
+) -> list[Outcome]:
+    """Return the outcome for each key. Raises PromiseMistake."""
+    promise = definition.at(Moment(CallLog()))
+    by_key: defaultdict[Hashable, list[Paired]] = defaultdict(list)
+    try:
+        for one in operations:
+            if one.ok or (one.possible and not definition.actions[one.f].reads):
+                by_key[promise.key(Call(one.f, tuple(one.argument[ARGS])))].append(one)
+    except Exception as error:
+        raise mistake_of("the key of the model", error) from error
+    outcomes = []
+    undecided = 0
+    for own in by_key.values():
+        work = work_max if undecided < _UNDECIDED_KEYS_MAX else work_max // 100
+        outcomes.append(_Key(definition, own).check(work))
+        undecided += outcomes[-1].valid == "unknown"
+    return outcomes
+
+
+class _Key:
+    """The operations of one key, and the states that the model has reached for them."""
+
+    def __init__(self, definition: Definition, operations: Sequence[Paired]) -> None:
+        self._operations = operations
+        self._calls = [*map(call_of, operations)]
+        self._reads = [definition.actions[one.f].reads for one in operations]
+        # Equal calls share the row of the first, by which the search knows them to be equal.
+        self._asked = _first_rows([(one.name, one.args) for one in self._calls])
+        self._alike = _first_rows([(one.name, one.args, one.result, one.ok) for one in self._calls])
+        self._models = [definition.kind.model()]
+        self._numbers: dict[Hashable, int] = {}
+        self._sizes = [0]
+        self._applied: dict[tuple[int, int], tuple[int, Any]] = {}
+        self._work_left = 0
+
+    def check(self, work: int) -> Outcome:
+        """Return the verdict. Raises PromiseMistake.
+
+        Each operation of unknown outcome may double the orders, for all the rest of the history.
+        Most take effect at once or never, so the first search tries only that.
+        """
+        found = first = self._search(work, self._expiries())
+        if first.valid is not True and not all(one.ok for one in self._calls):
+            found = self._search(work, [NEVER] * len(self._calls))
+        if found.valid is True:
+            return Outcome(True)
+        if found.valid is False:
+            return self._dead_end(found)
+        words = "the search for an order that fits the model is out of budget"
+        if first.valid is False:
+            suspect = self._dead_end(first).words
+            words += f"; unless an operation of unknown outcome took effect late, {suspect}"
+        return Outcome("unknown", f"{words}; split the model by key(), or lower the --rate")
+
+    def _expiries(self) -> list[int]:
+        """Return for each operation the end of the first read that began after it was over."""
+        answers = [one for one in self._operations if one.ok]
+        reads = [one for one, reads in zip(self._operations, self._reads, strict=True) if reads]
+        witnesses = reads or answers
+        began_ns = [one.called_ns for one in witnesses]
+        ends = [*(one.returned for one in witnesses), NEVER]
+        return [
+            ends[bisect_left(began_ns, one.returned_ns + 1)] if one.returned_ns >= 0 else NEVER
+            for one in self._operations
+        ]
+
+    def _search(self, work: int, expiries: Sequence[int]) -> Found:
+        zeros = np.zeros(len(self._calls), dtype=np.int64)
+        calls = Calls(
+            called=np.array([one.called for one in self._operations]),
+            returned=np.array([one.returned for one in self._operations]),
+            key=zeros,
+            kind=np.where(self._reads, Kind.READ, Kind.WRITE),
+            value=np.array(self._alike),
+            value_to=zeros,
+        )
+        self._work_left = work
+        try:
+            return search(calls, Model(0, (Kind.READ, Kind.WRITE), self._step), Budget(), expiries)
+        except _OutOfBudget:
+            return Found(valid="unknown", steps=0)
+
+    def _step(self, state: int, action: Action) -> Any:
+        self._work_left -= _STEP_WORK
+        if self._work_left < 0:
+            raise _OutOfBudget
+        after, expected = self._apply(state, action.value)
+        if expected is _REFUSED:
+            return IMPOSSIBLE
+        fits = not action.known or _matches(expected, self._calls[action.value].result)
+        return after if fits else IMPOSSIBLE
+
+    def _apply(self, state: int, row: int) -> tuple[int, Any]:
+        """Return the state after a call, and what the model returns."""
+        asked = (state, self._asked[row])
+        if asked not in self._applied:
+            call = self._calls[row]
+            self._work_left -= _CALL_WORK + self._sizes[state]
+            try:
+                model = deepcopy(self._models[state])
+                expected = getattr(model, call.name)(*copied([*call.args]))
+                self._applied[asked] = state if self._reads[row] else self._number(model), expected
+            except (AssertionError, Fail):
+                self._applied[asked] = state, _REFUSED
+            except Exception as error:
+                raise mistake_of("the model", error) from error
+        return self._applied[asked]
+
+    def _number(self, model: object) -> int:
+        snapshot = _Snapshot()
+        number = self._numbers.setdefault(snapshot.of(model), len(self._models))
+        if number == len(self._models):
+            self._models.append(model)
+            self._sizes.append(snapshot.items)
+        return number
+
+    def _dead_end(self, found: Found) -> Outcome:
+        """Return the operation at which the longest order ends, and what the model says there."""
+        # The search has appended whatever operations of unknown outcome it could; none helped.
+        order = [*found.order]
+        while order and not self._calls[order[-1]].ok:
+            order.pop()
+        state = 0
+        for row in order:
+            state, _ = self._apply(state, row)
+        row = min(found.stuck, key=lambda row: self._operations[row].returned)
+        _, expected = self._apply(state, row)
+        stuck = self._operations[row]
+        instead = "refuses that call" if expected is _REFUSED else f"returns {brief(expected)}"
+        words = (
+            f"{call_words(stuck.f, stuck.argument)} returned {brief(stuck.result[RESULT])}, which "
+            f"fits no order of the operations; after the longest order, the model {instead}"
+        )
+        before = [self._operations[one] for one in order if not self._reads[one]]
+        witness = [one for one in before if one.returned < stuck.called][-1:]
+        return Outcome(False, words, [*witness, stuck])
+
+
+def _first_rows(values: Sequence[Any]) -> list[int]:
+    """Return for each value the position of the first that is the same."""
+    first: dict[Hashable, int] = {}
+    return [first.setdefault(_Snapshot().of(value), row) for row, value in enumerate(values)]
+
+
+def _matches(expected: Any, result: Any) -> bool:
+    """Return whether the client's `result` is the model's. JSON has no sets and no tuples."""
+    if isinstance(expected, set | frozenset) and isinstance(result, list):
+        rows = [tuple(one) if isinstance(one, list) else one for one in result]
+        try:
+            return len(rows) == len(expected) and {*rows} == expected
+        except TypeError:  # what cannot be hashed is in no set
+            return False
+    if expected == result:
+        return True
+    if isinstance(expected, list | tuple) and isinstance(result, list | tuple):
+        return len(expected) == len(result) and all(map(_matches, expected, result))
+    return False
+
+
+class _Snapshot:
+    """Makes a key of a value, and counts its `items`. Values with equal keys behave alike."""
+
+    def __init__(self) -> None:
+        self.items = 0
+        self._seen: dict[int, tuple[int, object]] = {}
+        """By id: the number of a mutable part, and the part, whose id must stay in use."""
+
+    def of(self, value: Any) -> Hashable:
+        kind = type(value)
+        if kind in IMMUTABLE or isinstance(value, Enum) or callable(value):
+            return kind, value
+        if kind is tuple:
+            return self._all(value)
+        if id(value) in self._seen:  # two attributes share it, or it contains itself
+            return self._seen[id(value)][0]
+        self._seen[id(value)] = len(self._seen), value
+        if kind in (set, frozenset):
+            return kind, frozenset(self._all(value))
+        if kind in (list, deque):
+            return kind, self._all(value)
+        if kind in (dict, defaultdict):  # with its order, which a model may depend on
+            return kind, self._all(value), self._all(value.values())
+        # Any other object is what `copy` would rebuild it from: arguments, state, items and pairs.
+        parts = value.__reduce_ex__(4)
+        return kind, self._all([*parts[1:3], *(tuple(more or ()) for more in parts[3:5])])
+
+    def _all(self, values: Any) -> tuple[Hashable, ...]:
+        self.items += len(values)
+        if {int, str}.issuperset(map(type, values)):
+            return tuple(values)
+        self.items += 4 * len(values)
+        return tuple(map(self.of, values))
