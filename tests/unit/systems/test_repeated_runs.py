@@ -77,7 +77,7 @@ def system(
 
         def execute(scenario: Scenario, _folder: RunFolder, _reach: Any) -> Finished:
             runs.append(scenario)
-            found = results(fails=fails(scenario))
+            found = results(fails=fails(scenario)) | {"facts": {"kills": len(scenario.faults)}}
             return Finished(scenario=scenario, results=found, history=[], trace=[], draws={})
 
         monkeypatch.setattr(repeats, "execute_system", execute)

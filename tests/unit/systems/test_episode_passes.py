@@ -1,0 +1,51 @@
+"""Shrinking leaves out the steps of episodes, and counts faults as the report does."""
+
+from commands.campaign.shrink.episode_passes import single_crash_points
+from commands.campaign.shrink.minimiser import repeat_passes
+from commands.campaign.shrink.passes import EPISODE_STEPS
+from commands.campaign.shrink.recorded_schedule import RecordedSchedule
+from harness.run_result import RunResult
+from harness.scenario import At, FaultEntry, Scenario
+from reports.guarantees import fault_count
+
+RENAME = "arm-disk all kill after rename state 1"
+STEPS = ["sleep 100", "kill all", "sleep 20", "power n1", RENAME, "await-crash", "sleep 3"]
+SCHEDULE = RecordedSchedule(
+    scenario=Scenario(workload="set"),
+    steps=(),
+    faults=(
+        FaultEntry(f="episode", when=At(time_s=1), value={"steps": ["pause n1"]}),
+        FaultEntry(f="episode", when=At(time_s=2), value={"steps": STEPS}),
+    ),
+)
+
+
+def steps_of(schedule):
+    return [fault.value["steps"] for fault in schedule.faults]
+
+
+def test_the_step_that_matters_keeps_its_time():
+    """The sleeps before it become one, and an episode without steps goes."""
+
+    def first_failing(candidates):
+        return next((one for one in candidates if "power n1" in str(steps_of(one))), None)
+
+    smallest = repeat_passes(SCHEDULE, [EPISODE_STEPS], first_failing)
+
+    assert steps_of(smallest) == [["sleep 120", "power n1", "sleep 3"]]
+
+
+def test_a_crash_point_is_tried_alone_once():
+    """It is armed for the whole length of its episode."""
+    [alone] = single_crash_points(SCHEDULE)
+
+    assert steps_of(alone) == [[RENAME, "sleep 123", "await-crash"]]
+    assert not list(single_crash_points(alone))
+
+
+def test_each_crash_is_one_fault():
+    """Neither its crash point nor the end of a fault counts again."""
+    faults = {"cut": 2, "heal": 2}
+    facts = {"kills": 4, "power_losses": 5, "crash_points_hit": {"a": 3}, "faults": faults}
+
+    assert fault_count(RunResult.of({"facts": facts})) == 11
