@@ -5,24 +5,21 @@ bugs are those that the catalogue expects a checker of clients to catch. A fixed
 twenty are for the score. The search is tuned on the others, but some of its schedules were shaped
 with the whole catalogue at hand.
 
-    python benchmarks/black_box.py [--tuning | --only ID,ID] [--budget SECONDS] [--store DIR]
-        [--reprise OTHER/reprise --workloads set,register] [-- OPTIONS]
+    python benchmarks/black_box.py [--tuning | --only ID,ID] [--searches 3] [-- --world sim]
 
-A release that needs a workload gets each of --workloads for an equal part of the budget.
+`scoring.py` has the rule. After an interruption the same command goes on from what --store has.
 """
 
 from __future__ import annotations
 
 import argparse
-import json
-import subprocess
 import sys
-import time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))
 
+from benchmarks.scoring import add_options, score  # noqa: E402 - needs the path
 from cluster.worlds.tape import Stream  # noqa: E402 - needs the path
 
 NOTICEABLE = [
@@ -89,48 +86,16 @@ def split() -> tuple[list[str], list[str]]:
     return [left.pop(draw.below(len(left))) for _ in range(SCORED)], left
 
 
-def search(bug: str, given: argparse.Namespace) -> str:
-    """Search for one bug; return its first finding, or ``""``."""
-    workloads = given.workloads.split(",")
-    for workload in workloads:
-        command = [given.reprise, "search", *filter(None, [workload]), "--json", "--quiet"]
-        command += ["--system", str(ROOT / "benchmarks/black_box_cluster.py"), "-o", f"bug={bug}"]
-        command += [
-            "--budget",
-            str(given.budget / len(workloads)),
-            "--store",
-            f"{given.store}/{bug}",
-        ]
-        done = subprocess.run(
-            [*command, *given.options], capture_output=True, text=True, check=False
-        )
-        if done.returncode == 1:
-            found = json.loads(done.stdout.splitlines()[-1])
-            return f"{found['workload']}: {found['evidence'][0]['what'].splitlines()[0][:140]}"
-        if done.returncode not in (0, 2):
-            print(f"{bug}: exit code {done.returncode}: {done.stderr.strip()[-300:]}", flush=True)
-    return ""
-
-
 def main() -> None:
     """Print a line for each bug, and the score."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--tuning", action="store_true", help="the bugs that are not for the score")
     parser.add_argument("--only", default="")
-    parser.add_argument("--budget", type=float, default=120, help="seconds for each bug")
-    parser.add_argument("--store", default="store/black-box")
-    parser.add_argument("--reprise", default=str(ROOT / "reprise"))
-    parser.add_argument("--workloads", default="")
-    parser.add_argument("options", nargs="*", help="more options of the search")
+    add_options(parser, budget="2m", store="store/black-box")
     given = parser.parse_args()
     bugs = given.only.split(",") if given.only else split()[given.tuning]
-    found = 0
-    for bug in bugs:
-        began_s = time.monotonic()
-        finding = search(bug, given)
-        found += bool(finding)
-        print(f"{bug:6} {time.monotonic() - began_s:4.0f} s  {finding or 'missed'}", flush=True)
-    print(f"{found} of {len(bugs)} found")
+    system = ROOT / "benchmarks/black_box_cluster.py"
+    score({bug: ["--system", system, "-o", f"bug={bug}"] for bug in bugs}, given)
 
 
 if __name__ == "__main__":
