@@ -126,7 +126,7 @@ def judge(
     sightings = acceptance.mark(verdicts, traits, run)
     is_accepted = any(one.is_accepted for one in sightings)
     valid = _merged_checkers(verdicts, excusing=is_accepted)
-    is_read_back = not sightings or was_read_back(verdicts, traits)
+    is_read_back = not sightings or was_read_back(verdicts, traits, run)
     masked = masking(verdicts, run, is_read_back=is_read_back) if is_accepted else None
     if masked is not None and valid is not False:
         valid = "unknown"

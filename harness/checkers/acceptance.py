@@ -21,7 +21,9 @@ from harness.checkers.finding import Finding
 from harness.checkers.finding_order import in_order, is_cause
 from harness.checkers.run.circumstances import FaultsBefore
 from harness.checkers.run.logged_errors import LoggedErrors
+from harness.checkers.run.read_back import end_of_faults
 from harness.checkers.run.shared_data import DISTURBED
+from harness.checkers.run.wrong_answers import WrongAnswers
 from harness.checkers.signature import cause_in
 from harness.checkers.traits import Traits
 
@@ -69,14 +71,14 @@ class Acceptance(msgspec.Struct, frozen=True):
         if not failed:
             return []
         # What workloads do to each other in a trial is no bug; they must be run apart instead.
-        is_disturbed = any(one.facts.get(DISTURBED) for one in verdicts.values())
-        acceptance = NOTHING_ACCEPTED if is_disturbed else self
+        if self.entries and any(one.facts.get(DISTURBED) for one in verdicts.values()):
+            return NOTHING_ACCEPTED.mark(verdicts, traits, run)
         faults = FaultsBefore(run)
         sightings = []
         for name, verdict in failed.items():
-            is_about_data = traits[name].promise == "data"
+            is_about_data = traits[name].promise == "data" or name == WrongAnswers.name
             for found, signed in _causes(name, verdict, traits[name]):
-                sightings.append(acceptance._sighting(signed, faults if is_about_data else None))  # noqa: SLF001
+                sightings.append(self._sighting(signed, faults if is_about_data else None))
                 if sightings[-1].is_accepted:
                     found["is_accepted"] = True
         return [*dict.fromkeys(sightings)]
@@ -117,7 +119,7 @@ def is_excused(verdict: Verdict) -> bool:
     return verdict.valid is False and is_explained and not any(map(is_cause, findings))
 
 
-def was_read_back(verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits]) -> bool:
+def was_read_back(verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits], run: Run) -> bool:
     """Return whether the system served after its faults, so that wrong data would have shown."""
     facts = {name: value for one in verdicts.values() for name, value in one.facts.items()}
     findings = [Finding.of(found) for one in verdicts.values() for found in one.evidence]
@@ -125,6 +127,7 @@ def was_read_back(verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits])
         any(one.promise == "data" for one in traits.values())
         and facts.get("recovered_after_ns") != -1
         and not any(one.invariant == "data-is-readable" for one in findings)
+        and not any(one.is_wrong_answer for one in run.history[end_of_faults(run.history) :])
         # The whole system failed while a node was down, and that may have had a second reason.
         and not any(one.is_consequence and not one.node for one in findings)
     )

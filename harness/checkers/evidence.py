@@ -90,13 +90,16 @@ def prioritise_findings(evidence: list[dict[str, Any]]) -> list[dict[str, Any]]:
 
 def capped(evidence: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
     """Return at most `EVIDENCE_MAX` findings, in their order. The first with each signature is
-    among them, so that a frequent cause hides no rare one.
+    among them, so that a frequent cause hides no rare one. The later half is spread over the rest,
+    so that the many findings after one fault do not hide all after another.
     """
     if len(evidence) <= EVIDENCE_MAX:
         return [*evidence]
     places = range(len(evidence))
     firsts = {cause_in(evidence[place]).signature: place for place in reversed(places)}
-    kept = [*dict.fromkeys([*sorted(firsts.values()), *places])][:EVIDENCE_MAX]
+    half = EVIDENCE_MAX // 2
+    spread = [places[-1 - step * (len(places) - half) // half] for step in range(half)]
+    kept = [*dict.fromkeys([*sorted(firsts.values()), *places[:half], *spread])][:EVIDENCE_MAX]
     return [evidence[place] for place in sorted(kept)]
 
 
