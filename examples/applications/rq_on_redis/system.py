@@ -1,0 +1,37 @@
+"""A web server and an RQ worker on Redis: each order is billed exactly once."""
+
+import sys
+from pathlib import Path
+
+import reprise
+
+HERE = Path(__file__).parent
+
+
+class Client(reprise.HttpClient):
+    def submit(self, job):
+        self.post(f"/orders/{job}")
+
+    def effects(self):
+        return self.get("/invoices")
+
+
+class Worker(reprise.Service):
+    def environment(self, node):
+        return {"RQ_REDIS_URL": f"redis://{node.services['db'][0].address}"}
+
+    def command(self, node):
+        return [sys.executable, "-m", "rq.cli", "worker", "-w", "rq.SimpleWorker", "--path", HERE]
+
+
+class Shop(reprise.System):
+    port = 8000
+    services = {"db": "redis", "worker": Worker}
+    promises = {"jobs": "exactly-once"}
+    environment = Worker.environment
+
+    def command(self, node):
+        return [sys.executable, HERE / "shop.py", node.address]
+
+    def client(self, node):
+        return Client(node)
