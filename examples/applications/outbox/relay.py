@@ -21,8 +21,9 @@ POLL_S = 0.1
 
 
 async def relay():
+    """Wait until the web server has created the tables, and then deliver messages for ever."""
     database = await asyncpg.connect()
-    while not await database.fetchval("select to_regclass('outbox')"):  # the web server creates it
+    while not await database.fetchval("select to_regclass('outbox')"):  # noqa: ASYNC110 - polls
         await asyncio.sleep(POLL_S)
     while True:
         order = await database.fetchval(CLAIM)

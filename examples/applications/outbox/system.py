@@ -29,6 +29,7 @@ class Shop(reprise.System):
     port = 8000
     services = {"db": "postgresql", "relay": Relay}
     promises = {"jobs": "exactly-once"}
+    settle_s = 4  # the claim of a dead worker has expired by then
     environment = Relay.environment
 
     def command(self, node):

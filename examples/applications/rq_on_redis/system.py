@@ -28,6 +28,7 @@ class Shop(reprise.System):
     port = 8000
     services = {"db": "redis", "worker": Worker}
     promises = {"jobs": "exactly-once"}
+    settle_s = 4  # the claim of a dead worker has expired by then
     environment = Worker.environment
 
     def command(self, node):
