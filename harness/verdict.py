@@ -40,6 +40,7 @@ from harness.checkers.consequences import mark_consequences
 from harness.checkers.finding import Finding
 from harness.checkers.finding_order import finding_kinds
 from harness.checkers.run.circumstances import with_earlier_losses
+from harness.checkers.run.message_crashes import with_message_crashes
 from harness.checkers.signature import cause_in
 from harness.checkers.stored_traits import as_stored
 from harness.checkers.traits import DEFAULT_TRAITS, PROMISES, Promise, Traits, traits_of
@@ -109,7 +110,8 @@ def judge(
     for checker in checkers:
         if checker.name in verdicts or checker.name in OWN:
             raise FactCollision(f"two checkers are called {checker.name!r}")
-        verdicts[checker.name] = with_earlier_losses(check_safely(checker, run), run.trace)
+        verdict = with_earlier_losses(check_safely(checker, run), run.trace)
+        verdicts[checker.name] = with_message_crashes(verdict, run.history)
     if run.options.get("groups", 1) > 1:
         _name_groups(verdicts.values())
     traits = {checker.name: traits_of(checker) for checker in checkers}

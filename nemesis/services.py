@@ -33,28 +33,43 @@ def shared(package: Package, services: Sequence[Sequence[str]]) -> Package:
 
 
 class _OneOf(msgspec.Struct, frozen=True):
-    """Takes each fault from one of `parts`, the first one from the first."""
+    """Takes each fault from one of `parts`, the first one from the first. With `shares`, they are
+    drawn by these, and the part with the largest begins.
+    """
 
     parts: tuple[Generator, ...]
     has_begun: bool = False
+    shares: tuple[int, ...] = ()
+
+    def _draw_part(self, context: Context) -> int:
+        if not self.shares:
+            return _draw_service(context, len(self.parts)) if self.has_begun else 0
+        places = [place for place, share in enumerate(self.shares) for _ in range(share)]
+        if not self.has_begun:
+            places = [place for place in places if self.shares[place] == max(self.shares)]
+        return places[context.random.below(len(places))]
 
     def operation(self, context: Context) -> Answer:
         """See `Generator`."""
-        drawn = _draw_service(context, len(self.parts)) if self.has_begun else 0
+        drawn = self._draw_part(context)
         for place in dict.fromkeys([drawn, *range(len(self.parts))]):
             answer = self.parts[place].operation(context)
             if answer is PENDING:
                 return answer
             if answer is not None:
                 item, left = answer
-                return item, _OneOf((*self.parts[:place], left, *self.parts[place + 1 :]), True)
+                parts = (*self.parts[:place], left, *self.parts[place + 1 :])
+                return item, _OneOf(parts, True, self.shares)
         return None
 
     def update(self, context: Context, event: Operation) -> Generator:
         """See `Generator`."""
-        return _OneOf(tuple(part.update(context, event) for part in self.parts), self.has_begun)
+        parts = tuple(part.update(context, event) for part in self.parts)
+        return _OneOf(parts, self.has_begun, self.shares)
 
 
-def one_of(schedules: Sequence[Generatorish]) -> Generatorish:
+def one_of(schedules: Sequence[Generatorish], shares: Sequence[int] = ()) -> Generatorish:
     """Return one schedule for those of the services, which have no pace of their own."""
-    return schedules[0] if len(schedules) == 1 else _OneOf(tuple(map(generator, schedules)))
+    if len(schedules) == 1:
+        return schedules[0]
+    return _OneOf(tuple(map(generator, schedules)), shares=tuple(shares))

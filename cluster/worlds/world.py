@@ -19,6 +19,7 @@ import msgspec
 from cluster.ledger import LedgerRecord
 from cluster.requests import CrashOrder, Reply, Request
 from cluster.trace import Event
+from cluster.worlds.message_points import MessageKind, MessagePoint
 
 __all__ = [
     "ClientFaults",
@@ -164,12 +165,15 @@ MomentStrike = Literal["kill", "power", "hold", "cut", "stall"]
 class Moment(msgspec.Struct, frozen=True):
     """The `number`-th time that a node has sent to a peer that it reaches, has received from one,
     has synced or begins to, and what strikes it `then`; see `nemesis.timed`.
+
+    With `message`, only such sends count, also those to clients, and the node crashes `then`.
     """
 
     name: MomentName
     then: MomentStrike
     number: int = 1
     duration_ns: int = 0
+    message: MessagePoint | None = None
 
 
 class LinkFault(msgspec.Struct, frozen=True, kw_only=True):
@@ -403,6 +407,18 @@ class Moments(Protocol):
         """Strike the first of `nodes` that reaches `moment`, and return it; ``""``: none did in
         time.
         """
+
+
+class MessageCrashes(Protocol):
+    """Additional methods of a world with the capability ``message-crashes``. Both raise WorldFailed
+    if this machine cannot show messages.
+    """
+
+    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[MessageKind]:
+        """Return what `nodes` send during the next `time_ns`."""
+
+    async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
+        """See `Moments`; the moment must have a `message`."""
 
 
 class LinkFaults(Protocol):

@@ -17,6 +17,10 @@ from nemesis.episodes.steps import DISK_ERRORS, EIO, EIO_ONCE, EPISODE, FULL, VE
 from nemesis.package import Package
 from nemesis.targets import shuffled
 
+MESSAGES: Final = "messages"
+"""The kind of run whose episodes crash nodes at their messages."""
+MESSAGE_CRASHES: Final = 6
+"""How many such crashes an episode has."""
 LINK_DELAY_MS: Final = 40
 SYNC_DELAY_MS: Final = 50
 """Long enough for the harness to strike meanwhile, and short against election timeouts."""
@@ -129,6 +133,19 @@ class _ProgramAuthor(Author):
             steps += [f"sleep {self.pick(*ROUND_OUTAGES_MS)}", f"restore {node}"]
             steps += [two_rounds, f"cut {node}", two_rounds]
         return steps
+
+    def between_messages(self) -> Steps:
+        """As `between_rounds`, but each crash comes exactly at a message, so none is slowed.
+
+        Most nodes start again at once. One stays away until its peers may have given up on it.
+        """
+        steps = ["watch-messages all"]
+        outages_ms = [*ROUND_OUTAGES_MS, *[0] * (MESSAGE_CRASHES - len(ROUND_OUTAGES_MS))]
+        for outage_ms in self.in_any_order(*outages_ms):
+            steps += [f"crash-at-message all {self.stop()} {self.seed()}"]
+            steps += [f"sleep {outage_ms}"] if outage_ms else []
+            steps += ["restore all", "await-writes 1"]
+        return steps[:-2]
 
     def lagging_followers(self) -> Steps:
         """Messages are slow, so a follower of a bare majority has writes that it does not know to
@@ -356,6 +373,8 @@ def program_openings(scope: Scope) -> list[str]:
     """Return the random openings that `scope` allows, each as often as its share."""
     shared = openings(scope)
     stops = not {"kill", "power"}.isdisjoint(scope.verbs)
+    if scope.at_messages:
+        return ["between_messages"] if stops else []
     has, fails_over = {*scope.verbs}, scope.fails_over and scope.tells_leader
     in_parts = scope.fails_over and scope.starts_in_parts
     own = {

@@ -13,15 +13,29 @@ import msgspec
 from cluster.node_names import service_of
 from cluster.requests import Request
 from cluster.worlds.damage import DamageImpossible
+from cluster.worlds.errors import WorldFailed
+from cluster.worlds.message_points import MessageKind, MessagePoint
 from cluster.worlds.run_signals import outage, signals_of
 from cluster.worlds.tape import Stream
-from cluster.worlds.world import DiskFaults, FileDamage, FileFaults, MemberChanges, Programs, World
+from cluster.worlds.world import (
+    DiskFaults,
+    FileDamage,
+    FileFaults,
+    MemberChanges,
+    MessageCrashes,
+    Moment,
+    MomentStrike,
+    Programs,
+    World,
+)
+from harness.checkers.run.message_crashes import AT_MESSAGES
 from harness.checkers.run.rejoin import broken_at
 from harness.generator import SECOND_NS
 from harness.history.operation import Operation
 from nemesis.episodes.crash_points import LOG, REJOIN, START
 from nemesis.episodes.crashes import Crashes
 from nemesis.episodes.faults import MS_NS, Faults
+from nemesis.episodes.message_steps import LearnedMessages
 from nemesis.episodes.reference_steps import ReferenceSteps
 from nemesis.episodes.refusals import Refusals, Refused
 from nemesis.episodes.steps import EPISODE, FULL, check_steps
@@ -42,6 +56,9 @@ REACTION_NS: Final = 300 * MS_NS
 also how long its recovery may go on after it has begun to serve.
 """
 LEAD_TRIES: Final = 2
+SAMPLE_NS: Final = 500 * MS_NS
+SAMPLE_MESSAGES: Final = 40
+"""Messages are watched for this long, and again while fewer than these were seen."""
 
 
 class _Steps(Arguments, kw_only=True):
@@ -110,6 +127,7 @@ class _Runner:
         """Since when the cluster is without its leader; -1: it is not."""
         self._crash_wait_ns = 0
         self._maintaining = 0
+        self._messages = LearnedMessages()
         self._done: dict[str, Any] = {}
 
     async def run(self, value: dict[str, Any]) -> dict[str, Any]:
@@ -274,6 +292,52 @@ class _Runner:
             self._done["steps"].append(shlex.join(["fail-disk", role, error, point.pattern]))
             await self._faults.fail_disk(nodes, error, point.pattern)
             self._crash_wait_ns = min(self._work_ns, max(SECOND_NS, point.wait_ns))
+
+    # -- crashes at messages -----------------------------------------------------------------------
+
+    async def watch_messages(self, nodes: list[str]) -> None:
+        """Learn which messages the nodes send, if this machine can show them."""
+        world = cast("MessageCrashes", self._world)
+        sample: list[MessageKind] = []
+        end_ns = self._world.now_ns() + self._work_ns
+        try:
+            while len(sample) < SAMPLE_MESSAGES and self._world.now_ns() < end_ns:
+                sample += await world.sample_messages(nodes, SAMPLE_NS)
+        except WorldFailed as failure:
+            self._saw(f"no message can be seen: {failure}", "messages not watched")
+        self._messages.see(sample)
+
+    async def crash_at_message(self, nodes: list[str], how: MomentStrike, seed: str) -> None:
+        """Crash a node at a message that was learned; the episode is repeated with that message.
+
+        If none was learned, the first node crashes at once.
+        """
+        role = shlex.split(self._done["steps"].pop())[1]
+        chosen = self._messages.choose(Stream("message", int(seed)))
+        if chosen is None:
+            self._done["steps"].append(shlex.join([how, nodes[0]]))
+            await self._faults.stop(nodes[:1], how)
+            return
+        point, number = chosen
+        side = "after" if point.after else "before"
+        step = [side, point.receiver, " ".join(point.words), str(number)]
+        self._done["steps"].append(shlex.join(["crash-at-send", role, how, *step]))
+        await self.crash_at_send(nodes, how, *step)
+
+    async def crash_at_send(self, nodes: list[str], how: MomentStrike, *step: str) -> None:
+        """Wait until one of the nodes sends such a message, and crash it there."""
+        side, receiver, words, number = step
+        point = MessagePoint(receiver, tuple(words.split()), after=side == "after")
+        moment = Moment("send", how, int(number), message=point)
+        node = await cast("MessageCrashes", self._world).strike_at(nodes, moment, self._work_ns)
+        if not node:
+            self._saw(f"no node came to the {point.describe()}", "messages awaited in vain")
+            return
+        self._faults.note([node], "down")
+        self._done["struck"][node] = point.describe()
+        crash = f"{node} crashed just {side} the {point.describe()}"
+        self._done.setdefault(AT_MESSAGES, []).append([self._world.now_ns(), crash])
+        self._saw(crash, "crashes at messages")
 
     # -- waits -------------------------------------------------------------------------------------
 

@@ -52,6 +52,8 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
     first: tuple[str, ...] = ()
     among_services: bool = False
     """Whether the system has other services than that of `nodes`."""
+    at_messages: bool = False
+    """Whether all episodes crash nodes at their messages."""
     random_end_ns: int = 0
     """For `nemesis.old_options`: after this time only `first` begin, until three times as late."""
 

@@ -14,6 +14,7 @@ from typing import Any, Final, get_args
 import msgspec
 
 from cluster.reference.node.crash_points import ALL_POINTS, FAILURE_POINTS
+from cluster.worlds.message_points import ANYBODY, CLIENTS, WORDS_MAX
 from cluster.worlds.world import DiskOperation
 from harness.errors import UserMistake
 from harness.list_shrinking import shorter_lists
@@ -86,6 +87,9 @@ VERBS: Final = {
     "arm-error": Verb(("ROLE", "ERROR", "NAME", "NUMBER"), "disk-ledger"),
     "arm-log": Verb(("ROLE", "HOW", "PATTERN"), "logs"),
     "arm-point": Verb(("ROLE", "HOW", "POINT", "NUMBER"), "crash-points"),
+    "watch-messages": Verb(("ROLE",), "message-crashes"),
+    "crash-at-message": Verb(("ROLE", "HOW", "NUMBER"), "message-crashes"),
+    "crash-at-send": Verb(("ROLE", "HOW", "SIDE", "RECEIVER", "WORDS", "COUNT"), "message-crashes"),
     "change": Verb(("ROLE", "CHANGE"), "membership"),
     "hand-over": Verb(("ROLE",), "membership"),
     "damage-log": Verb(("ROLE", "NUMBER"), "disk-dump"),
@@ -106,6 +110,7 @@ _WORDS: Final[dict[str, Sequence[str]]] = {
     "ERROR": DISK_ERRORS,
     "HOW": ("kill", "power"),
     "WHEN": ("before", "during", "after"),
+    "SIDE": ("before", "after"),
     "OPERATION": get_args(DiskOperation),
 }
 
@@ -133,7 +138,13 @@ def _check_argument(where: str, kind: str, word: str, nodes: Sequence[str]) -> N
         check_word(f"{where} the role or node", word, [*ROLES, *nodes, *service_words(nodes)])
     elif kind in _WORDS:
         check_word(f"{where} the word", word, _WORDS[kind])
-    elif kind in ("NUMBER", "OFFSET"):
+    elif kind == "RECEIVER":
+        check_word(f"{where} the receiver", word, [*nodes, CLIENTS, ANYBODY])
+    elif kind == "WORDS" and not re.fullmatch(rf"([A-Za-z]{{2,}}( |$)){{0,{WORDS_MAX}}}", word):
+        raise UserMistake(f"{where} write up to {WORDS_MAX} words, each of two letters or more")
+    elif kind == "COUNT" and not word.strip("0"):
+        raise UserMistake(f"{where} messages are counted from 1")
+    elif kind in ("NUMBER", "OFFSET", "COUNT"):
         digits = word.removeprefix("-") if kind == "OFFSET" else word
         if not re.fullmatch(r"[0-9]{1,10}", digits) or int(digits) > NUMBER_MAX:
             raise UserMistake(f"{where} {word!r} is no whole number up to {NUMBER_MAX:,}")

@@ -33,7 +33,7 @@ from cluster.worlds.world import LinkFault
 DOUBLE_MARK = 0x7E57
 """The mark of duplicates, which the rules do not queue again."""
 
-_RECEIVE_BYTES = 1 << 17
+RECEIVE_BYTES = 1 << 17
 _SOCKET_BYTES = 8 << 20
 _SOL_NETLINK, _NO_ENOBUFS = 270, 5
 _BURST = 256
@@ -73,7 +73,7 @@ class _Daemon:
         self._numbers: dict[tuple[str, str], int] = {}
         self._counts = Counts()
         self._held: DelayQueue[int | _Duplicate] = DelayQueue()
-        self._queue_socket = _open_queue(queue)
+        self._queue_socket = open_queue(queue)
         self._raw = socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_RAW)
         self._raw.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, DOUBLE_MARK)
         self._raw.setblocking(False)
@@ -100,7 +100,7 @@ class _Daemon:
 
     def _read_orders(self) -> bool:
         """Apply the orders on standard input; return False at the end of input."""
-        data = os.read(sys.stdin.fileno(), _RECEIVE_BYTES)
+        data = os.read(sys.stdin.fileno(), RECEIVE_BYTES)
         *lines, self._input = (self._input + data).split(b"\n")
         for line in lines:
             order = msgspec.json.decode(line, type=Order)
@@ -112,7 +112,7 @@ class _Daemon:
     def _read_queue(self) -> None:
         for _ in range(_BURST):
             try:
-                data = self._queue_socket.recv(_RECEIVE_BYTES)
+                data = self._queue_socket.recv(RECEIVE_BYTES)
             except BlockingIOError:
                 return
             now_ns = time.monotonic_ns()
@@ -157,7 +157,7 @@ class _Daemon:
             self._queue_socket.send(verdict(self._queue, item, accept=True))
 
 
-def _open_queue(queue: int) -> socket.socket:
+def open_queue(queue: int) -> socket.socket:
     """Return a socket bound to the queue. Raises OSError if it is taken or not permitted."""
     queue_socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_NETFILTER)
     queue_socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _SOCKET_BYTES)
@@ -165,7 +165,10 @@ def _open_queue(queue: int) -> socket.socket:
     queue_socket.bind((0, 0))
     for request in configuration(queue):
         queue_socket.send(request)
-        list(read_packets(queue_socket.recv(_RECEIVE_BYTES)))
+        # If a rule feeds the queue already, packets may come ahead of the acknowledgement.
+        while early := [*read_packets(queue_socket.recv(RECEIVE_BYTES))]:
+            for packet in early:
+                queue_socket.send(verdict(queue, packet.number, accept=True))
     queue_socket.setblocking(False)
     return queue_socket
 

@@ -54,10 +54,13 @@ def configuration(queue: int) -> list[bytes]:
     return [_request(_MSG_CONFIG, queue, attributes) for attributes in settings]
 
 
-def verdict(queue: int, number: int, *, accept: bool) -> bytes:
-    """Return the request that accepts or drops packet `number`."""
+def verdict(queue: int, number: int, *, accept: bool, content: bytes = b"") -> bytes:
+    """Return the request that accepts or drops packet `number`; `content` replaces its own."""
     decision = struct.pack(">II", _ACCEPT if accept else _DROP, number)
-    return _request(_MSG_VERDICT, queue, [(_VERDICT_HEADER, decision)], flags=_REQUEST)
+    attributes = [(_VERDICT_HEADER, decision)]
+    if content:
+        attributes.append((_PAYLOAD, content))
+    return _request(_MSG_VERDICT, queue, attributes, flags=_REQUEST)
 
 
 def read_packets(data: bytes) -> Iterator[QueuedPacket]:

@@ -6,6 +6,7 @@
 `host`           `IsolatedHost`: such a host in namespaces
 `image_host`     `ImageHost`: one whose programs are those of a container image
 `namespaces`     network namespaces, and the bridge between them
+`message_gate`   crash points at the messages of a program; `packets` reads and rewrites them
 `process`        a program on a host: start, signals, exit code
 `orders`         what a program is started with: user, environment, files
 `first`          the first process of each program's PID namespace (a script, run by `process`)

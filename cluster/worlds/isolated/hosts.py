@@ -29,6 +29,7 @@ from cluster.worlds.images.cache import images_for
 from cluster.worlds.images.node_files import Site
 from cluster.worlds.isolated.host import IsolatedHost
 from cluster.worlds.isolated.image_host import CACHE_S, ImageHost
+from cluster.worlds.isolated.message_gate import MessageGate
 from cluster.worlds.isolated.namespaces import NetworkNamespace, addresses, join
 from cluster.worlds.isolated.unprivileged import require_isolation
 from cluster.worlds.system.programs import find_program, version_of
@@ -56,6 +57,7 @@ class IsolatedHosts:
         those of a compose file.
         """
         self.hosts: Mapping[str, IsolatedHost] = {}
+        self.gate = MessageGate({})
         self._nodes = tuple(nodes)
         self._directory = directory.absolute()
         self._name_rule: NameRule = name_rule
@@ -112,6 +114,7 @@ class IsolatedHosts:
         hub = self._namespace()
         places = {name: (self._namespace(), ip) for name, ip in addresses(self._nodes).items()}
         join(hub, places)
+        self.gate = MessageGate(places)
         self._enter(hub)
         _show_bridge_to_iptables()
         self._network = HostNetwork(

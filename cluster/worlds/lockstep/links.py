@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from cluster.worlds import message_points
 from cluster.worlds.lockstep.clocks import MILLISECOND_NS, SECOND_NS
 from cluster.worlds.world import LinkFault
 
-CLIENTS = "clients"
+CLIENTS = message_points.CLIENTS
 """The name of the runner's node."""
 
 _LOCAL_NS = 20_000

@@ -12,7 +12,7 @@ import os
 import select
 import socket
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from struct import pack
@@ -73,6 +73,8 @@ class _End:
         self.closing = self.closed = False
         """Whether it sends no more bytes, and whether its FIN has arrived."""
         self.aborted = self.held = False
+        self.is_muted = False
+        """Whether its node crashes before a message, so that no further bytes may follow."""
         self.filler = 0
         """The bytes that keep a client's socket from being writable while it connects."""
         self.stuck_since_ns = 0
@@ -90,6 +92,8 @@ class Network:
         self.sent = select.epoll()
         """Ready when `collect` has something to do."""
         self.recording: Recording | None = None
+        self.gate: Callable[[Link, tuple[int, int], bytes], bool] | None = None
+        """Gets each message with its link and its ports, and returns whether it is sent."""
         self._scheduler = scheduler
         self._links = links
         self._nodes = {socket.inet_aton(node.address): node for node in nodes}
@@ -117,10 +121,10 @@ class Network:
 
     def is_peer(self, host: bytes, asking: Node) -> bool:
         """Return whether this is the address of another node of the system, to which the link is
-        not cut.
+        not cut. While there is a `gate`, the clients count too.
         """
         node = self.node_at(host, asking)
-        if node is None or node is asking or node.name == CLIENTS:
+        if node is None or node is asking or (node.name == CLIENTS and not self.gate):
             return False
         return not self._links.is_cut((asking.name, node.name))
 
@@ -178,6 +182,8 @@ class Network:
         source = socket.inet_aton(sender.address)
         route = socket.inet_ntoa(BROADCASTS[0]) if target[0] in BROADCASTS else receiver.address
         link = (sender.name, receiver.name)
+        if self.gate and not self.gate(link, (port, target[1]), data):
+            return
         packet = pack("!B7xBB2x4s4s", 0x45, 64, socket.IPPROTO_UDP, source, target[0])
         packet += pack("!HHH2x", port, target[1], 8 + len(data)) + data
 
@@ -283,8 +289,12 @@ class Network:
 
     def _send_bytes(self, end: _End, data: bytes) -> None:
         assert end.socket is not None
-        end.under_way += len(data)
         host, port = end.other.guest.address
+        if self.gate and not self.gate(end.link, (end.guest.address[1], port), data):
+            end.is_muted = True
+        if end.is_muted:
+            return
+        end.under_way += len(data)
         if end.node.name in self._holding and self.is_peer(host, end.node):
             sizes = self._holding[end.node.name]
             if len(data) > sizes.get(end.link, _UNDER_WAY_MAX) + _DIGITS:

@@ -25,6 +25,7 @@ from cluster.worlds.lockstep.departures import blame
 from cluster.worlds.lockstep.fixed_world import RUN
 from cluster.worlds.lockstep.hosts import SUPERVISOR
 from cluster.worlds.lockstep.links import CLIENTS
+from cluster.worlds.message_points import MessageKind
 from cluster.worlds.process.event_loop import RunLoop, is_set_within
 from cluster.worlds.system.node import NodeSlot
 from cluster.worlds.system.preparation import PREPARE_TIMEOUT_S
@@ -171,6 +172,15 @@ class SimulatedWorld(SystemWorld):
         for node in SUPERVISOR.network.hold_message(nodes):
             self._fault("hold", node)
 
+    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[MessageKind]:
+        """See `MessageCrashes`."""
+        SUPERVISOR.moment.watch_messages(nodes)
+        try:
+            await self.sleep(time_ns)
+        finally:
+            SUPERVISOR.moment.disarm()
+        return list(SUPERVISOR.moment.sample())
+
     async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
         """See `Moments`."""
         loop = asyncio.get_running_loop()
@@ -187,7 +197,7 @@ class SimulatedWorld(SystemWorld):
             node = os.read(report, 256).decode()
             os.close(report)
         if node and moment.then in ("kill", "power", "hold"):
-            await (self.power_loss if moment.then == "power" else self.kill)(node)
+            await self._crash_at(node, moment)
         if node and moment.then in ("hold", "stall"):
             self._fault(moment.then, node)
         return node

@@ -42,4 +42,5 @@ def abilities(
     able = _ABILITIES | links | clocks | upgrades | ({"minority"} if nodes > 2 else set())
     able |= {"member-hooks"} if hooks and nodes > 2 else set()
     able |= {"clock-rate", "moments"} if world == "sim" else set()
+    able |= {"message-crashes"} if world in ("sim", "local") else set()
     return frozenset(able - _LACKING.get(world, frozenset()))

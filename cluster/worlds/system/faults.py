@@ -5,15 +5,18 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Sequence
+from functools import partial
 from math import inf
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import msgspec
 
 from cluster.systems.system import System
 from cluster.worlds.damage import require_stopped
+from cluster.worlds.message_points import MessageKind, MessageWatch
 from cluster.worlds.process.data_directories import DataDirectories
+from cluster.worlds.process.event_loop import is_set_within
 from cluster.worlds.system.hosts import SystemHosts
 from cluster.worlds.system.leadership import Leadership
 from cluster.worlds.system.processes import NodeProcesses
@@ -24,6 +27,7 @@ from cluster.worlds.world import (
     FileDamage,
     Limits,
     LinkFault,
+    Moment,
 )
 
 
@@ -126,6 +130,36 @@ class HostFaults(NodeProcesses):
                 self._slots[name].damaged = True
                 self._fault(f"disk-{damage.kind}", name)
         return done
+
+    # -- crashes at messages -----------------------------------------------------------------------
+
+    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[MessageKind]:
+        """See `MessageCrashes`."""
+        gate = cast("Any", self._hosts).gate
+        await asyncio.to_thread(gate.prepare, nodes)
+        watch = MessageWatch()
+        with gate.watching(nodes, watch, on_strike=lambda: None):
+            await self.sleep(time_ns)
+        return watch.sample
+
+    async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
+        """See `MessageCrashes`."""
+        gate = cast("Any", self._hosts).gate
+        await asyncio.to_thread(gate.prepare, nodes)
+        watch = MessageWatch(moment.message, moment.number)
+        reached = asyncio.Event()
+        on_strike = partial(asyncio.get_running_loop().call_soon_threadsafe, reached.set)
+        with gate.watching(nodes, watch, on_strike):
+            if await is_set_within(reached, timeout_ns / 1e9):
+                await self._crash_at(watch.struck, moment)
+                return watch.struck
+        if watch.struck:  # in the last moment; its connections are broken, so it must not go on
+            await self._crash_at(watch.struck, moment)
+        return watch.struck
+
+    async def _crash_at(self, node: str, moment: Moment) -> None:
+        self._slots[node].incarnations[-1].crashed_at = moment.message
+        await (self.power_loss if moment.then == "power" else self.kill)(node)
 
     # -- wall clocks and limits --------------------------------------------------------------------
 

@@ -16,6 +16,7 @@ from cluster.systems.compose.deployment import Container
 from cluster.systems.services import has_client
 from cluster.systems.system import Node, Service
 from cluster.trace import Asserted, Event, Logged, RoleChanged, Started
+from cluster.worlds.message_points import MessagePoint
 from cluster.worlds.system import assertions
 from cluster.worlds.system.hosts import SystemHost
 from cluster.worlds.system.log_search import find_matches, first_of_each_error, skip_to
@@ -39,6 +40,7 @@ class Incarnation(msgspec.Struct):
     """The size of the log just before its disk first failed, and that time."""
     began_ns: int = 0
     """CLOCK_MONOTONIC just before it was launched."""
+    crashed_at: MessagePoint | None = None
 
     def log_parts(self, end: int) -> list[tuple[int, int]]:
         """Return where each part of its log ends, and by when that part was written."""
@@ -132,6 +134,8 @@ class NodeSlot:
 
     def crash_point(self) -> str:
         """Return where an armed crash has ended the last process; ``""`` if none has."""
+        if point := self.incarnations[-1].crashed_at:
+            return f"just {'after' if point.after else 'before'} the {point.describe()}"
         killed_by = self.host.killed_by
         if killed_by is None:
             return ""

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from nemesis.episodes.program_schedule import MESSAGES
 from nemesis.episodes.schedule import EPISODES
 from nemesis.timed import TIMED
 
@@ -39,6 +40,7 @@ class Kind(NamedTuple):
 
 _QUIET: Final = Load((5.0, 20.0), writes_max=(10,))
 _LIGHT: Final = Load((20.0, 40.0, 40.0, 100.0), writes_max=(10, 30, 100))
+_STEADY: Final = Load((20.0, 40.0), writes_max=(10,))
 _BRISK: Final = Load((100.0,))
 _MIXED: Final = Load((60.0, 100.0, 100.0, 300.0))
 _MEDIUM: Final = Load((100.0, 200.0, 300.0))
@@ -73,6 +75,7 @@ KINDS: Final = (
     Kind(MORE_NODES, Size( 1, 0, 12.0, _MIXED),  Size( 1, 0, 4.0, _LIGHT)),
     Kind(MUCH_DATA,  Size( 1, 1,  8.0, _HEAVY),  Size( 1, 1, 4.0, _MEDIUM)),
     Kind(QUIET,      Size( 1, 1, 15.0, _QUIET),  Size( 1, 1, 8.0, _QUIET)),
+    Kind(MESSAGES,   Size( 1, 1, 12.0, _STEADY), Size( 1, 1, 6.0, _STEADY)),
     Kind(CRASH,      Size( 0, 0,  0.5, _MEDIUM), Size( 0, 0, 0.5, _BRISK)),
 )
 """Of two kinds with equal shares, the upper one comes first in a search."""
@@ -86,6 +89,12 @@ SINGLE_NODE_LENGTH: Final = 0.5
 TRANSACTIONS_AT_FULL_SPEED: Final = 6
 """How many times its share `FULL_SPEED` has if only transactions are searched on a single node:
 isolation fails under contention.
+"""
+MESSAGES_WITHOUT_LEADER: Final = 6
+MESSAGES_AMONG_SERVICES: Final = 30
+"""How many times its share `MESSAGES` has if several nodes name no leader, and if they also belong
+to several services, as those of an application do. Most other episodes are about the failover of a
+replicated log, which such a system need not have.
 """
 
 CLUSTER_EPISODES: Final = (

@@ -14,8 +14,9 @@ from typing import Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from cluster.systems.services import all_nodes
+from cluster.systems.services import all_nodes, services_of, tells_leader
 from cluster.systems.system import System
+from cluster.worlds.system.abilities import abilities
 from cluster.worlds.tape import Stream, Tape
 from commands.campaign.seeds import kinds_of_run as kinds
 from commands.campaign.seeds.settings import pick
@@ -31,7 +32,7 @@ from harness.scenario import (
     Scenario,
     workloads_in,
 )
-from nemesis.episodes.program_schedule import possible_openings
+from nemesis.episodes.program_schedule import MESSAGES, possible_openings
 from nemesis.episodes.schedule import EPISODES
 from nemesis.timed import TIMED
 from workloads.antithesis import TEST_COMMANDS
@@ -190,6 +191,8 @@ def _shares(given: Scenario, system: System, chosen: AbstractSet[str]) -> dict[s
         kinds.DAMAGE: ALL_NEMESES in given.nemesis and given.nodes > 2,
         kinds.FULL_SPEED: not given.nemesis and given.workload != TEST_COMMANDS,
         TIMED: not given.nemesis,
+        MESSAGES: "message-crashes" in abilities(given.nodes, world=given.world)
+        and not {"kill", "power"}.isdisjoint(system.faults),
     }
     shares = {
         name: (size.single_share if _is_single(given, system) else size.cluster_share)
@@ -198,6 +201,11 @@ def _shares(given: Scenario, system: System, chosen: AbstractSet[str]) -> dict[s
     }
     if _is_single(given, system) and given.workload == "append":
         shares[kinds.FULL_SPEED] *= kinds.TRANSACTIONS_AT_FULL_SPEED
+    if not _is_single(given, system) and not tells_leader(type(system)):
+        is_application = bool(services_of(system))
+        shares[MESSAGES] *= (
+            kinds.MESSAGES_AMONG_SERVICES if is_application else kinds.MESSAGES_WITHOUT_LEADER
+        )
     return shares
 
 

@@ -27,6 +27,7 @@ from harness.runner.client import Nemesis
 from harness.scenario import ALL_NEMESES, NO_NEMESIS, Drawn, Scenario
 from nemesis.catalogue import NEMESES, REFERENCE_ONLY, strikes_of
 from nemesis.episodes.program_schedule import (
+    MESSAGES,
     OPENINGS,
     program_openings,
 )
@@ -147,6 +148,7 @@ def episode_scope(scenario: Scenario, system: System) -> Scope:
         tells_leader=kind.leader is not System.leader,
         starts_in_parts=kind.recover is System.recover and not system.in_order,
         among_services=bool(services_of(system)),
+        at_messages=drawn.kind == MESSAGES and "message-crashes" in able,
         first=drawn.episodes,
         writes_max=drawn.writes_max,
         end_ns=round(end_s * SECOND_NS),

@@ -10,6 +10,7 @@ import msgspec
 
 from cluster.node_names import OWN, service_of
 from cluster.systems.compose.deployment import containers_of
+from cluster.systems.dependency import Dependency
 from cluster.systems.services import (
     all_nodes,
     has_client,
@@ -19,7 +20,6 @@ from cluster.systems.services import (
     tells_leader,
 )
 from cluster.systems.system import Service, System
-from harness.checkers.acceptance import Acceptance
 from harness.checkers.checker import Checker, Run, Verdict
 from harness.checkers.raft.unexpected_exits import UnexpectedExits
 from harness.checkers.run.circumstances import WithCircumstances
@@ -55,8 +55,6 @@ def check_services(system: System, scenario: Scenario) -> None:
         )
     for name, kind in services_of(system).items():
         where = f"{scenario.system}: the service {name}"
-        if not kind.port and kind.ready is Service.ready:
-            raise UserMistake(f"{where} has no port: set port, or tell with ready when it serves")
         for nemesis in kind.faults or ():
             check_word(f"{where}: faults:", nemesis, NEMESES)
     for fault in scenario.faults:
@@ -100,8 +98,10 @@ def at_services(
     found = []
     for package in packages:
         if package.name == EPISODES and "scope" in options:
-            further = [program_episodes(one) for one in _scopes(system, options["scope"], verbs)]
-            schedule = one_of([one.generator for one in (package, *further)])
+            scopes = [options["scope"], *_scopes(system, options["scope"], verbs)]
+            further = [program_episodes(one) for one in scopes[1:]]
+            shares = [_share_at_messages(system, one) for one in scopes if one.at_messages]
+            schedule = one_of([one.generator for one in (package, *further)], shares)
             found.append(msgspec.structs.replace(package, generator=schedule))
         else:
             hit = [
@@ -111,6 +111,19 @@ def at_services(
             ]
             found.append(shared(package, [options["nodes"], *hit]))
     return found
+
+
+def _share_at_messages(system: System, scope: Scope) -> int:
+    """Return the share of a service in the crashes at messages.
+
+    A client knows that a request may be half done if it gets no answer. A service without clients
+    has nobody to tell: what it leaves half done was acknowledged long ago. A dependency is not
+    under test, and crashes only to leave the others in doubt.
+    """
+    kind = kind_of(system, service_of(scope.nodes[0]))
+    if issubclass(kind, Dependency):
+        return 1
+    return 2 if has_client(kind) else 4
 
 
 def last_episodes(system: System, own: Scope, verbs: Mapping[str, str]) -> Any:
@@ -153,15 +166,6 @@ class _ForSomeNodes:
         """See `Checker`."""
         trace = [event for event in run.trace if event.node in self._nodes]
         return self._checker.check(msgspec.structs.replace(run, trace=trace))
-
-
-def acceptance_of(system: System, scenario: Scenario) -> Acceptance:
-    """Return what a run of `system` accepts, and which weaknesses its nodes are known for."""
-    kinds = {node: kind_of(system, service_of(node)) for node in all_nodes(system, scenario.nodes)}
-    return Acceptance(
-        scenario.accept,
-        weaknesses={node: kind.known_weaknesses for node, kind in kinds.items()},
-    )
 
 
 def all_may_exit(system: System) -> bool:

@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from cluster.systems.system import System, changes_members
+from cluster.worlds.system.abilities import abilities
 from commands.campaign.systems.faults import faults_left_out
 from harness.checkers.run.assertions import never_met
 from harness.checkers.run.crash_facts import in_vain, kinds_without_effect, struck_kinds
@@ -70,6 +71,9 @@ def left_out(
         counts["a clean stop"] = ("kill", faults.get("clean-stop"))
         counts["a crash in a recovery"] = ("kill", episodes.get("crashes in recovery"))
         counts["an error of its disk"] = ("disk", episodes.get("disk errors"))
+    is_blind = bool(episodes.get("messages not watched"))
+    if profiles and _draws_messages(scenario, system) and not is_blind:
+        counts["a crash at a message"] = ("kill", episodes.get("crashes at messages"))
     idle = kinds_without_effect(facts)  # `went_through` lists these
     counts = {what: one for what, one in counts.items() if one[0] not in idle}
     soon, never = [], []
@@ -81,6 +85,8 @@ def left_out(
         never.append(
             f"faults not drawn: {', '.join(not_drawn)} (add them to {where}, or give --nemesis all)"
         )
+    if is_blind:
+        never.append("no node crashed at a message: install iptables, or use --world sim")
     if scenario.nodes > 2 and not changes_members(type(system)):
         never.append("no member was replaced: the system has no method remove_member")
     if len(system.versions) < 2:
@@ -91,6 +97,11 @@ def left_out(
             f"workloads not run: {needs}; name one, if the client has the methods in brackets"
         )
     return [*soon, *map(Never, never)]
+
+
+def _draws_messages(scenario: Scenario, system: System) -> bool:
+    has_kinds = {*scenario.nemesis} <= {ALL_NEMESES, SURVIVABLE} and len(system.versions) < 2
+    return has_kinds and "message-crashes" in abilities(scenario.nodes, world=scenario.world)
 
 
 def _listed(words: Sequence[str]) -> str:
@@ -146,6 +157,7 @@ def went_through(
     rows += [
         (what, episodes[fact], Never(""))
         for what, fact in (
+            ("crashes at messages",) * 2,
             ("crashes in recovery",) * 2,
             ("disk errors met", "disk errors"),
             ("waits in vain with no fault in force", "waits in vain"),

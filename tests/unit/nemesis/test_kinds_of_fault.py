@@ -55,7 +55,7 @@ def test_the_first_seeds_of_a_search_have_every_kind_of_fault(world: str) -> Non
     wanted = {*KINDS, "state_transfer", "member_replaced", "elections", "between_rounds"}
 
     assert {name for names in planned(11, world=world) for name in names} >= wanted
-    assert {names[0] for names in planned(32, world=world) if names} >= wanted
+    assert {names[0] for names in planned(34, world=world) if names} >= wanted
 
 
 @pytest.mark.parametrize(
@@ -175,7 +175,9 @@ def test_a_search_says_how_to_get_the_faults_and_workloads_that_it_lacked() -> N
 
     missed, not_drawn, _, workloads = (one.words for one in never)
     assert [one.may_come for one in never] == [True, False, False, False]
-    assert missed == "no node had a clean stop or a crash in a recovery: search longer"
+    assert missed == (
+        "no node had a clean stop, a crash in a recovery or a crash at a message: search longer"
+    )
     assert not_drawn == (
         "faults not drawn: clients, disk, realtime (add them to the attribute faults, or give "
         "--nemesis all)"

@@ -31,7 +31,16 @@ from nemesis.episodes.schedule import Scope
 WORKLOADS = ("register", "set")
 
 
-CLUSTER_KINDS = {"episodes", "full speed", "one node", "dense", "more nodes", "much data", "quiet"}
+CLUSTER_KINDS = {
+    "episodes",
+    "full speed",
+    "one node",
+    "dense",
+    "more nodes",
+    "much data",
+    "quiet",
+    "messages",
+}
 
 
 def seeds(system: str, count: int, *, left_s=inf, is_long=False, **chosen: Any) -> list[Scenario]:

@@ -1,0 +1,37 @@
+"""Adds to a finding the messages at which nodes had crashed before it.
+
+A job that a crash has lost or repeated shows much later, so the faults near the finding do not
+explain it.
+"""
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+import msgspec
+
+from harness.checkers.checker import Verdict
+from harness.checkers.run.circumstances import CIRCUMSTANCES
+from harness.history.operation import NEMESIS, Operation
+
+AT_MESSAGES: Final = "at_messages"
+"""The key in the completion of an episode that has the time and the words of each such crash."""
+
+
+def with_message_crashes(verdict: Verdict, history: Sequence[Operation]) -> Verdict:
+    """Return the verdict of any checker, with the earlier crashes at messages in its violations."""
+    if verdict.valid is not False:
+        return verdict
+    faults = [one.value for one in history if one.process == NEMESIS and type(one.value) is dict]
+    crashes = [crash for fault in faults for crash in fault.get(AT_MESSAGES, ())]
+
+    def with_crashes(found: dict[str, Any]) -> dict[str, Any]:
+        found_ns = found.get("time_ns", -1)
+        earlier = [words for at_ns, words in crashes if found_ns in (None, -1) or at_ns <= found_ns]
+        if not earlier:
+            return found
+        words = f"before this, {earlier[-1]}"
+        if len(earlier) > 1:
+            words += f" (the last of {len(earlier)} such crashes; shrink shows which one matters)"
+        return {**found, CIRCUMSTANCES: "; ".join(filter(None, [found.get(CIRCUMSTANCES), words]))}
+
+    return msgspec.structs.replace(verdict, evidence=[*map(with_crashes, verdict.evidence)])

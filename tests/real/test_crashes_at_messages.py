@@ -1,0 +1,72 @@
+"""Nodes crash exactly at their messages, in simulation and for real."""
+
+from pathlib import Path
+
+import pytest
+
+import reprise
+from commands.cli import main
+from commands.cli.exit_codes import Exit
+from harness.store import RunFolder
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+SYSTEMS = Path(__file__).parents[1] / "support" / "messaging"
+SEEDS = range(1, 9)
+MISTAKES = {"with_worker.py": "applies again", "two_phases.py": "forgets its decision"}
+
+
+def run(store, system, mistake, **fields):
+    usual = {"world": "sim", "rate": 20.0, "concurrency": 2, "time_limit_s": 1.0, "seed": 1}
+    return reprise.run(
+        "set",
+        system=str(SYSTEMS / system),
+        options={"mistake": mistake},
+        store=store,
+        **usual | fields,
+    )
+
+
+def episode(step):
+    value = {"steps": [step, "sleep 500", "await-calm"]}  # TCP would send again within this time
+    return [{"f": "episode", "when": {"kind": "at", "time_s": 0.2}, "value": value}]
+
+
+@pytest.mark.parametrize("world", ["sim", "local"])
+@pytest.mark.parametrize(("side", "valid"), [("before", True), ("after", False)])
+def test_a_message_arrives_only_if_the_crash_comes_after_it(tmp_path, world, side, valid):
+    """The first commit decides, and the coordinator never sends the second."""
+    faults = episode(f"crash-at-send n1 kill {side} store-1 commit 2")
+
+    result = run(tmp_path, "two_phases.py", "forgets its decision", world=world, faults=faults)
+
+    assert result.valid is valid
+    assert result.data["facts"]["episodes"]["crashes at messages"] == 1
+    step = 'n1 crashed just after the send of "commit" to store-1'
+    assert valid or step in result.data["evidence"][0]["circumstances"]
+
+
+@pytest.mark.parametrize("world", ["sim", "local"])
+def test_a_crash_before_an_answer_leaves_the_work_done(tmp_path, world):
+    """The client does not learn the outcome of its add, and later reads have the element."""
+    faults = episode("crash-at-send n1 kill before clients null 1")
+
+    result = run(tmp_path, "two_phases.py", "none", world=world, faults=faults)
+
+    history = RunFolder(result.folder).read_history().operations
+    unanswered = {one.value for one in history if (one.f, one.type) == ("add", "info")}
+    last_read = [one for one in history if (one.f, one.type) == ("read", "ok")][-1]
+    assert result.valid is True
+    assert unanswered & {*last_read.value}
+
+
+@pytest.mark.parametrize("system", MISTAKES)
+def test_a_seed_learns_the_message_that_shows_a_bug(tmp_path, system):
+    """The run replays exactly, and the program without the bug passes the same seed."""
+    plan = {"nemesis": ["episodes"], "drawn": {"kind": "messages"}}
+    results = ((seed, run(tmp_path, system, MISTAKES[system], seed=seed, **plan)) for seed in SEEDS)
+
+    seed, failed = next((seed, result) for seed, result in results if result.valid is False)
+
+    assert main(["replay", str(failed.folder), f"--store={tmp_path}"]) == Exit.VALID
+    assert run(tmp_path, system, "none", seed=seed, **plan).valid is True

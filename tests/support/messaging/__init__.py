@@ -1,0 +1,1 @@
+"""Systems whose bugs need a crash at a message."""
