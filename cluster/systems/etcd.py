@@ -15,7 +15,7 @@ from typing import Any
 from cluster.systems.replies import decoding
 from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
-from cluster.systems.weaknesses import ETCD_WATCHES
+from cluster.systems.weaknesses import OF_ETCD
 
 _DEFINITE = ("too many requests", "not leader", "duplicate key", "lease not found")
 """Errors of requests that were refused before they reached the log."""
@@ -63,7 +63,7 @@ class Etcd(Shipped):
     faults_in_searches = ("disk", "realtime")
     unsafe = {"reads": ("serializable",)}
     source = "https://etcd.io/docs/v3.5/learning/api_guarantees/"
-    known_weaknesses = ETCD_WATCHES
+    known_weaknesses = OF_ETCD
     install = "apt-get install etcd-server"
     version = ("etcd", "--version")
 

@@ -10,7 +10,7 @@ from cluster.systems.redis_client import ErrorReply, KeyValueClient
 from cluster.systems.replies import decoding
 from cluster.systems.shipped import Shipped
 from cluster.systems.system import Fail, Node
-from cluster.systems.weaknesses import REDIS_LOG, REDIS_UNSYNCED_READ
+from cluster.systems.weaknesses import REDIS_LOG, REDIS_TORN_TRANSACTION, REDIS_UNSYNCED_READ
 from cluster.weakness import Weakness
 
 _CAS = """
@@ -24,7 +24,12 @@ class Redis(Shipped):
     """A server with an append-only file."""
 
     port = 6379
-    options = {"appendfsync": ("always", "everysec", "no"), "rewrite_at": "64mb"}
+    options = {
+        "appendfsync": ("always", "everysec", "no"),
+        "rewrite_at": "64mb",
+        "aof_load_truncated": ("yes", "no"),
+    }
+    options_as_dependency = {"aof_load_truncated": "no"}  # see `REDIS_TORN_TRANSACTION`
     draws = {"rewrite_at": ("64mb", "16kb")}
     maintenance: Sequence[str] = ("rewrite_log",)
     # `source`, on a truncated log: a full disk leaves it consistent, and only its last command is
@@ -35,7 +40,7 @@ class Redis(Shipped):
     install = "apt-get install redis-server"
     version = ("redis-server", "--version")
     log_errors = (r"REDIS BUG REPORT START", r"Bad file format reading the append only file")
-    known_weaknesses: Sequence[Weakness] = (REDIS_LOG, REDIS_UNSYNCED_READ)
+    known_weaknesses: Sequence[Weakness] = (REDIS_LOG, REDIS_TORN_TRANSACTION, REDIS_UNSYNCED_READ)
     _check_aof = "redis-check-aof"
 
     def command(self, node: Node) -> Sequence[str]:
@@ -45,6 +50,8 @@ class Redis(Shipped):
             f"--appendfsync {self.options['appendfsync']} "
             f"--auto-aof-rewrite-min-size {self.options.get('rewrite_at', '64mb')}"
         )
+        if self.options.get("aof_load_truncated") == "no":
+            words += " --aof-load-truncated no"
         return [*words.split(), "--dir", str(node.data), "--save", ""]
 
     def repair(self, node: Node) -> None:

@@ -65,6 +65,8 @@ class RedisSentinel(Redis):
             "quorum": len(node.nodes) // 2 + 1,
         }
         server = _SERVER.format(**values)
+        if self.options.get("aof_load_truncated") == "no":
+            server += "aof-load-truncated no\n"
         if node.number > 1:
             server += f"replicaof {node.nodes[0].address} {node.port}\n"
         node.write(node.data / "redis.conf", server)

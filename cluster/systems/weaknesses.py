@@ -9,9 +9,14 @@ from typing import Final
 from cluster.weakness import Weakness
 
 REDIS_LOG: Final = Weakness(
-    r"Bad file format reading the append only file \S+\.incr\.aof",
-    "Redis and Valkey do not start if a power loss has left zeros at the end of their log; "
-    "redis-check-aof --fix cuts them off",
+    r"(Bad file format|Unexpected end of file) reading the append only file \S+\.incr\.aof",
+    "Redis and Valkey do not start if a power loss has left zeros at the end of their log, or "
+    "with aof-load-truncated=no a part of a command; redis-check-aof --fix cuts that off",
+)
+REDIS_TORN_TRANSACTION: Final = Weakness(
+    r"the truncated file is not the last file",
+    "Redis and Valkey keep the beginning of a torn transaction in their log, and can then lose "
+    "later writes (Valkey #4342); aof-load-truncated=no avoids that",
 )
 REDIS_UNSYNCED_READ: Final = Weakness(
     r"^linearizable: .*; after: .*a power loss",
@@ -23,7 +28,11 @@ POSTGRESQL_LOCK_FILE: Final = Weakness(
     "PostgreSQL does not start if a crash has left its lock file blank; no data is lost, and the "
     "file can be removed",
 )
-ETCD_WATCHES: Final = (
+OF_ETCD: Final = (
+    Weakness(
+        r"failed to find local ID",
+        "a member of etcd panics if it is asked for its status while it is removed (etcd #21966)",
+    ),
     Weakness(
         r"^watch: event-missing",
         "a watch of etcd 3.4 misses a delete at the revision of a compaction (etcd #18089); "
@@ -35,10 +44,6 @@ ETCD_WATCHES: Final = (
         "any other repeated event has the same signature",
     ),
 )
-ZOOKEEPER_EMPTY_LOG: Final = Weakness(
-    r"java\.io\.EOFException",
-    "ZooKeeper does not start if a power loss has left a file of its log empty",
-)
 
-OF_ANY_SERVICE: Final = (REDIS_LOG, POSTGRESQL_LOCK_FILE)
+OF_ANY_SERVICE: Final = (REDIS_LOG, REDIS_TORN_TRANSACTION, POSTGRESQL_LOCK_FILE)
 """No other program prints these lines, so they are also known in TOML and compose files."""

@@ -15,7 +15,6 @@ from typing import Any
 from cluster.systems.replies import decoding
 from cluster.systems.shipped import Shipped, named_by_most
 from cluster.systems.system import Fail, Node
-from cluster.systems.weaknesses import ZOOKEEPER_EMPTY_LOG
 
 _SETTINGS = """
 tickTime=500
@@ -50,7 +49,6 @@ class ZooKeeper(Shipped):
     draws = {"snapCount": (0, 50, 500), "preAllocSize": (0, 64)}
     unsafe = {"reads": ("local",), "forceSync": ("no",)}
     source = "https://zookeeper.apache.org/doc/r3.8.0/zookeeperInternals.html"
-    known_weaknesses = (ZOOKEEPER_EMPTY_LOG,)
     install = "apt-get install zookeeper"
     version = ("java", "-cp", _CLASSES, "org.apache.zookeeper.version.VersionInfoMain")
 

@@ -1,0 +1,123 @@
+"""Accepted refusals to start, their repairs, and applications whose dependency is away."""
+
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+import reprise
+
+pytestmark = [pytest.mark.slow, pytest.mark.real]
+
+PROGRAMS = Path(__file__).parents[1] / "support" / "programs"
+TORN = "errors: no-unexpected-failure (cannot start: torn record at byte N of the log)"
+TEAR = ["sleep 100", "arm-disk n1 power during write log 1", "await-crash", "restore n1"]
+APPLICATION = """
+[system]
+command = ["redis-server", "--protected-mode", "no"]
+protocol = "redis"
+
+[services]
+db = "redis"
+worker.command = ["sh", "-c", '''{script}''']
+"""
+WORKS = "while redis-cli -h {db-1} set key $(printf %0600d 1); do sleep 0.1; done"
+
+
+def episode(system, steps):
+    """The arguments of a short simulated run with these steps."""
+    return {
+        "system": str(system),
+        "store": system.parent / "store",
+        "world": "sim",
+        "seed": 1,
+        "concurrency": 2,
+        "rate": 40.0,
+        "time_limit_s": 0.5,
+        "options": {"recovery_timeout_s": 2, "failover_timeout_s": 1, "final_timeout_s": 1},
+        "faults": [
+            {"f": "episode", "when": {"kind": "at", "time_s": 0.1}, "value": {"steps": steps}}
+        ],
+    }
+
+
+@pytest.fixture
+def tally(tmp_path):
+    """A server that refuses a torn log."""
+    shutil.copytree(PROGRAMS, tmp_path, dirs_exist_ok=True)
+    (tmp_path / "bugs.h").write_text("#define TORN\n")
+    (tmp_path / "build").mkdir()
+    subprocess.run(["cc", "-o", "build/tally", "tally.c"], cwd=tmp_path, check=True)
+    return tmp_path / "tally.py"
+
+
+def test_a_repaired_run_passes_and_replays_without_its_file(tally):
+    """A crash that is armed during the repair strikes the program afterwards."""
+    known = tally.with_name("known.txt")
+    steps = [*TEAR[:-1], "arm-disk n1 kill before fsync log 1", "restore n1", "await-crash"]
+
+    result = reprise.run("set", accept=known, accept_all=True, **episode(tally, steps))
+
+    assert result.valid is True
+    assert (result.facts["nodes_repaired"], result.facts["kills"]) == (1, 1)
+    assert known.read_text().splitlines()[1:] == [TORN]
+    assert '"*"' not in (result.folder / "scenario.toml").read_text()
+    known.unlink()
+    assert reprise.replay(result).data["identical"]
+
+
+def test_a_repair_that_discards_acknowledged_data_is_found(tally):
+    """The refusal is accepted, and the loss behind it fails the search."""
+    known = tally.with_name("known.txt")
+    known.write_text(TORN)
+    tally.with_name("cut_log.py").write_text("import sys; open(sys.argv[1], 'w')")
+
+    found = reprise.search("set", seeds=1, jobs=1, accept=known, **episode(tally, TEAR)).data
+
+    assert found["valid"] is False
+    assert [one["entries"] for one in found["accepted"]] == [[TORN]]
+    assert [one["entries"] for one in found["causes"]] == [
+        ["set: acknowledged-survives (lost); after: a power loss, a repair"]
+    ]
+
+
+def test_a_search_whose_nodes_all_stay_down_is_unknown(tally):
+    """The repair does not help, so no data is read back."""
+    known = tally.with_name("known.txt")
+    known.write_text(TORN)
+    tally.with_name("cut_log.py").write_text("")
+
+    found = reprise.search("set", seeds=1, jobs=1, accept=known, **episode(tally, TEAR)).data
+
+    assert found["valid"] == "unknown"
+    assert "repair did not help" in found["evidence"][0]["what"]
+
+
+def application(folder, script, steps):
+    system = folder / "app.toml"
+    system.write_text(APPLICATION.format(script=script))
+    return reprise.run("set", **episode(system, steps))
+
+
+def test_a_dependency_is_repaired_unasked_while_its_worker_exits(tmp_path):
+    """The worker has no port, and panics whenever Redis is away."""
+    steps = ["arm-disk db-1 power during write *.incr.aof 1", "await-crash", "restore db-1"]
+
+    result = application(tmp_path, f"{WORKS}; echo panic: no database; exit 1", steps)
+
+    assert result.valid is True
+    assert result.facts["nodes_repaired"] == 1
+    assert result.facts["exits_during_outages"] > 0
+    assert ["redis-check-aof" in one["known"] for one in result.data["accepted"]] == [True]
+
+
+@pytest.mark.parametrize(
+    "script", [f"test -e ran && exit 1; touch ran; {WORKS}", f"{WORKS}; kill -SEGV $$"]
+)
+def test_an_outage_excuses_no_other_exit(script, tmp_path):
+    """One worker never starts again, and the other has a segmentation fault."""
+    result = application(tmp_path, script, ["kill db-1", "sleep 300", "restore db-1"])
+
+    assert result.valid is False
+    assert (result.findings[0]["checker"], result.findings[0]["node"]) == ("errors", "worker-1")
