@@ -158,7 +158,7 @@ def test_results_name_each_service_with_its_nodes() -> None:
         ('setup = [["x", "{etcd-4}"]]', {}, "is none of etcd-1 to etcd-3"),
         ('[services.leader]\ncommand = ["x"]', {}, "'leader' already means something else"),
         ('[services.My_db]\ncommand = ["x"]', {}, "the name 'My_db' is not allowed"),
-        ('[services.cache]\ncommand = ["x"]', {}, "the service cache has no port"),
+        ('[services]\ncache = "rediss"', {}, "no database 'rediss' ships"),
         ("", {"f": "kill", "targets": ["etcd:leader"]}, "etcd, which does not tell who leads"),
         ("", {"f": "kill", "targets": ["etc"]}, "target 'etc' is unknown"),
         ("", {"f": "episode", "value": {"steps": ["maintain etcd-1 x"]}}, "the system's own nodes"),
