@@ -138,17 +138,28 @@ def _check(store: Store, path: Path) -> IndexRow:
     )
 
 
+class _NightResults(msgspec.Struct):
+    """What a row needs of a night's results. Their causes are long, and are skipped unread."""
+
+    ended: bool = False
+    counts: dict[str, int] = {}
+    entries: list[dict[str, Any]] = []
+
+
 def _night(store: Store, path: Path) -> IndexRow:
     """Return the row of a nightly run; its verdict is that of its worst entry."""
-    results = _read(path)
-    counts = results.get("counts", {})
+    try:
+        results = msgspec.json.decode(path.read_bytes(), type=_NightResults)
+    except (OSError, msgspec.MsgspecError):
+        results = _NightResults()
+    counts = results.counts
     bad = any(counts.get(grade) for grade in ("error", "failed"))
     verdict = "invalid" if bad else "unknown" if counts.get("unknown") else "valid"
     page = path.with_name("index.html")
-    entries = [one for one in results.get("entries", ()) if one.get("grade") == "failed"]
+    entries = [one for one in results.entries if one.get("grade") == "failed"]
     return IndexRow(
         kind="night",
-        verdict=verdict if results.get("ended") else "unfinished",
+        verdict=verdict if results.ended else "unfinished",
         name=path.parent.parent.name,
         started=path.parent.name,
         planted=", ".join(str(one["planted"]) for one in entries if one.get("planted")),
@@ -163,7 +174,7 @@ def _verdict(results: RunResult | CheckResult) -> str:
 
 
 def _read(path: Path) -> dict[str, Any]:
-    """Return the results of a check or a nightly run; nothing if they are damaged."""
+    """Return the results of a check; nothing if they are damaged."""
     try:
         return msgspec.json.decode(path.read_bytes(), type=dict[str, Any])
     except (OSError, msgspec.MsgspecError):

@@ -2,8 +2,10 @@
 results.json.
 
 In JUnit XML, for servers of continuous integration, an entry with the wrong or an unknown verdict
-is a failure, and an entry that could not be carried out is an error. `night_summary` computes the
-content. Texts name files relative to the store, so that they are true for every copy of it;
+is a failure, and an entry that could not be carried out is an error. A second suite has a test
+case for each cause. `night_summary` and `night_cause_rows` compute the content.
+
+Texts name files relative to the store, so that they are true for every copy of it;
 results.json has absolute paths too, for programs on this machine.
 """
 
@@ -11,6 +13,7 @@ import os
 import re
 import shlex
 import textwrap
+from functools import partial
 from pathlib import Path
 from typing import Any
 from xml.sax.saxutils import escape, quoteattr
@@ -28,8 +31,10 @@ from harness.run_result import Guarantee, RunResult
 from harness.store import write_atomically
 from harness.version import FORMAT
 from reports.guarantees import guarantee_table, guarantees
+from reports.night_cause_rows import cause_lines, cause_rows, causes_phrase
 from reports.night_details import details, shrunk_page
 from reports.night_summary import (
+    PAST_SHOWN,
     NightRow,
     NightView,
     Past,
@@ -49,6 +54,7 @@ __all__ = [
     "render_night",
     "render_summary",
     "shrunk_page",
+    "view_of",
     "write_pages",
 ]
 
@@ -64,7 +70,10 @@ _TONES = {
 
 def write_pages(plan: NightPlan, night: NightFolder) -> None:
     """Write all pages with the entries finished so far. Each file is replaced atomically."""
-    view = _view(plan, night)
+    view = view_of(plan, night)
+    for cause in view.causes:
+        if cause.report:
+            night.include((night.store / cause.report).parent)
     for run in (run for row in view.rows for run in row.runs):
         night.include(Path(run.report).parent)
     index = night.index.relative_to(night.path.parents[2])
@@ -91,6 +100,9 @@ def render_night(view: NightView, folder: Path) -> str:
         guarantees=_proved,
         verdict_of=verdict_of,
         unexpected=_unexpected,
+        unexplained=partial(_unexplained, view),
+        causes_phrase=causes_phrase,
+        in_store=lambda name: _link(folder.parents[2] / name, folder),
         details=details,
         account_of=account_of,
         shrunk_page=shrunk_page,
@@ -118,6 +130,12 @@ def _unexpected(row: NightRow) -> list[RunLine]:
     return [run for run in row.runs if verdict_of(run) != row.expect]
 
 
+def _unexplained(view: NightView, row: NightRow) -> list[RunLine]:
+    """Return the unexpected runs whose failure is not in the list of causes."""
+    has_causes = any(cause.entry == row.name and cause.fails_night for cause in view.causes)
+    return [run for run in _unexpected(row) if run.valid is not False or not has_causes]
+
+
 def can_shrink(run: RunLine) -> bool:
     """Return whether `run` failed and can be shrunk."""
     return bool(_shrink_command(run))
@@ -133,7 +151,7 @@ def _shrink_command(run: RunLine) -> str:
 
 
 def render_junit(view: NightView) -> str:
-    """Return the run as one test suite with a test case per entry."""
+    """Return the run as a test suite of entries, and one of causes if there are any."""
     failures = sum(view.counts.get(grade, 0) for grade in ("failed", "unknown"))
     head = (
         f'name={quoteattr(view.name)} tests="{len(view.rows)}" failures="{failures}" '
@@ -146,16 +164,45 @@ def render_junit(view: NightView) -> str:
             f"classname={quoteattr(f'{view.name}.{row.kind}')} name={quoteattr(_clean(row.name))}"
         )
         lines.append(f'<testcase {about} time="{row.wall_s:.3f}">{_junit_result(row)}</testcase>')
-    return printable("\n".join([*lines, "</testsuite></testsuites>", ""]))
+    lines += ["</testsuite>", *_junit_causes(view), "</testsuites>", ""]
+    return printable("\n".join(lines))
+
+
+def _junit_causes(view: NightView) -> list[str]:
+    """A cause fails if it fails the night, passes if it is fixed, and is skipped otherwise."""
+    if not view.causes:
+        return []
+    cases = []
+    for cause in view.causes:
+        message = quoteattr(_clean(f"{cause.state}: {cause.what}"))
+        body = escape(_clean("\n".join(cause_lines(cause))))
+        result = f"<system-out>{body}</system-out>"
+        if cause.fails_night:
+            result = f'<failure type="{cause.state}" message={message}>{body}</failure>'
+        elif cause.state != "fixed":
+            result = f"<skipped message={message}/>{result}"
+        group = quoteattr(_clean(f"{view.name}.causes.{cause.entry}"))
+        name = quoteattr(_clean(cause.signature))
+        cases.append(f'<testcase classname={group} name={name} time="0">{result}</testcase>')
+    failures = sum(cause.fails_night for cause in view.causes)
+    skipped = sum(cause.state != "fixed" for cause in view.causes) - failures
+    head = (
+        f'name={quoteattr(f"{view.name}.causes")} tests="{len(cases)}" failures="{failures}" '
+        f'errors="0" skipped="{skipped}" time="0"'
+    )
+    return [f"<testsuite {head}>", *cases, "</testsuite>"]
 
 
 def printed_summary(plan: NightPlan, night: NightFolder) -> str:
     """Return the summary for this terminal: its paths open from the current folder."""
-    return render_summary(_view(plan, night), night.index, is_portable=False)
+    return render_summary(view_of(plan, night, is_portable=False), night.index, is_portable=False)
 
 
-def _view(plan: NightPlan, night: NightFolder) -> NightView:
-    return night_view(plan, night.progress(), started=night.path.name, past=_past(plan, night))
+def view_of(plan: NightPlan, night: NightFolder, *, is_portable: bool = True) -> NightView:
+    """Return the content of the pages; if it `is_portable`, for any copy of the store."""
+    causes = cause_rows(plan, night, is_portable=is_portable)
+    past = _past(plan, night)
+    return night_view(plan, night.progress(), started=night.path.name, past=past, causes=causes)
 
 
 def render_summary(view: NightView, index: Path, *, is_portable: bool = True) -> str:
@@ -169,7 +216,7 @@ def render_summary(view: NightView, index: Path, *, is_portable: bool = True) ->
         logs = [line for line in others[-1:] if line.startswith("  logs of all nodes: ")]
         words = "".join([first.removesuffix(" Its log ends:"), *logs])
         for run in _unexpected(row):
-            words = words.removesuffix(f"; {run.words}")
+            words = words.replace(f"; {run.words}", "", 1) if run.words else words
         marks = "  [new]" if row.new else ""
         marks += f"  [{badge_of(row.planted)}]" if row.planted else ""
         lines.append(
@@ -177,13 +224,20 @@ def render_summary(view: NightView, index: Path, *, is_portable: bool = True) ->
             f"{name:<{width}}  {_time(row.wall_s):>8}  {words}{marks}"
         )
         below = guarantee_table(_proved(row)) if row.grade == "passed" else []
-        for run in _unexpected(row):
+        for run in _unexplained(view, row):
             below += textwrap.wrap(details(run).finding, 86, break_on_hyphens=False)
             here = as_called(details(run).results.command or run.command)
             command = details(run).command if is_portable else here
             report = f"{_in_store(run)}/report.html" if is_portable else run.report
             below += [f"reproduce: {command}", f"report: {report}"]
         lines += [f"{'':<14}{line}" for line in below]
+    if view.causes:
+        lines.append(f"causes: {causes_phrase(view.causes)}")
+    for cause in (one for one in view.causes if not one.is_history):
+        state = cause.state.upper() if cause.fails_night else cause.state
+        lines.append(f"  {state:<10}  {cause.signature}")
+        lines += [f"{'':<14}{line}" for line in cause_lines(cause)]
+    lines += [f"  commit: {commit.words} {commit.subject}" for commit in view.commits]
     code = f"  code:  {code_version.environment()['code']}"
     return printable("\n".join([*lines, code, f"  index: {index}", ""]))
 
@@ -205,6 +259,8 @@ def _results(view: NightView, night: NightFolder) -> dict[str, Any]:
         "index": str(night.index),
         "junit": str(night.junit),
         "entries": [_entry(row) for row in view.rows],
+        "commits": view.commits,
+        "causes": view.causes,
     }
 
 
@@ -220,8 +276,10 @@ def _past(plan: NightPlan, night: NightFolder) -> list[Past]:
     damaged.
     """
     store = night.path.parents[2]
-    found = []
+    found: list[Past] = []
     for other in nights_of(store, plan.name):
+        if len(found) == PAST_SHOWN:
+            break
         if other.path.name < night.path.name and other.results.exists():
             try:
                 past = past_of(msgspec.json.decode(other.results.read_bytes()))

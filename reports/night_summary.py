@@ -12,9 +12,11 @@ from typing import Any, Final
 import msgspec
 
 from harness.checkers.checker import verdict_word
+from harness.records.night_evidence import Commit
 from harness.records.night_plan import NightPlan, Step
 from harness.records.night_progress import Outcome, Progress, RunLine, grade
 from reports.accounts import runs_phrase, thin_phrase
+from reports.night_cause_rows import CauseRow
 from reports.verdicts import planted_bug
 from reports.wording import counted
 
@@ -38,8 +40,8 @@ class NightRow(msgspec.Struct, frozen=True, kw_only=True):
     runs: tuple[RunLine, ...]
     past: tuple[str, ...] = ()
     new: bool = False
-    """Whether it did not pass, and the night before had another grade or cause, or no
-    such entry.
+    """Whether it has a cause that is new or back, or did not pass for another reason and had
+    another grade the night before. Never in a plan's first night.
     """
     since: str = ""
     """How it did the night before, as a sentence."""
@@ -60,7 +62,6 @@ class Past(msgspec.Struct, frozen=True, kw_only=True):
     grades: dict[str, str]
     index: str
     code: str = ""
-    causes: dict[str, set[str]] = {}
 
 
 class NightView(msgspec.Struct, frozen=True, kw_only=True):
@@ -75,16 +76,27 @@ class NightView(msgspec.Struct, frozen=True, kw_only=True):
     rows: tuple[NightRow, ...]
     counts: dict[str, int]
     past: tuple[Past, ...]
+    causes: tuple[CauseRow, ...] = ()
+    commits: tuple[Commit, ...] = ()
+    """Those of the user's project; entries may test several repositories."""
 
 
 def night_view(
-    plan: NightPlan, progress: Progress, *, started: str, past: Sequence[Past]
+    plan: NightPlan,
+    progress: Progress,
+    *,
+    started: str,
+    past: Sequence[Past],
+    causes: Sequence[CauseRow] = (),
 ) -> NightView:
     """Return the summary. `started` is in the notation of the store; `past` holds earlier nightly
     runs, newest first.
     """
     shown = tuple(past[:PAST_SHOWN])
-    rows = [_row(at, step, progress.outcomes.get(at), shown) for at, step in enumerate(plan.steps)]
+    rows = [
+        _row(at, step, progress.outcomes.get(at), shown, causes)
+        for at, step in enumerate(plan.steps)
+    ]
     counts = Counter(row.grade for row in rows)
     return NightView(
         name=plan.name,
@@ -94,6 +106,8 @@ def night_view(
         rows=tuple(sorted(rows, key=lambda row: (not row.new, GRADES.index(row.grade)))),
         counts={one: counts[one] for one in GRADES if counts[one]},
         past=shown,
+        causes=tuple(causes),
+        commits=tuple(dict.fromkeys(step.commit for step in plan.steps if step.commit.id)),
     )
 
 
@@ -105,14 +119,6 @@ def past_of(results: Mapping[str, Any]) -> Past:
         grades={entry["name"]: entry["grade"] for entry in results["entries"]},
         index=results["index"],
         code=results.get("code", ""),
-        causes={
-            one["name"]: {
-                cause
-                for run in one["runs"]
-                for cause in (run.get("cause", ""), *run.get("causes", ()))
-            }
-            for one in results["entries"]
-        },
     )
 
 
@@ -121,24 +127,26 @@ def verdict_of(run: RunLine) -> str:
     return verdict_word(run.valid)
 
 
-def _row(number: int, step: Step, outcome: Outcome | None, past: Sequence[Past]) -> NightRow:
+def _row(
+    number: int,
+    step: Step,
+    outcome: Outcome | None,
+    past: Sequence[Past],
+    causes: Sequence[CauseRow],
+) -> NightRow:
+    failing = [cause for cause in causes if cause.entry == step.name and cause.fails_night]
     now = "unfinished" if outcome is None else grade(step, outcome)
+    words = _words(step, outcome)
+    if failing and now in ("passed", "unknown"):
+        now = "failed"
+        words = f"{counted(len(failing), 'cause')} still open; its own runs: {words}"
     before = past[0].grades.get(step.name) if past else now
+    is_new = now not in {"passed", "unfinished", before}
+    if failing and now == "failed":
+        is_new = any(cause.state != "open" and len(cause.nights) > 1 for cause in failing)
     grades = [night.grades[step.name] for night in past if step.name in night.grades]
     runs = outcome.runs if outcome else ()
-    causes = {cause for run in runs for cause in (run.cause, *run.causes)} - {""}
-    known = past[0].causes.get(step.name, set()) - {""} if past else set()
-    # The night of an earlier release has signatures without their messages.
-    with_any_message = tuple(f"{cause} (" for cause in known)
-    new_causes = {cause for cause in causes - known if not cause.startswith(with_any_message)}
-    other_cause = now == before == "failed" and bool(known and new_causes)
     since = f"The night before: {before or 'not in the plan'}" if past else "No earlier night"
-    if causes and known:
-        since += (
-            f", with another cause ({', '.join(sorted(known))})"
-            if other_cause
-            else ", with the same cause"
-        )
     return NightRow(
         number=number,
         since=since,
@@ -146,10 +154,10 @@ def _row(number: int, step: Step, outcome: Outcome | None, past: Sequence[Past])
         name=step.name,
         kind=step.kind,
         grade=now,
-        new=other_cause or now not in {"passed", "unfinished", before},
+        new=is_new,
         flaky=_flaky([now, *grades]),
         expect=step.expect,
-        words=_words(step, outcome),
+        words=words,
         wall_s=0.0 if outcome is None else outcome.wall_s,
         budget_s=step.budget_s,
         runs=runs,

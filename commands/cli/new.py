@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 import shutil
+import textwrap
+from contextlib import suppress
 from pathlib import Path
 
 import click
@@ -13,6 +15,7 @@ from harness.errors import UserMistake
 
 TEMPLATES = Path(__file__).parents[1] / "templates"
 EXAMPLES = TEMPLATES.parents[1 if REPRISE == "./reprise" else 2] / "examples"  # checkout, package
+_SYSTEM = re.compile(r"^(class \w+\((reprise\.)?System\)|\[system\]|x-reprise:)", re.MULTILINE)
 
 
 @click.group(name="new")
@@ -55,7 +58,26 @@ def scenario(name: str) -> None:
 def plan(name: str) -> None:
     """Write NAME.toml, a plan of searches and runs for a night."""
     _write(name, {"plan.toml": "{}.toml"})
+    file = Path(f"{name}.toml")
+    head, own, *others = file.read_text(encoding="utf-8").split("\n[[entries]]")
+    own = f"[[entries]]{own}"
+    if system := _system_here():
+        own = own.replace("./mydb.py", f"./{system}")
+    else:
+        own = textwrap.indent(own, "# ")
+        click.echo("there is no system here yet, so the entry for your program is a comment")
+    file.write_text("\n[[entries]]".join([f"{head}\n{own}", *others]), encoding="utf-8")
     click.echo(f"try: {CALLED} nightly {name}.toml")
+
+
+def _system_here() -> str:
+    """Return the name of the first file in the current folder that describes a system, if any."""
+    for file in sorted(Path().iterdir()):
+        if re.fullmatch(r"[\w.-]+\.(py|toml|ya?ml)", file.name):
+            with suppress(OSError):
+                if _SYSTEM.search(file.read_text(encoding="utf-8", errors="replace")):
+                    return file.name
+    return ""
 
 
 @command.command()

@@ -3,6 +3,9 @@
 Each entry runs in a process of its own with a time budget (`nightly_entry`). Its outcome goes to a
 journal, so that the same command continues an interrupted nightly run. The pages are written after
 every entry, so that an interrupted run has them too.
+
+An entry first tries the reproducers of its known causes. After its own runs, each new cause is
+shrunk and its rate is measured: by the next night the program may have been fixed.
 """
 
 from __future__ import annotations
@@ -11,8 +14,10 @@ import multiprocessing
 import os
 import signal
 import time
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from datetime import UTC, datetime
+from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final
@@ -20,6 +25,7 @@ from typing import Any, Final
 import click
 import msgspec
 
+from commands.campaign.nightly.project import Build, build, commit_of
 from commands.cli.exit_codes import Exit
 from commands.cli.options import (
     check_store,
@@ -29,10 +35,22 @@ from commands.cli.options import (
     scheduler_option,
     store_option,
 )
-from commands.cli.output import print_result
+from commands.cli.output import print_notice, print_result
 from commands.cli.progress import Progress, progress
 from harness.errors import UserMistake
-from harness.records.night_folder import NightFolder, open_night, read_runs
+from harness.history.shown import printable
+from harness.records.accept_file import add_accepted
+from harness.records.night_causes import STATES, KnownCause
+from harness.records.night_folder import NightFolder, nights_of, open_night, read_runs
+from harness.records.night_memory import (
+    RATES,
+    RECHECK,
+    causes_of_step,
+    memory_folder,
+    observation_file,
+    restore_reproducers,
+    save_memory,
+)
 from harness.records.night_plan import NightPlan, Step
 from harness.records.night_progress import (
     Begun,
@@ -41,10 +59,10 @@ from harness.records.night_progress import (
     Outcome,
     Stopped,
     given_up,
-    grade,
     took_s,
-    worst,
 )
+from harness.records.night_sightings import shrunk_for
+from harness.store import RunFolder
 
 SEARCH_GRACE_S: Final = 120.0
 """Time that a search gets after its budget to store the runs it found."""
@@ -52,6 +70,10 @@ ENDING_GRACE_S: Final = 30.0
 """Time that an entry gets to clean up after it was asked to stop."""
 CLEANUP_SHARE: Final = 0.8
 """The share of a budget's slack that an entry gets for that when its time is up."""
+REPRODUCERS_SHARE: Final = 1 / 3
+"""The share of an entry's budget that its reproducers may take."""
+REPRODUCERS_MIN_S: Final = 10.0
+"""They get this time even if the budget is shorter, because a run that is cut off is useless."""
 
 _EXITS: Final[dict[str, Exit]] = {
     "error": Exit.INTERNAL,
@@ -63,36 +85,64 @@ _EXITS: Final[dict[str, Exit]] = {
 
 @click.command(name="nightly")
 @click.argument("plan", type=click.Path(exists=True, dir_okay=False, path_type=Path))
+@click.option(
+    "--accept",
+    type=click.Path(dir_okay=False, path_type=Path),
+    metavar="FILE",
+    help="Known causes, which do not fail the night (default: accept in the plan).",
+)
+@click.option("--accept-all", is_flag=True, help="Add all causes of this night to that file.")
 @scheduler_option
 @store_option
 @output_options
-def command(plan: Path, scheduler: str, store: Path, json: bool, quiet: bool) -> int:
+def command(
+    plan: Path, scheduler: str, store: Path, json: bool, quiet: bool, **accepting: Any
+) -> int:
     """Run PLAN, a list of searches, runs and explorations with a time budget each. Continue it if
     it was interrupted.
 
-    Write an index page, JUnit XML and a text summary to STORE/nights. The exit code is that of the
-    worst entry.
+    Write an index page, JUnit XML and a text summary to STORE/nights. They list every cause as
+    new, open, accepted, fixed or back. The exit code is that of the worst entry.
     """
     check_store(store)
-    loaded = _load(plan, read_text(plan))
+    text = read_text(plan)
+    try:
+        loaded, built = _build_and_load(plan, text, store, accepting, quiet=quiet)
+    except UserMistake as mistake:
+        raise UserMistake(f"{plan}: {mistake}") from None
+    restore_reproducers(store, loaded.name)
     now = datetime.now(UTC)
     start_time = now.strftime("%Y%m%dT%H%M%SZ")
     night = open_night(store, loaded.name, loaded.text, int(now.timestamp()), start_time)
     with night.writing() as journal, progress("nightly", len(loaded.steps), quiet=quiet) as bar:
+        if loaded.build:
+            (night.path / "build.txt").write_text(built.output, encoding="utf-8")
+        if built.failure:
+            _fail_entries(loaded, night, journal, built)
         _run_entries(loaded, night, journal, bar, store=store, scheduler=scheduler)
     return _print_result(loaded, night, json=json, quiet=quiet)
 
 
-def _load(plan: Path, text: str) -> NightPlan:
-    from commands.campaign.nightly.plan import PlanContext, load_plan
+def _build_and_load(
+    plan: Path, text: str, store: Path, accepting: dict[str, Any], *, quiet: bool
+) -> tuple[NightPlan, Build]:
+    """Build the user's program, and then check the entries, which may need its files."""
+    from commands.campaign.nightly.plan import PlanContext, load_plan, name_and_build
     from commands.cli.nightly_exploration import request_of
     from commands.cli.scenarios import USUAL
 
+    name, build_command = name_and_build(text)
+    for newest in nights_of(store, name)[:1]:
+        newest.require_no_writer()  # two nights would share one program and one memory
+    if build_command and not quiet:
+        print_notice(f"building: {build_command}")
+    built = build(build_command, plan.parent) if build_command else Build()
     about = PlanContext(
         known=known(),
         usual=USUAL,
         read=lambda name: read_text(plan.parent / name),
         folder=plan.parent,
+        **accepting,
     )
     try:
         loaded = load_plan(text, about)
@@ -100,15 +150,25 @@ def _load(plan: Path, text: str) -> NightPlan:
             if step.explore is not None:
                 request_of(step)
     except UserMistake as mistake:
-        raise UserMistake(f"{plan}: {mistake}") from None
-    return loaded
+        raise UserMistake(built.failure or str(mistake)) from None
+    steps = tuple(msgspec.structs.replace(step, commit=commit_of(step)) for step in loaded.steps)
+    return msgspec.structs.replace(loaded, steps=steps), built
+
+
+def _fail_entries(plan: NightPlan, night: NightFolder, journal: Any, built: Build) -> None:
+    """End the entries that are left. After a failed build they would test yesterday's program."""
+    from commands.cli.nightly_entry import LOG_FILE
+
+    for number in sorted(range(len(plan.steps)) - night.progress().outcomes.keys()):
+        (night.step(number) / LOG_FILE).write_text(built.output, encoding="utf-8")
+        journal.write(Done(number, Outcome(state="failed", wall_s=0.0, words=built.failure)))
 
 
 def _run_entries(
     plan: NightPlan, night: NightFolder, journal: Any, bar: Progress, *, store: Path, scheduler: str
 ) -> None:
     """Run the entries that are not finished. The pages are written after Ctrl-C too."""
-    from reports.night_page import write_pages
+    from reports.night_page import view_of, write_pages
 
     progress = night.progress()
     if progress.attempts:
@@ -117,55 +177,122 @@ def _run_entries(
         )
     for number, step in enumerate(plan.steps):
         if number in progress.outcomes:
-            _shrink_failures(plan, step, progress.outcomes[number], night, bar)
+            _study_causes(plan, number, night, bar)
             continue
         bar.at(number, step.name)
         outcome = given_up(progress.attempts.get(number, 0))
         try:
             if outcome is None:
                 journal.write(Begun(number))
-                outcome = _run_entry(step, progress.began_s, store, night.step(number), scheduler)
+                spent_s = _try_known_causes(plan, number, night, bar)
+                folder = night.step(number)
+                outcome = _run_entry(
+                    step, progress.began_s, store, folder, scheduler, spent_s=spent_s
+                )
         except KeyboardInterrupt:
             journal.write(Stopped(number))
             write_pages(plan, night)
             raise
         journal.write(Done(number, outcome))
         write_pages(plan, night)
-        bar.say(f"{step.name}: {grade(step, outcome)} in {outcome.wall_s:.1f} s")
-        _shrink_failures(plan, step, outcome, night, bar)
+        [row] = [row for row in view_of(plan, night).rows if row.number == number]
+        bar.say(f"{step.name}: {row.grade} in {outcome.wall_s:.1f} s")
+        _study_causes(plan, number, night, bar)
+        save_memory(store, plan.name, has_ended=False)
     journal.write(Ended())
+    save_memory(store, plan.name)
     write_pages(plan, night)
     _finish_night(plan, night, store, bar)
     bar.at(len(plan.steps), "done")
 
 
-def _shrink_failures(
-    plan: NightPlan, step: Step, outcome: Outcome, night: NightFolder, bar: Progress
-) -> None:
-    """Shrink the runs that failed unexpectedly, if they can be replayed, unless that is done. Each
-    has the plan's time for it.
-    """
-    from commands.cli.nightly_entry import shrink_run
-    from reports.night_page import can_shrink, shrunk_page, write_pages
+def _try_known_causes(plan: NightPlan, number: int, night: NightFolder, bar: Progress) -> float:
+    """Try the reproducers of an entry whose own runs have not begun; return the budget used."""
+    from commands.cli.nightly_entry import LOG_FILE
 
-    for run in outcome.runs:
-        folder = Path(run.report).parent
-        if not can_shrink(run) or step.expect == "invalid":
-            continue
-        if not plan.shrink_s or shrunk_page(run).exists() or not folder.exists():
-            continue
-        bar.say(f"{step.name}: shrinking {folder.parent.name}/{folder.name}")
-        context = multiprocessing.get_context("spawn")
-        log = night.path / "shrink.txt"
-        process = context.Process(target=shrink_run, args=(folder, plan.shrink_s, log))
-        process.start()
-        try:
-            process.join(plan.shrink_s + SEARCH_GRACE_S)
-        finally:
-            _stop(process)
-        if process.exitcode:
-            bar.say(f"{step.name}: not shrunk; see {log}")
-        write_pages(plan, night)
+    step, folder, began_s = plan.steps[number], night.step(number), time.monotonic()
+    causes = [one for one in causes_of_step(step.name, folder) if one.example.can_run]
+    if not causes or not step.scenarios or (folder / LOG_FILE).exists():
+        return 0.0
+    # If the time is too short for all, those come first that have waited longest.
+    causes.sort(key=lambda one: (STATES.index(one.state), one.last_seen.night))
+    bar.say(f"{step.name}: trying the reproducers of its known causes ({len(causes)})")
+    _run_reproducers(plan, number, night, causes, RECHECK)
+    return min(time.monotonic() - began_s, REPRODUCERS_SHARE * step.budget_s)
+
+
+def _study_causes(plan: NightPlan, number: int, night: NightFolder, bar: Progress) -> None:
+    """Shrink the runs that have become reproducers tonight, and measure their rates, unless that is
+    done. With ``--accept-all``, write all causes of the entry to its file.
+    """
+    from reports.night_page import write_pages
+
+    step, folder = plan.steps[number], night.step(number)
+    if not step.scenarios:
+        return
+    causes = causes_of_step(step.name, folder)
+    if step.accepts_all:
+        accepted = [one.example for one in causes if one.state == "accepted"]
+        add_accepted(Path(step.accept), [line for one in accepted for line in one.accept_lines])
+    causes = [one for one in causes if one.example_night == night.path.name and one.example.can_run]
+    if not causes or observation_file(folder, RATES).exists():
+        return
+    for cause in causes:
+        if plan.shrink_s and step.expect != "invalid":
+            _shrink(plan, cause, night, bar)
+            write_pages(plan, night)
+    bar.say(f"{step.name}: measuring how often its new reproducers fail ({len(causes)})")
+    _run_reproducers(plan, number, night, causes, RATES)
+
+
+def _shrink(plan: NightPlan, cause: KnownCause, night: NightFolder, bar: Progress) -> None:
+    from commands.cli.nightly_entry import shrink_run
+    from reports.verdicts import shrink_command
+
+    run = RunFolder(night.store / cause.example.run)
+    if cause.state == "accepted" or not run.results.exists() or shrunk_for(run, cause.signature):
+        return
+    if not shrink_command(run.read_results()) and cause.example.world != "sim":
+        return  # real nodes of the reference cluster cannot be replayed
+    bar.say(f"{cause.entry}: shrinking {cause.example.run} for {printable(cause.signature)}")
+    log = night.path / "shrink.txt"
+    call = partial(shrink_run, run.path, plan.shrink_s, log, cause.signature)
+    if not _succeeds_in_process(call, plan.shrink_s + SEARCH_GRACE_S):
+        bar.say(f"{cause.entry}: not shrunk; see {log}")
+
+
+def _run_reproducers(
+    plan: NightPlan, number: int, night: NightFolder, causes: Sequence[KnownCause], part: str
+) -> None:
+    from commands.campaign.project.extensions import registered_files
+    from commands.campaign.search.budget import slack_of
+    from commands.cli.nightly_entry import REPRODUCERS_LOG, try_reproducers
+
+    step, folder = plan.steps[number], night.step(number)
+    share_s = max(REPRODUCERS_SHARE * step.budget_s, REPRODUCERS_MIN_S)
+    call = partial(
+        try_reproducers,
+        step,
+        causes,
+        observation_file(folder, part),
+        # The memory's copy comes first: the user may shrink the other, which changes its rate.
+        places=[memory_folder(night.store, plan.name) / "runs", night.store],
+        end_s=time.time() + share_s,
+        are_seen=part == RATES,
+        files=registered_files(),
+    )
+    if not _succeeds_in_process(call, share_s + slack_of(share_s)):
+        print_notice(f"{step.name}: its reproducers did not end; see {folder / REPRODUCERS_LOG}")
+
+
+def _succeeds_in_process(call: Callable[[], None], limit_s: float) -> bool:
+    process = multiprocessing.get_context("spawn").Process(target=call)
+    process.start()
+    try:
+        process.join(limit_s)
+    finally:
+        _stop(process)
+    return process.exitcode == 0
 
 
 def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progress) -> None:
@@ -182,16 +309,18 @@ def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progres
     if plan.keep_s:
         pruned = prune(store, plan.name, plan.keep_s, time.time())
         bar.say(
-            f"deleted {pruned.deleted} old runs that passed; kept {pruned.kept} that did not pass"
+            f"deleted {pruned.deleted} old runs that passed; kept {pruned.kept} that show a failure"
         )
     if plan.webhook:
         failure = post_summary(plan.webhook, night.summary.read_text(encoding="utf-8"))
         bar.say(f"the summary was not sent: {failure}" if failure else "the summary was sent")
 
 
-def _run_entry(step: Step, seed: int, store: Path, folder: Path, scheduler: str) -> Outcome:
+def _run_entry(
+    step: Step, seed: int, store: Path, folder: Path, scheduler: str, *, spent_s: float = 0.0
+) -> Outcome:
     """Run `step` in a process within its budget and return the outcome. The process never outlives
-    this call.
+    this call. A search is shorter by the time that its reproducers have `spent_s`.
     """
     from commands.campaign.project.extensions import registered_files
     from commands.campaign.project.systems import is_python_file
@@ -199,12 +328,12 @@ def _run_entry(step: Step, seed: int, store: Path, folder: Path, scheduler: str)
     from commands.campaign.search.budget import slack_of
     from commands.cli.nightly_entry import ERROR_FILE, run_entry
 
-    began_s = time.monotonic()
+    began_s = time.monotonic() - spent_s
     limit_s = step.budget_s + (0.0 if step.kind == "run" else SEARCH_GRACE_S)
     context = multiprocessing.get_context("spawn")
     arguments = (step, seed, store.absolute(), folder, scheduler)
     with closing(ProcessNote()) as note:
-        named = {"files": registered_files(), "note": note.path, "began_s": time.time()}
+        named = {"files": registered_files(), "note": note.path, "began_s": time.time() - spent_s}
         process = context.Process(target=run_entry, args=arguments, kwargs=named)
         process.start()
         cleanup_s = ENDING_GRACE_S
@@ -250,10 +379,9 @@ def _stop(process: Any, cleanup_s: float = ENDING_GRACE_S) -> None:
 
 def _print_result(plan: NightPlan, night: NightFolder, *, json: bool, quiet: bool) -> int:
     """Print the summary and return the exit code."""
-    from reports.night_page import printed_summary
+    from reports.night_page import printed_summary, view_of
 
-    outcomes = night.progress().outcomes
-    grades = [grade(step, outcomes[number]) for number, step in enumerate(plan.steps)]
+    worst = next(iter(view_of(plan, night).counts))
     text = printed_summary(plan, night).rstrip()
     print_result(text, msgspec.json.decode(night.results.read_bytes()), json=json, quiet=quiet)
-    return _EXITS[worst(grades)]
+    return _EXITS[worst]

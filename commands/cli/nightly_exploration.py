@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
+import shutil
+from collections.abc import Sequence
 from pathlib import Path
 
 import click
@@ -11,11 +14,18 @@ import msgspec
 
 from cluster.command_name import REPRISE
 from commands.campaign.explore.program.exploration import Request
+from commands.campaign.project.files import hash_of
 from commands.cli.crash_causes import exploration_lines
 from commands.cli.explore_program import explored, request_for
 from harness.errors import UserMistake
+from harness.records.crash_causes import Exploration
+from harness.records.night_causes import KnownCause
+from harness.records.night_evidence import Observation, Program, Sample, digest
+from harness.records.night_memory import OWN_RUNS, causes_of_step, observation_file
 from harness.records.night_plan import Step
 from harness.records.night_progress import RunLine
+from harness.records.night_sightings import explored_files, seen_in_exploration
+from harness.store import write_atomically
 from reports.crash_page import exploration_headline, main_finding
 
 _MESSAGES_SHOWN = 5
@@ -26,17 +36,23 @@ def request_of(step: Step) -> Request:
     assert step.explore is not None
     given = msgspec.structs.asdict(step.explore)
     given["options"] = {"names": given.pop("names")}
-    given["accept"] = Path(step.folder, given["accept"]) if given["accept"] else None
+    given["accept"] = Path(step.accept) if step.accept else None
     try:
-        return request_for(**given, accept_all=False, budget_s=step.budget_s)
+        return request_for(**given, accept_all=step.accepts_all, budget_s=step.budget_s)
     except UserMistake as mistake:
         raise UserMistake(f"entry {step.name!r}: {mistake}") from None
 
 
-def explore_entry(step: Step, store: Path) -> RunLine:
-    """Explore in the folder of the plan, print the result, and return its line."""
+def explore_entry(step: Step, store: Path, folder: Path | None = None) -> RunLine:
+    """Explore in the folder of the plan, print the result, and return its line. Its causes go to
+    the entry's `folder`.
+    """
     os.chdir(step.folder)
     found = explored(request_of(step), store, quiet=True)
+    if folder is not None:
+        known = causes_of_step(step.name, folder)
+        observation = msgspec.json.encode(_observation(step, found, known))
+        write_atomically(observation_file(folder, OWN_RUNS), observation)
     click.echo("\n".join(exploration_lines(found)))
     failing = [cause for cause in found.causes if not cause.accepted]
     words = main_finding(found) or "; ".join(found.unknown) or exploration_headline(found)
@@ -57,4 +73,31 @@ def explore_entry(step: Step, store: Path) -> RunLine:
         interrupted=found.interrupted,
         cause="; ".join(sorted({cause.entry for cause in failing})),
         explored=True,
+    )
+
+
+def _observation(step: Step, found: Exploration, known: Sequence[KnownCause]) -> Observation:
+    """An exploration needs no reproducers: if it comes to its end, it has tried their states."""
+    explore = step.explore
+    assert explore is not None
+    seen = seen_in_exploration(found)
+    is_complete = not found.unknown
+    accepted = (*(one.signature for one in seen if one.is_accepted), *found.stale)
+    # Only a failure records the files of the program, so those of known causes are hashed again.
+    files = {name for cause in known for name in cause.program.parts}
+    files.update(*(explored_files(Path(cause.image)) for cause in found.causes))
+    for word in re.findall(r"[\w./+-]+", f"{explore.prepare} {explore.run} {explore.check}"):
+        files.add(word if Path(word).is_file() else shutil.which(word) or "")
+    parts = {name: part for name in sorted(files) if (part := hash_of(Path(name).absolute()))}
+    parts["commands"] = digest([explore.prepare, explore.run, explore.check])
+    parts["options"] = digest([explore.names, explore.zeros, explore.exempt])
+    # With fewer kinds of fault, a pass says nothing about the causes of the others.
+    faults = digest([explore.only, explore.depth, explore.errors])
+    return Observation(
+        entry=step.name,
+        commit=step.commit,
+        program=Program(parts),
+        accept=accepted if is_complete else None,
+        seen=seen,
+        search=Sample(source=faults, runs=1, clean=int(is_complete), is_exhaustive=True),
     )

@@ -1,8 +1,9 @@
 """The folder of a nightly run: its plan, its journal, and the results of its entries.
 
     STORE/nights/<plan>/<start time>/
-        plan.toml  journal.jsonl
-        steps/<number>/   log.txt, one JSON file per finished run, the finished seeds of a search
+        plan.toml  journal.jsonl  build.txt
+        steps/<number>/   log.txt, one JSON file per finished run, the finished seeds of a search,
+                          and what the runs have shown about causes (`night_memory`)
         index.html  junit.xml  summary.txt  results.json
         runs/<test name>/<start time>/   the runs that the page links, so that the folder can be
                                          copied alone
@@ -56,6 +57,11 @@ class NightFolder:
         self.results = path / "results.json"
         self.runs = path / "runs"
 
+    @property
+    def store(self) -> Path:
+        """The store that holds this night."""
+        return self.path.parents[2]
+
     def progress(self) -> Progress:
         """Return the progress according to the journal. Raises UserMistake if a complete line
         cannot be read.
@@ -72,24 +78,8 @@ class NightFolder:
         return folder
 
     def include(self, run: Path) -> None:
-        """Add the files of a run folder without those of its nodes. They are links, which take no
-        space, where the file system has them.
-        """
-        for file in run.rglob("*"):
-            name = file.relative_to(run)
-            of_a_node = "nodes" in takewhile(lambda part: part != COPIES, name.parts)
-            copy = self.runs / run.parent.name / run.name / name
-            if name.parts[0].startswith("cause-"):  # an image needs its links and empty folders
-                if len(name.parts) == 1 and not copy.exists():
-                    link_tree(file, copy)
-                continue
-            if of_a_node or file.is_symlink() or not file.is_file():
-                continue
-            if copy.exists() and copy.samefile(file):
-                continue
-            copy.parent.mkdir(parents=True, exist_ok=True)
-            copy.unlink(missing_ok=True)
-            link_or_copy(file, copy)
+        """Add a run folder, see `copy_run`."""
+        copy_run(run, self.runs / run.parent.name / run.name)
 
     @contextmanager
     def writing(self) -> Iterator[_Journal]:
@@ -97,15 +87,23 @@ class NightFolder:
         the lock.
         """
         with self.journal.open("r+b") as file:
-            try:
-                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                raise UserMistake(
-                    f"another process is running the night in {self.path}; wait for it, or stop it"
-                ) from None
+            self._lock(file)
             file.truncate(len(whole_lines(self.journal)))
             file.seek(0, os.SEEK_END)
             yield _Journal(file)
+
+    def require_no_writer(self) -> None:
+        """Raise UserMistake if another process is running this night."""
+        with self.journal.open("rb") as file:
+            self._lock(file, fcntl.LOCK_SH)
+
+    def _lock(self, journal: BinaryIO, mode: int = fcntl.LOCK_EX) -> None:
+        try:
+            fcntl.flock(journal, mode | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise UserMistake(
+                f"another process is running the night in {self.path}; wait for it, or stop it"
+            ) from None
 
 
 class _Journal:
@@ -118,6 +116,27 @@ class _Journal:
         self._file.write(msgspec.json.encode(line) + b"\n")
         self._file.flush()
         os.fsync(self._file.fileno())
+
+
+def copy_run(run: Path, folder: Path) -> None:
+    """Put the files of a run into `folder`, without those of its nodes. They are links, which take
+    no space, where the file system has them.
+    """
+    for file in run.rglob("*"):
+        name = file.relative_to(run)
+        of_a_node = "nodes" in takewhile(lambda part: part != COPIES, name.parts)
+        copy = folder / name
+        if name.parts[0].startswith("cause-"):  # an image needs its links and empty folders
+            if len(name.parts) == 1 and not copy.exists():
+                link_tree(file, copy)
+            continue
+        if of_a_node or file.is_symlink() or not file.is_file():
+            continue
+        if copy.exists() and copy.samefile(file):
+            continue
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        copy.unlink(missing_ok=True)
+        link_or_copy(file, copy)
 
 
 def open_night(store: Path, name: str, plan: str, now_s: int, start_time: str) -> NightFolder:

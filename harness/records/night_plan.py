@@ -4,6 +4,7 @@ from typing import Literal
 
 import msgspec
 
+from harness.records.night_evidence import Commit
 from harness.scenario import Scenario
 
 Expected = Literal["valid", "invalid", "unknown"]
@@ -41,6 +42,13 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
     """In place of scenarios."""
     folder: str = ""
     """That of the plan, in which the commands of `explore` run."""
+    all_workloads: bool = False
+    """Whether it searches all workloads that the client supports, in place of the scenario's."""
+    accept: str = ""
+    """The path of its file of accepted causes."""
+    accepts_all: bool = False
+    """Whether all its causes are added to that file."""
+    commit: Commit = Commit()
 
 
 class NightPlan(msgspec.Struct, frozen=True, kw_only=True):
@@ -55,3 +63,5 @@ class NightPlan(msgspec.Struct, frozen=True, kw_only=True):
     keep_s: float = 0.0
     """0: runs that passed are kept for ever."""
     webhook: str = ""
+    build: str = ""
+    """The shell command that builds the user's program."""

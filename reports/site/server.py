@@ -1,6 +1,7 @@
 """The addresses of ``reprise serve``.
 
     /                       the list, with a search
+    /causes/PLAN            the causes of a plan, as its newest night has them
     /folder/PATH            the files and pictures of a run, check or nightly run
     /files/PATH             one file, as it is
     /zip/PATH               a folder as a zip archive
@@ -16,6 +17,7 @@ import tempfile
 import threading
 from pathlib import Path
 from typing import Final
+from urllib.parse import quote
 
 from flask import Flask, Response, abort, request, send_file
 from werkzeug.serving import BaseWSGIServer, ThreadedWSGIServer, WSGIRequestHandler
@@ -25,6 +27,7 @@ from harness.store import Store
 from reports.index_page import IndexRow, index_rows
 from reports.page import ASSETS, render_template
 from reports.results.run_data import Result
+from reports.site.causes import NightCauses, newest_causes
 from reports.site.comparison import compare
 from reports.site.folder_view import inside, load_inside, pack, stored_files
 from reports.site.search import choices, matching
@@ -53,6 +56,7 @@ def make_app(root: Path) -> Flask:
     app.config["TRUSTED_HOSTS"] = HOSTS
     site = _Site(root)
     app.add_url_rule("/", view_func=site.show_list)
+    app.add_url_rule("/causes/<plan>", view_func=site.show_causes)
     app.add_url_rule("/folder/<path:path>", view_func=site.show_folder)
     app.add_url_rule("/files/<path:path>", view_func=site.send_stored)
     app.add_url_rule("/zip/<path:path>", view_func=site.send_zip)
@@ -72,7 +76,21 @@ class _Site:
 
     def show_list(self) -> str:
         """Show the list, with the filters of the query."""
-        return _list_page(index_rows(self._store), request.args.to_dict(), self._store.root.name)
+        rows, wanted = index_rows(self._store), request.args.to_dict()
+        plans = [] if wanted else sorted({row.name for row in rows if row.kind == "night"})
+        nights = [night for plan in plans if (night := newest_causes(self._root, plan))]
+        return _list_page(rows, wanted, self._store.root.name, nights)
+
+    def show_causes(self, plan: str) -> str:
+        """Show the causes of a plan."""
+        night = newest_causes(self._root, plan)
+        if night is None:
+            abort(404)
+        return render_template(
+            "site_causes.html",
+            night=night,
+            link=lambda name: quote(f"/files/{night.path}/runs/{name}"),
+        )
 
     def show_folder(self, path: str) -> str:
         """Show a run, check or nightly run."""
@@ -154,7 +172,9 @@ def _drawn(run: Result, name: str, temporary: Path) -> Response:
     return Response((temporary / name).read_bytes(), mimetype="image/png")
 
 
-def _list_page(rows: list[IndexRow], wanted: dict[str, str], title: str) -> str:
+def _list_page(
+    rows: list[IndexRow], wanted: dict[str, str], title: str, nights: list[NightCauses]
+) -> str:
     found = matching(rows, wanted)
     number = wanted.get("page", "1")
     page = max(1, int(number)) if number.isascii() and number.isdigit() and len(number) < 7 else 1
@@ -162,6 +182,7 @@ def _list_page(rows: list[IndexRow], wanted: dict[str, str], title: str) -> str:
     return render_template(
         "site_list.html",
         title=title,
+        nights=nights,
         rows=found[first : first + ROWS_MAX],
         choose=True,
         start=start_phrase,

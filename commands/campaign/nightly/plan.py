@@ -27,15 +27,20 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import msgspec
+from msgspec.structs import replace
 
 from commands.campaign.project.extensions import files_in, register
 from commands.campaign.project.systems import absolute_paths
 from commands.campaign.subjects.catalogue import scenario_from_file, subject_of
 from commands.campaign.systems.execution import found_system
+from harness.checkers.entries import EVERY_CAUSE
 from harness.errors import UserMistake, allowed_names
+from harness.records.accept_file import read_accepted
 from harness.records.night_plan import Expected, Explore, NightPlan, Step
-from harness.scenario import Known, Scenario, check_names, load_scenario
+from harness.scenario import REFERENCE, Known, Scenario, check_names, load_scenario
 from harness.toml_reader import NotToml, parse_toml
+from workloads.antithesis import TEST_COMMANDS
+from workloads.on_systems import ON_SYSTEMS
 
 ENTRIES_MAX = 1_000
 _SECONDS = {"s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
@@ -45,30 +50,34 @@ _NAME = r"^[A-Za-z0-9][A-Za-z0-9._+-]*\Z"
 
 class Entry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """One entry as written in the file, with either `search` or `run`: a workload's name or the
-    path of a scenario file. Or it has `explore`.
+    path of a scenario file. ``search = true`` takes all workloads. Or it has `explore`.
 
     `budget` is its time (``90s``, ``4m``, ``1h``). A search uses all of it, unless it finds a
     failure and does not `keep_going`; a run that takes longer is stopped. `expect` is the expected
-    verdict.
+    verdict. `accept` replaces the plan's file of accepted causes.
     """
 
     name: Annotated[str, msgspec.Meta(min_length=1, max_length=100)]
     budget: str
-    search: str = ""
+    search: str | bool = ""
     run: str = ""
     explore: Explore | None = None
     worlds: list[str] = []
     expect: Expected = "valid"
-    keep_going: bool = False
+    keep_going: bool | None = None
+    accept: str = ""
     scenario: dict[str, Any] = {}
 
 
 class _File(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The whole file. `shrink` is the time for each failing run (``0s``: none), `keep` the age up
     to which runs that passed are kept (empty: for ever), `webhook` an address for the summary.
+    `build` is a shell command, and `accept` the file of accepted causes for searches and runs.
     """
 
     name: Annotated[str, msgspec.Meta(pattern=_NAME, max_length=100)]
+    build: str = ""
+    accept: str = ""
     shrink: str = "1m"
     keep: str = ""
     webhook: Annotated[str, msgspec.Meta(pattern=r"^(https?://\S+)?$")] = ""
@@ -80,35 +89,49 @@ class PlanContext(msgspec.Struct, frozen=True, kw_only=True):
 
     `known` are the existing names, `usual` the default scenario fields by world, and `read` returns
     the text of a scenario file by its path in the plan. `folder` is that of the plan; files that it
-    names are found there.
+    names are found there. `accept` and `accept_all` are the options of the command.
     """
 
     known: Known
     usual: Mapping[str, Mapping[str, Any]]
     read: Callable[[str], str]
     folder: Path = Path()
+    accept: Path | None = None
+    accept_all: bool = False
 
 
-def load_plan(text: str, about: PlanContext) -> NightPlan:
-    """Return the plan in the TOML `text`. Raises UserMistake, and the errors of `about.read`."""
+def name_and_build(text: str) -> tuple[str, str]:
+    """Return these two keys of a plan, whose entries may need the build. Raises UserMistake."""
+    file = _parsed(text)
+    return file.name, file.build
+
+
+def _parsed(text: str) -> _File:
     try:
         raw = parse_toml(text)
     except NotToml as error:
         raise UserMistake(f"the plan is not TOML: {error}") from None
     _refuse_unknown_keys(raw)
     try:
-        file = msgspec.convert(raw, _File)
+        return msgspec.convert(raw, _File)
     except msgspec.ValidationError as error:
         raise UserMistake(_one_line(str(error))) from None
+
+
+def load_plan(text: str, about: PlanContext) -> NightPlan:
+    """Return the plan in the TOML `text`. Raises UserMistake, and the errors of `about.read`."""
+    file = _parsed(text)
     steps: dict[str, Step] = {}
     for number, entry in enumerate(file.entries):
         try:
-            step = _step(entry, about)
+            step = _with_accepted(_step(entry, about), entry.accept, file.accept, about)
         except UserMistake as mistake:
             raise UserMistake(f"entries[{number}] {entry.name!r}: {mistake}") from None
         if step.name in steps:
             raise UserMistake(f"entries[{number}]: there are two entries named {entry.name!r}")
         steps[step.name] = step
+    if about.accept_all and not any(step.accept for step in steps.values()):
+        raise UserMistake('--accept-all needs a file to write; add accept = "known.txt" at the top')
     return NightPlan(
         name=file.name,
         text=text,
@@ -116,6 +139,7 @@ def load_plan(text: str, about: PlanContext) -> NightPlan:
         shrink_s=0.0 if file.shrink == "0s" else _seconds(file.shrink, "shrink"),
         keep_s=_seconds(file.keep, "keep") if file.keep else 0.0,
         webhook=file.webhook,
+        build=file.build,
     )
 
 
@@ -139,10 +163,10 @@ def _step(entry: Entry, about: PlanContext) -> Step:
         return _exploration(entry, about.folder)
     if bool(entry.search) == bool(entry.run):
         raise UserMistake("it needs either search or run, or explore")
-    if entry.search and entry.worlds not in ([], ["sim"]):
-        raise UserMistake(
-            "worlds: a search runs in simulation; to run one scenario elsewhere, use run"
-        )
+    if entry.search and len(entry.worlds) > 1:
+        raise UserMistake("worlds: a search has one world; write an entry for each")
+    if entry.search is True:
+        return _search_of_all(entry, about)
     what = entry.search or entry.run
     about = _with_files(what, entry.scenario, about)
     scenarios = [_scenario(what, world, entry.scenario, about) for world in entry.worlds or [""]]
@@ -150,7 +174,8 @@ def _step(entry: Entry, about: PlanContext) -> Step:
         scenarios[0].world
     ):
         raise UserMistake(
-            f"search: {what} runs on {scenarios[0].world}; a search runs in simulation"
+            f"search: {what} runs on {scenarios[0].world}; for the reference cluster, "
+            "a search runs in simulation"
         )
     in_file = parse_toml(about.read(what)) if what.endswith(".toml") else {}
     return Step(
@@ -158,10 +183,51 @@ def _step(entry: Entry, about: PlanContext) -> Step:
         kind="search" if entry.search else "run",
         budget_s=_seconds(entry.budget),
         expect=entry.expect,
-        keep_going=entry.keep_going,
+        keep_going=entry.keep_going is not False,
+        folder=str(about.folder.absolute()),
         fresh="seed" not in entry.scenario and not (entry.run and "seed" in in_file),
         scenarios=tuple(scenarios),
         chosen=None if what.endswith(".toml") else frozenset(entry.scenario),
+    )
+
+
+def _search_of_all(entry: Entry, about: PlanContext) -> Step:
+    """Check a search of all workloads with the first that fits. Which others do, only a client of
+    the running system may be able to tell.
+    """
+    if entry.scenario.get("system", REFERENCE) == REFERENCE:
+        raise UserMistake(
+            'search = true needs scenario = { system = "..." }; '
+            "for the reference cluster, name a workload"
+        )
+    mistakes = []
+    for workload in (*ON_SYSTEMS, TEST_COMMANDS):
+        try:
+            return replace(_step(replace(entry, search=workload), about), all_workloads=True)
+        except UserMistake as mistake:
+            mistakes.append(mistake)
+    raise mistakes[0]
+
+
+def _with_accepted(step: Step, own: str, of_plan: str, about: PlanContext) -> Step:
+    """Give `step` its file of accepted causes: its `own`, else that of the command or the plan."""
+    if step.explore is not None:  # its causes have another form, and so a file of their own
+        name = step.explore.accept or own
+    else:
+        name = own or (str(about.accept.absolute()) if about.accept else of_plan)
+    if not name:
+        return step
+    file = about.folder.absolute() / name
+    if step.expect == "invalid" and not own and step.scenarios:
+        return step  # it must go on failing, whatever other entries accept
+    lines = read_accepted(file, may_be_missing=about.accept_all) if step.scenarios else []
+    if about.accept_all:
+        lines.append(EVERY_CAUSE)
+    return replace(
+        step,
+        accept=str(file),
+        accepts_all=about.accept_all,
+        scenarios=tuple(replace(one, accept=[*one.accept, *lines]) for one in step.scenarios),
     )
 
 
@@ -191,12 +257,12 @@ def _with_files(what: str, changes: Mapping[str, Any], about: PlanContext) -> Pl
     for table in tables:
         workloads, nemeses = files_in(table)
         register(workloads, nemeses, about.folder)
-        known = msgspec.structs.replace(
+        known = replace(
             about.known,
             workloads=about.known.workloads.union(workloads),
             nemeses=about.known.nemeses.union(nemeses),
         )
-        about = msgspec.structs.replace(about, known=known)
+        about = replace(about, known=known)
     return about
 
 

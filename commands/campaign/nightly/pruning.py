@@ -1,7 +1,7 @@
 """Delete old runs that passed, as ``keep`` in the plan says. A run that did not pass always stays.
 
 The runs are those that earlier nightly runs of the same plan name in their results. Their pages
-stay; links to deleted runs lead nowhere.
+stay; links to deleted runs lead nowhere. The reproducer of an accepted cause has passed, but stays.
 """
 
 from __future__ import annotations
@@ -15,13 +15,15 @@ from typing import Any
 import msgspec
 
 from harness.records.night_folder import NightFolder, nights_of
-from harness.store import NotARunFolder, RunFolder, open_run
+from harness.records.night_memory import observations_of, read_memory, reproducer_folders
+from harness.records.night_sightings import name_in_store
+from harness.store import RunFolder
 
 _START = "%Y%m%dT%H%M%SZ"
 
 
 class Pruned(msgspec.Struct, frozen=True):
-    """How many runs were deleted, and how many old ones stay because they did not pass."""
+    """How many runs were deleted, and how many old ones stay because they show a failure."""
 
     deleted: int
     kept: int
@@ -30,12 +32,15 @@ class Pruned(msgspec.Struct, frozen=True):
 def prune(store: Path, name: str, keep_s: float, now_s: float) -> Pruned:
     """Delete the passed runs of nightly runs `name` that began more than `keep_s` seconds ago."""
     deleted = kept = 0
+    reproducers = reproducer_folders(read_memory(store, name))
     for night in nights_of(store, name):
         began = _began_s(night)
         if began is None or now_s - began <= keep_s:
             continue
         for run in _runs_of(night, store):
-            if _passed(run):
+            if name_in_store(run.path) in reproducers:
+                kept += 1
+            elif _passed(run):
                 shutil.rmtree(run.path)
                 shutil.rmtree(night.runs / run.test_name / run.start_time, ignore_errors=True)
                 deleted += 1
@@ -52,22 +57,18 @@ def _began_s(night: NightFolder) -> float | None:
 
 
 def _runs_of(night: NightFolder, store: Path) -> Iterable[RunFolder]:
-    """Yield the runs that the night's results name and that are still in `store`."""
+    """Yield the runs of the night, also those of accepted causes, that are still in `store`."""
     try:
         results = msgspec.json.decode(night.results.read_bytes(), type=dict[str, Any])
     except (OSError, msgspec.MsgspecError):
         return
-    for entry in results.get("entries", ()):
-        for run in entry.get("runs", ()):
-            # Only the last two parts count: the store may have been moved since.
-            path = store.absolute().joinpath(*Path(run["report"]).parts[-3:-1])
-            if run.get("explored") and (path / "results.json").exists():
-                yield RunFolder(path)
-                continue
-            try:
-                yield open_run(path)
-            except NotARunFolder:
-                continue
+    runs = [run for entry in results.get("entries", ()) for run in entry.get("runs", ())]
+    names = [name_in_store(Path(run["report"]).parent) for run in runs]
+    names += [seen.run for one in observations_of(night) for seen in one.seen if seen.is_accepted]
+    for name in dict.fromkeys(filter(None, names)):
+        folder = RunFolder(store.absolute() / name)
+        if folder.results.exists() or folder.scenario.exists():
+            yield folder
 
 
 def _passed(run: RunFolder) -> bool:

@@ -84,7 +84,7 @@ def test_an_entry_gets_new_seeds_unless_one_is_named(keys: str, in_file: str, fr
         (entry('search = "set"\nworlds = ["local"]'), "a search runs in simulation"),
         (entry('search = "sett"'), "did you mean 'set'?"),
         (entry('search = "set"\nexpect = "fine"'), "entries[0].expect: Invalid enum value 'fine'"),
-        (entry('search = "set"\nbudgets = 3'), "did you mean 'budget'? allowed: budget, expect"),
+        (entry('search = "set"\nbudgets = 3'), "did you mean 'budget'? allowed: accept, budget"),
         (entry('search = "set"\nscenario = { rat = 3 }'), "did you mean 'rate'?"),
         (entry('search = "set"\nscenario = { rate = "fast" }'), "scenario: rate: Expected float"),
         (entry('search = "set"\nscenario = { options = { keyz = 3 } }'), "no option 'keyz'"),

@@ -165,21 +165,26 @@ def test_later_nights_show_how_each_entry_did_before(tmp_path: Path) -> None:
     assert json.loads(night.results.read_bytes())["counts"] == {"unfinished": 4}
 
 
+def night_with(store: Path, day: int, *causes: str) -> NightFolder:
+    """A night as earlier releases stored it: only its journal names the causes of its entry."""
+    text = f'# {day}\n[[entries]]\nname = "one"\nrun = "set"\n'
+    night = open_night(store, "night", text, 100, f"2026010{day}T000000Z")
+    outcome = done(store, False)
+    run = replace(outcome.runs[0], cause=causes[0], causes=causes)
+    with night.writing() as journal:
+        journal.write(Done(0, replace(outcome, runs=(run,))))
+    write_pages(NightPlan(name="night", text="", steps=(step("one"),)), night)
+    return night
+
+
 @pytest.mark.parametrize(
     ("cause", "new"),
     [("set: lost", False), ("set: stale", True), ("set: lost (with a message)", False)],
 )
 def test_a_failure_with_another_cause_is_new(tmp_path: Path, cause: str, new: bool) -> None:
     """A known failure does not hide a second one in the same entry."""
-    plan = NightPlan(name="night", text="", steps=(step("one"),))
-    for day, its_cause in enumerate(("set: lost", cause), 1):
-        night = open_night(tmp_path, "night", str(day), 100, f"2026010{day}T000000Z")
-        outcome = done(tmp_path, False)
-        with night.writing() as journal:
-            journal.write(
-                Done(0, replace(outcome, runs=(replace(outcome.runs[0], cause=its_cause),)))
-            )
-        write_pages(plan, night)
+    night_with(tmp_path, 1, "set: lost")
+    night = night_with(tmp_path, 2, cause)
 
     assert ("[new]" in night.summary.read_text()) is new
     assert (">not new<" in night.index.read_text()) is not new
@@ -201,7 +206,8 @@ def test_a_failure_is_told_from_the_entry_that_caused_it_to_the_command(
     store = ["--store", str(tmp_path)]
 
     assert main(["nightly", str(plan), *store, "--quiet"]) == 1
-    failure, passed = next(tmp_path.glob("nights/*/*/index.html")).read_text().split("<article")[1:]
+    page = next(tmp_path.glob("nights/*/*/index.html")).read_text()
+    failure, _its_entry, passed = page.split("<article")[1:]
     steps = failure.partition('class="steps"')[2].partition("</ol>")[0]
     assert re.search(r"row advanced.*crash point.*killed.*halted at entry", steps, re.DOTALL)
     assert len(set(re.findall(r"writer \w+", failure))) == 1
@@ -218,7 +224,6 @@ def test_a_failure_is_told_from_the_entry_that_caused_it_to_the_command(
 
 def test_a_new_cause_behind_a_known_one_is_new(tmp_path: Path) -> None:
     """Another seed of the search has found it. A run that proved nothing has no cause."""
-    plan = NightPlan(name="night", text="", steps=(step("one"),))
     known = [{"cause": "errors: L1 (torn)", "valid": False}]
     further = [
         [],
@@ -227,13 +232,8 @@ def test_a_new_cause_behind_a_known_one_is_new(tmp_path: Path) -> None:
     ]
     news = []
     for day, more in enumerate(further, 1):
-        night = open_night(tmp_path, "night", str(day), 100, f"2026010{day}T000000Z")
         line = run_line({"valid": False, "causes": known + more})
-        outcome = done(tmp_path, False)
-        run = replace(outcome.runs[0], cause=line.cause, causes=line.causes)
-        with night.writing() as journal:
-            journal.write(Done(0, replace(outcome, runs=(run,))))
-        write_pages(plan, night)
+        night = night_with(tmp_path, day, *line.causes)
         news.append("[new]" in night.summary.read_text())
 
     assert news == [False, False, True]

@@ -1,0 +1,129 @@
+"""Collect the `Observation` of one part of an entry's work from its runs.
+
+It is written as soon as a run shows another cause, so a night that is killed and never continued
+still remembers what it has found.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from commands.campaign.run.places import prepared_image_ids
+from commands.campaign.search.run_record import COUNTED, TRIAL, RunRecord
+from harness.checkers.invariant_names import named_cause
+from harness.checkers.run.crash_facts import struck_kinds
+from harness.code_version import environment
+from harness.records.night_evidence import Observation, Program, Sample, SeenCause, digest
+from harness.records.night_memory import read_observation
+from harness.records.night_plan import Step
+from harness.records.night_sightings import SCENARIO_KEYS, options_in, program_parts, seen_in
+from harness.scenario import REFERENCE, Scenario
+from harness.store import RunFolder, write_atomically
+
+
+def causes_in(record: RunRecord) -> list[SeenCause]:
+    """Return every cause of a run, accepted or not."""
+    if record.state == TRIAL:
+        return []
+    return [
+        SeenCause(
+            signature=named_cause(one.cause), is_accepted=one.is_accepted, accept_lines=(one.entry,)
+        )
+        for one in record.sightings
+    ]
+
+
+def is_clean(record: RunRecord) -> bool:
+    """Return whether a run has passed after its faults had struck and its data was read back."""
+    return record.valid is True and record.is_complete
+
+
+def with_run(sample: Sample, seed: int, *, is_hit: bool, is_clean: bool) -> Sample:
+    """Return `sample` with one more run."""
+    return replace(
+        sample,
+        runs=sample.runs + 1,
+        hits=sample.hits + is_hit,
+        clean=sample.clean + (is_clean and not is_hit),
+        first_seed=min(sample.first_seed, seed) if sample.runs else seed,
+        last_seed=max(sample.last_seed, seed),
+    )
+
+
+class Observer:
+    """Observes runs of `scenario`, which is one of `step`, and writes to `file`."""
+
+    def __init__(self, step: Step, scenario: Scenario, file: Path) -> None:
+        self._step, self._scenario, self._file = step, scenario, file
+        self.options = options_in(msgspec.to_builtins(scenario))
+        self.reproduced: dict[str, Sample] = {}
+        self.problems: dict[str, str] = {}
+        # What an interrupted attempt has seen stays seen.
+        earlier = read_observation(file) if file.exists() else Observation(entry=step.name)
+        self._seen = {(one.signature, one.is_accepted): one for one in earlier.seen}
+        self._parts = dict(earlier.program.parts)
+        self._hits: Counter[tuple[str, bool]] = Counter()
+        self._search = Sample(source=_settings(step, scenario))
+        if scenario.system == REFERENCE:  # most of its runs are not stored
+            self._parts["reference cluster"] = environment()["code"]
+
+    def add_own_run(self, record: RunRecord) -> None:
+        """Count a run of the entry itself."""
+        causes = causes_in(record)
+        if record.state == COUNTED:
+            clean = is_clean(record) and bool(struck_kinds(record.facts))
+            self._search = with_run(self._search, record.seed, is_hit=False, is_clean=clean)
+            self._hits.update({(one.signature, one.is_accepted) for one in causes})
+        for seen in causes:
+            self.add_cause(seen, record.run)
+
+    def add_cause(self, seen: SeenCause, run: str) -> None:
+        """Note a cause of the run in the folder `run`, which is empty if it was not stored."""
+        key = (seen.signature, seen.is_accepted)
+        kept = self._seen.get(key, replace(seen, world=self._scenario.world))
+        lines = tuple(dict.fromkeys([*kept.accept_lines, *seen.accept_lines]))
+        if not kept.run and self.add_program(run):
+            kept = seen_in(RunFolder(Path(run)), seen.signature)
+        kept = replace(kept, is_accepted=seen.is_accepted, accept_lines=lines)
+        if self._seen.get(key) != kept:
+            self._seen[key] = kept
+            self.write()
+
+    def has_run_of(self, seen: SeenCause) -> bool:
+        """Return whether a stored run with this cause was noted."""
+        return bool(self._seen.get((seen.signature, seen.is_accepted), seen).run)
+
+    def add_program(self, run: str) -> bool:
+        """Note what the run in the folder `run` has tested. Return whether it is stored."""
+        folder = RunFolder(Path(run))
+        if not run or not folder.results.exists():
+            return False
+        self._parts |= program_parts(folder) | prepared_image_ids()
+        return True
+
+    def write(self) -> None:
+        """Store what was observed so far."""
+        observation = Observation(
+            entry=self._step.name,
+            commit=self._step.commit,
+            program=Program(self._parts, self.options),
+            accept=tuple(self._scenario.accept),
+            seen=tuple(replace(one, hits=self._hits[key]) for key, one in self._seen.items()),
+            search=self._search if self._step.fresh and self._search.runs else None,
+            reproduced=self.reproduced,
+            problems=self.problems,
+        )
+        write_atomically(self._file, msgspec.json.encode(observation))
+
+
+def _settings(step: Step, scenario: Scenario) -> str:
+    """Return a hash of what decides an entry's rates, apart from the program. The budget is part of
+    it, because the seeds of a search grow longer.
+    """
+    ignored = {"seed", "system", "options", "accept", *SCENARIO_KEYS}
+    keys = {name: one for name, one in msgspec.to_builtins(scenario).items() if name not in ignored}
+    return digest([keys, step.kind, step.budget_s, step.all_workloads])

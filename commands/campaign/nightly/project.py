@@ -1,0 +1,79 @@
+"""The commit and the build of the project that a night tests."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import tempfile
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from harness.records.night_evidence import Commit
+from harness.records.night_plan import Step
+
+BUILD_MAX_S: Final = 2 * 3600
+_LINES_SHOWN: Final = 15
+
+
+class Build(NamedTuple):
+    """What a build has printed, and why it has failed; `failure` is empty if it has not."""
+
+    output: str = ""
+    failure: str = ""
+
+
+def commit_of(step: Step) -> Commit:
+    """Return the commit of the repository that has the entry's system, or else the plan."""
+    systems = [Path(one.system) for one in step.scenarios[:1] if Path(one.system).is_absolute()]
+    commits = map(_commit_in, [*(file.parent for file in systems), Path(step.folder)])
+    return next((commit for commit in commits if commit.id), Commit())
+
+
+def _commit_in(folder: Path) -> Commit:
+    """Return the commit of the repository around `folder`. Only tracked files make it dirty, since
+    the store and the results of a build often lie there too.
+    """
+    try:
+        head = _git(folder, "log", "-1", "--no-show-signature", "--format=%H %s")
+        changes = _git(folder, "status", "--porcelain", "--untracked-files=no")
+    except (OSError, subprocess.CalledProcessError):
+        return Commit()
+    commit, _, subject = head.partition(" ")
+    return Commit(commit, subject, is_dirty=bool(changes))
+
+
+def _git(folder: Path, *arguments: str) -> str:
+    command = ["git", "--no-optional-locks", *arguments]
+    done = subprocess.run(command, cwd=folder, capture_output=True, check=True)
+    return done.stdout.decode(errors="replace").strip()
+
+
+def build(command: str, folder: Path) -> Build:
+    """Run the plan's build `command` in `folder`."""
+    # A pipe would stay open as long as a build server that the command has left running.
+    with tempfile.TemporaryFile() as log:
+        process = subprocess.Popen(
+            ["/bin/sh", "-c", command],
+            cwd=folder,
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
+            start_new_session=True,
+        )
+        try:
+            ending = f"exited with {process.wait(BUILD_MAX_S)}"
+        except subprocess.TimeoutExpired:
+            ending = f"did not end within {BUILD_MAX_S // 3600} hours"
+        finally:
+            if process.poll() is None:
+                with suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGKILL)
+                process.wait()
+        log.seek(0)
+        output = log.read().decode(errors="replace")
+    if process.returncode == 0:
+        return Build(output)
+    last = [f"  {line}" for line in output.splitlines()[-_LINES_SHOWN:]]
+    return Build(output, "\n".join([f"the plan's build {ending}, so nothing was tested", *last]))

@@ -1,0 +1,186 @@
+"""Try the reproducers of known causes on today's program, options and images.
+
+A reproducer runs with its own seed first, which finds a cause that is still there at once. That
+seed was chosen because it failed, so only the fresh seeds after it count for rates and fixes.
+Causes take turns, so that a rare one does not use up the time of the others.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from commands.campaign.nightly.observer import Observer, causes_in, is_clean, with_run
+from commands.campaign.run.cutting_off import OutOfTime
+from commands.campaign.search.attempt import Attempt
+from commands.campaign.search.run_record import COUNTED, NOT_STARTED, RunRecord
+from commands.campaign.search.runner import Order, Runner
+from commands.campaign.subjects.catalogue import subject_of
+from commands.campaign.subjects.single_run import prepare
+from harness.checkers.invariant_names import named_cause
+from harness.errors import HarnessError, RunFailed, UserMistake
+from harness.records.failure_cause import causes_of, fails_for
+from harness.records.night_causes import KnownCause, needed_of_reproducer
+from harness.records.night_evidence import Sample, SeenCause
+from harness.records.night_sightings import SCENARIO_KEYS, shrunk_for
+from harness.scenario import REFERENCE, Known, Scenario, load_scenario
+from harness.store import RunFolder, open_run
+
+RATE_HITS: Final = 5
+RATE_RUNS_MAX: Final = 200
+"""A rate is measured until there are so many hits, or so many runs."""
+RUNS_WHEN_FIXED: Final = 2
+"""The fresh seeds with which each night looks whether a fixed cause is back."""
+USELESS_RUNS_MAX: Final = 10
+"""A reproducer is given up for the night if its first runs all prove nothing."""
+
+
+def has_rate(hits: int, runs: int) -> bool:
+    """Return whether these runs are enough to measure a rate."""
+    return hits >= RATE_HITS or runs >= RATE_RUNS_MAX
+
+
+def needs_more_runs(cause: KnownCause, tonight: Sample, *, is_seen: bool) -> bool:
+    """Return whether another fresh seed, after those of `tonight`, can tell more about `cause`."""
+    before = cause.reproducer
+    if cause.state == "fixed":
+        return not is_seen and tonight.runs < RUNS_WHEN_FIXED
+    if tonight.runs >= USELESS_RUNS_MAX and not (tonight.hits or tonight.clean):
+        return False
+    if is_seen:
+        return not has_rate(before.hits + tonight.hits, before.runs + tonight.runs)
+    return before.clean + tonight.clean < needed_of_reproducer(cause)
+
+
+def for_today(
+    stored: Scenario, today: Scenario, then: Mapping[str, Any], now: Mapping[str, Any]
+) -> Scenario:
+    """Return the `stored` scenario for the program of `today`.
+
+    `then` and `now` are the entry's options. Only those that the user has changed are replaced:
+    the others stay as the seed has drawn them, or as shrinking has left them.
+    """
+    changed = {name for name in (*then, *now) if then.get(name) != now.get(name)}
+    changed -= SCENARIO_KEYS.keys()
+    options = {name: value for name, value in stored.options.items() if name not in changed}
+    options |= {name: value for name, value in now.items() if name in changed}
+    keys = ("system", "accept", "keep_program", *SCENARIO_KEYS)
+    return replace(stored, options=options, **{name: getattr(today, name) for name in keys})
+
+
+class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
+    """Runs reproducers for the entry with the scenario `today`, until `end_s` (`time.time`)."""
+
+    today: Scenario
+    causes: Sequence[KnownCause]
+    """All that the entry has."""
+    places: Sequence[Path]
+    """The folders in which to look for a reproducer."""
+    known: Known
+    runner: Runner
+    observer: Observer
+    end_s: float
+
+    def try_all(self, causes: Sequence[KnownCause], *, are_seen: bool) -> None:
+        """Try `causes`. If they `are_seen` already, only their rates are measured."""
+        turns = deque((cause, self._runs(cause, is_seen=are_seen)) for cause in causes)
+        for cause in causes:
+            self.observer.reproduced[cause.signature] = Sample(source=cause.example.run)
+        with suppress(OutOfTime):
+            while turns:
+                cause, runs = turns.popleft()
+                try:
+                    if next(runs, None):
+                        turns.append((cause, runs))
+                except (HarnessError, OSError) as error:
+                    self.observer.problems[cause.signature] = str(error).partition("\n")[0]
+                self.observer.write()
+        self.observer.write()
+
+    def _runs(self, cause: KnownCause, *, is_seen: bool) -> Iterator[RunRecord]:
+        """Run the reproducer of `cause` as often as it needs, and yield after each run."""
+        original, repeatable = self._attempts(cause)
+        if not is_seen:
+            record = self._run(original)
+            is_seen = self._shows(record, cause)
+            yield record
+        sample = self.observer.reproduced[cause.signature]
+        seed = max(repeatable.seed, cause.reproducer.last_seed)
+        while needs_more_runs(cause, sample, is_seen=is_seen):
+            seed += 1
+            record = self._run(Attempt(1, replace(repeatable, seed=seed)))
+            is_hit = self._shows(record, cause)
+            is_seen = is_seen or is_hit
+            may_hide = any(cause.has_signature(one.signature) for one in causes_in(record))
+            clean = is_clean(record) and not may_hide
+            sample = with_run(sample, seed, is_hit=is_hit, is_clean=clean)
+            self.observer.reproduced[cause.signature] = sample
+            yield record
+        if sample.runs and not (is_seen or sample.clean):
+            reason = named_cause(record.cause) or "no fault struck, or no data was read back"
+            self.observer.problems[cause.signature] = f"{sample.runs} runs proved nothing: {reason}"
+
+    def _attempts(self, cause: KnownCause) -> tuple[Attempt, Scenario]:
+        """Return the run that has failed, and the scenario that repeats it with other seeds."""
+        folders = [place / cause.example.run for place in self.places]
+        run = open_run(next((one for one in folders if one.exists()), folders[-1]))
+        run = shrunk_for(run, cause.signature) or run
+        stored = repeatable = load_scenario(run.read_scenario(), self.known)
+        if stored.system != REFERENCE:
+            with suppress(UserMistake):  # the faults of a user's nemesis cannot be written down
+                repeatable = subject_of(stored.system).repeating.in_world(run, stored, stored.world)
+        stored, repeatable = (
+            for_today(one, self.today, cause.example_options, self.observer.options)
+            for one in (stored, repeatable)
+        )
+        prepare(repeatable)
+        if not stored.simulated:
+            return Attempt(1, repeatable), repeatable
+        return Attempt(1, stored, recorded=run.read_tape()), repeatable
+
+    def _run(self, attempt: Attempt) -> RunRecord:
+        """Run once and note all causes. Raises OutOfTime and RunFailed."""
+        result = self.runner.run(Order(attempt, cut_s=self.end_s, give_up_s=self.end_s))
+        if result is None:
+            raise OutOfTime
+        record = result.record
+        if record.state == NOT_STARTED:
+            raise RunFailed(record.what)
+        self.observer.add_program(record.run)
+        causes = [one for one in causes_in(record) if one.signature not in _unfounded(record)]
+        is_kept = any(self._is_news(one) and not self.observer.has_run_of(one) for one in causes)
+        for seen in causes:
+            self.observer.add_cause(seen, record.run if is_kept else "")
+        if not is_kept:
+            self.runner.remove(record.run)
+        if record.state != COUNTED:
+            raise OutOfTime
+        return record
+
+    def _shows(self, record: RunRecord, cause: KnownCause) -> bool:
+        return any(cause.is_shown_by(seen, self.today.accept) for seen in causes_in(record))
+
+    def _is_news(self, seen: SeenCause) -> bool:
+        """Return whether no reproducer stands for `seen`, so that its run must stay."""
+        return not any(
+            cause.signature == seen.signature
+            and cause.state != "fixed"
+            and (seen.is_accepted or not cause.example.is_accepted)
+            for cause in self.causes
+        )
+
+
+def _unfounded(record: RunRecord) -> list[str]:
+    """Return the causes that a run has only because shrinking left its last operations out."""
+    if record.valid is not False or not record.run:
+        return []
+    run = RunFolder(Path(record.run))
+    results, history = run.read_results(), run.read_history().operations
+    causes = causes_of(results)
+    return [cause.signature.words for cause in causes if not fails_for(cause, results, history)]

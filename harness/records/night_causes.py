@@ -1,0 +1,350 @@
+"""The rule by which causes change their state from night to night. Pure.
+
+    new ──► open ──► fixed ──► back ──► open
+             ▲ ▼       ▲
+           accepted ───┘
+
+A night that misses a cause proves little, since most runs miss most bugs. So a cause is fixed only
+if the program has changed since it was last seen, and so many runs were clean that the cause would
+have shown with a chance of 95 %. Clean runs are compared with the rate of the same kind of run: a
+reproducer may fail every time, and the entry's search once in a thousand seeds.
+
+Causes belong to an entry, because two entries may test different programs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Final, Literal
+
+import msgspec
+from msgspec.structs import replace
+
+from harness.checkers.entries import is_covered
+from harness.records.confidence import clean_runs_needed
+from harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
+
+State = Literal["new", "back", "open", "accepted", "fixed"]
+STATES: Final[tuple[State, ...]] = ("new", "back", "open", "accepted", "fixed")
+"""In the order in which they need attention."""
+FAILING: Final = ("new", "back", "open")
+
+Mark = Literal["seen", "accepted", "not seen", "fixed"]
+MARKS_KEPT: Final = 30
+
+
+class Moment(msgspec.Struct, frozen=True):
+    """A night, with the commit and the hash of the program that it tested."""
+
+    night: str
+    commit: Commit = Commit()
+    program: str = ""
+
+
+class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
+    """All that is remembered of one cause of one entry."""
+
+    entry: str
+    state: State
+    example: SeenCause
+    """Its run is the reproducer."""
+    example_night: str
+    example_options: dict[str, object]
+    first_seen: Moment
+    last_seen: Moment
+    fixed: Moment | None = None
+    """When it was last declared fixed."""
+    good_commit: str = ""
+    """A commit of an earlier night that did not show it."""
+    program: Program
+    """The one in which it was last seen."""
+    bad_programs: tuple[str, ...] = ()
+    """The hashes of all in which it was seen."""
+    has_changed: bool = False
+    """Whether the program that was tested last is none of these."""
+    reproducer: Sample = Sample()
+    search: Sample = Sample()
+    """Both have `hits` and `runs` of programs with the cause, and `clean` runs of changed ones."""
+    problem: str = ""
+    """Why the reproducer gave no result in the last night."""
+    marks: tuple[Mark, ...] = ()
+    """One for each of the last nights, the newest last."""
+
+    @property
+    def signature(self) -> str:
+        """The signature in words."""
+        return self.example.signature
+
+    def has_signature(self, signature: str) -> bool:
+        """Return whether `signature` is this cause. One without its message stands for any."""
+        with_message = (f"{self.signature} (", f"{self.signature}; message: ")
+        return signature == self.signature or (
+            self.example.is_rough and signature.startswith(with_message)
+        )
+
+    def is_accepted_by(self, accept: Sequence[str] | None) -> bool:
+        """Return whether these lines accept it. Without lines to compare, it keeps its state."""
+        lines = self.example.accept_lines
+        if accept is None or not lines:
+            return self.state == "accepted"
+        if not self.example.world:  # the lines of an exploration have another form
+            return {*lines} <= {*accept}
+        return all(is_covered(line, accept) for line in lines)
+
+    def is_shown_by(self, seen: SeenCause, accept: Sequence[str] | None) -> bool:
+        """Return whether `seen` is this cause. An accepted loss after a power loss is not the open
+        loss without one, although both have one signature.
+        """
+        if not self.has_signature(seen.signature):
+            return False
+        if not seen.is_accepted or self.state not in FAILING:
+            return True
+        return {*self.example.accept_lines} <= {*seen.accept_lines} or self.is_accepted_by(accept)
+
+
+class Memory(msgspec.Struct, frozen=True, kw_only=True):
+    """What the `nights` of one plan have shown."""
+
+    nights: tuple[str, ...] = ()
+    causes: tuple[KnownCause, ...] = ()
+    expects: dict[str, str] = {}
+    """The entries of the last night, with the verdicts that they expect."""
+    commits: dict[str, tuple[str, ...]] = {}
+    """Entry -> the last two commits that it has tested."""
+
+    def of_entry(self, entry: str) -> list[KnownCause]:
+        """Return the causes of one entry."""
+        return [cause for cause in self.causes if cause.entry == entry]
+
+    def fails_night(self, cause: KnownCause) -> bool:
+        """Return whether `cause` is open, in an entry that still exists and expects no failure."""
+        return cause.state in FAILING and self.expects.get(cause.entry, "invalid") != "invalid"
+
+
+def after_night(
+    memory: Memory, night: str, expects: Mapping[str, str], observations: Sequence[Observation]
+) -> Memory:
+    """Return the memory after one more night, whose entries `expects` these verdicts."""
+    causes: list[KnownCause] = []
+    commits = dict(memory.commits)
+    entries = [*(cause.entry for cause in memory.causes), *(one.entry for one in observations)]
+    for entry in dict.fromkeys(entries):
+        own = [one for one in observations if one.entry == entry]
+        tonight = _EntryNight(night, own, commits.get(entry, ()))
+        known = [tonight.updated(cause) for cause in memory.of_entry(entry)]
+        for observation in own:
+            for seen in observation.seen:
+                if not any(cause.has_signature(seen.signature) for cause in known):
+                    known.append(tonight.updated(tonight.first_sighting(seen, observation)))
+        causes += known
+        if own and own[-1].commit.id:
+            commits[entry] = (tonight.good_commit, own[-1].commit.id)
+    return Memory(
+        nights=(*memory.nights, night), causes=tuple(causes), expects={**expects}, commits=commits
+    )
+
+
+def needed_of_reproducer(cause: KnownCause) -> int:
+    """Return how many clean runs of its reproducer show that `cause` is fixed."""
+    own, search = cause.reproducer, cause.search
+    if own.hits:
+        return clean_runs_needed(own.hits, own.runs)
+    # It has failed with its own seed only, so take the lowest rate that anything suggests.
+    rates = [(0, 0), (1, own.runs + 1), (search.hits, search.runs)]
+    return max(clean_runs_needed(hits, runs) for hits, runs in rates)
+
+
+def needed_of_search(cause: KnownCause) -> int | None:
+    """Return the same for the entry's own runs; None if these have never shown `cause`."""
+    search = cause.search
+    if not search.hits:
+        return None
+    return 1 if search.is_exhaustive else clean_runs_needed(search.hits, search.runs)
+
+
+class _EntryNight:
+    """The observations of one entry in one night."""
+
+    def __init__(
+        self, night: str, observations: Sequence[Observation], commits: Sequence[str]
+    ) -> None:
+        self._night = night
+        self._observations = observations
+        self._accept = observations[-1].accept if observations else None
+        today = {one.commit.id for one in observations}
+        self.good_commit = next((one for one in reversed(commits) if one not in today), "")
+
+    def first_sighting(self, seen: SeenCause, observation: Observation) -> KnownCause:
+        """Return a cause that has no history yet."""
+        return KnownCause(
+            entry=observation.entry,
+            state="accepted" if seen.is_accepted else "new",
+            example=seen,
+            example_night=self._night,
+            example_options=observation.program.options,
+            first_seen=self._moment(observation),
+            last_seen=self._moment(observation),
+            program=observation.program,
+        )
+
+    def updated(self, cause: KnownCause) -> KnownCause:
+        """Return `cause` after this night."""
+        sightings = [
+            (seen, observation)
+            for observation in self._observations
+            for seen in observation.seen
+            if cause.is_shown_by(seen, self._accept)
+        ]
+        sightings = [one for one in sightings if not one[0].is_accepted] or sightings
+        # A rough signature becomes the first precise one. Any other is a cause of its own.
+        sightings = [one for one in sightings if one[0].signature == sightings[0][0].signature]
+        problems = [one.problems.get(cause.signature, "") for one in self._observations]
+        mark: Mark
+        if sightings:
+            cause = self._seen(cause, sightings)
+            mark = "accepted" if cause.state == "accepted" else "seen"
+        else:
+            cause = self._not_seen(cause)
+            mark = "fixed" if cause.state == "fixed" else "not seen"
+        marks = (*cause.marks, mark)[-MARKS_KEPT:]
+        return replace(cause, marks=marks, problem=next(filter(None, problems), ""))
+
+    def _seen(
+        self, cause: KnownCause, sightings: Sequence[tuple[SeenCause, Observation]]
+    ) -> KnownCause:
+        state = self._state_when_seen(cause, sightings[0][0])
+        lines = [line for seen, _ in sightings for line in seen.accept_lines]
+        if state in ("new", "back"):
+            cause = replace(cause, search=Sample(), good_commit=self.good_commit)
+        elif cause.state != "fixed":
+            lines += cause.example.accept_lines
+        stored = [(seen, observation) for seen, observation in sightings if seen.run]
+        if stored and self._needs_another_example(cause, state):
+            seen, observation = stored[0]
+            cause = replace(
+                cause,
+                example=seen,
+                example_night=self._night,
+                example_options=observation.program.options,
+                reproducer=Sample(),
+            )
+        seen, last = sightings[-1]
+        hashes = [observation.program.hash for _, observation in sightings]
+        cause = replace(
+            cause,
+            state=state,
+            example=replace(
+                cause.example,
+                signature=seen.signature,
+                is_rough=seen.is_rough,
+                accept_lines=_distinct(lines),
+            ),
+            last_seen=self._moment(last),
+            program=last.program,
+            bad_programs=_distinct([*cause.bad_programs, *hashes]),
+            has_changed=False,
+            reproducer=_with_clean_runs_as_misses(cause.reproducer),
+            search=_with_clean_runs_as_misses(cause.search),
+        )
+        for observation in self._observations:
+            hits = sum(seen.hits for seen, where in sightings if where is observation)
+            cause = _counted(cause, observation, hits)
+        return cause
+
+    def _state_when_seen(self, cause: KnownCause, seen: SeenCause) -> State:
+        if seen.is_accepted:
+            return "accepted"
+        if cause.state == "fixed":
+            return "back"
+        is_beyond_its_lines = cause.state == "accepted" and cause.is_accepted_by(self._accept)
+        return "new" if is_beyond_its_lines or cause.first_seen.night == self._night else "open"
+
+    def _needs_another_example(self, cause: KnownCause, state: State) -> bool:
+        """Return whether the reproducer no longer stands for a cause that was seen tonight."""
+        if not cause.example.run or cause.example.is_rough or cause.state == "fixed":
+            return True
+        if state == "new" or (cause.example.is_accepted and state != "accepted"):
+            return True
+        tries = [one for one in self._observations if _runs_of_reproducer(cause, one)]
+        if not tries:
+            return True
+        first = tries[0]
+        has_missed = not any(cause.has_signature(seen.signature) for seen in first.seen)
+        is_outdated = first.program.differs_from(cause.program) or cause.signature in first.problems
+        return has_missed and is_outdated
+
+    def _not_seen(self, cause: KnownCause) -> KnownCause:
+        tested = [one for one in self._observations if one.program.parts]
+        for observation in tested:
+            program = observation.program
+            if not cause.program.parts:  # its run is gone, so changes count from now on
+                cause = replace(cause, program=program)
+            changed = program.differs_from(cause.program) and program.hash not in cause.bad_programs
+            cause = _counted(replace(cause, has_changed=changed), observation, hits=0)
+        if cause.state == "fixed" and cause.has_changed:
+            return cause
+        if tested and cause.has_changed and _has_enough_clean_runs(cause):
+            return replace(cause, state="fixed", fixed=self._moment(tested[-1]))
+        if cause.is_accepted_by(self._accept):
+            return replace(cause, state="accepted")
+        if cause.state == "fixed":  # the fix was reverted
+            return replace(cause, state="back", good_commit=self.good_commit)
+        return replace(cause, state="open")
+
+    def _moment(self, observation: Observation) -> Moment:
+        return Moment(self._night, observation.commit, observation.program.hash)
+
+
+def _runs_of_reproducer(cause: KnownCause, observation: Observation) -> Sample | None:
+    """Runs of a reproducer that was replaced tonight say nothing about its successor."""
+    tried = observation.reproduced.get(cause.signature)
+    return tried if tried and tried.source == cause.example.run else None
+
+
+def _counted(cause: KnownCause, observation: Observation, hits: int) -> KnownCause:
+    """Add the runs of `observation`, whose search had the cause in `hits` of them."""
+    reproducer, search = cause.reproducer, cause.search
+    if tried := _runs_of_reproducer(cause, observation):
+        reproducer = _added(reproducer, tried, has_changed=cause.has_changed)
+    if own := observation.search:
+        if hits and own.source != search.source:
+            search = Sample()
+        # Earlier releases did not store the settings of a search, so their source is empty.
+        if hits or (search.hits and search.source in ("", own.source)):
+            # An accepted cause with the same signature can hide this one in a run that passes.
+            hidden = sum(one.hits for one in observation.seen if cause.has_signature(one.signature))
+            own = replace(own, hits=hits, clean=max(0, own.clean - hidden))
+            search = _added(search, own, has_changed=cause.has_changed)
+    if not cause.has_changed:
+        reproducer = replace(reproducer, clean=0)
+        search = replace(search, clean=0)
+    return replace(cause, reproducer=reproducer, search=search)
+
+
+def _added(total: Sample, more: Sample, *, has_changed: bool) -> Sample:
+    """Count runs of a changed program towards a fix, and all others towards the rate."""
+    is_repeated = more.first_seed <= total.last_seed and not more.is_exhaustive
+    if is_repeated or not more.runs:
+        return total
+    total = replace(
+        total, source=more.source, last_seed=more.last_seed, is_exhaustive=more.is_exhaustive
+    )
+    if has_changed:
+        return replace(total, clean=total.clean + more.clean)
+    return replace(total, runs=total.runs + more.runs, hits=total.hits + more.hits)
+
+
+def _with_clean_runs_as_misses(sample: Sample) -> Sample:
+    """The cause was still there, so these runs show that it is rarer than was thought."""
+    return replace(sample, runs=sample.runs + sample.clean, clean=0)
+
+
+def _has_enough_clean_runs(cause: KnownCause) -> bool:
+    of_search = needed_of_search(cause)
+    if of_search is not None and cause.search.clean >= of_search:
+        return True
+    return cause.reproducer.clean >= needed_of_reproducer(cause)
+
+
+def _distinct(texts: Iterable[str]) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(filter(None, texts)))

@@ -1,0 +1,121 @@
+"""What the runs of a night have shown about causes. `night_causes` turns it into states.
+
+An entry writes one `Observation` for each part of its work: the reproducers that it tries first,
+its search or each of its runs, and the runs that measure the rates of new causes.
+"""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from pathlib import PurePosixPath
+from typing import Any
+
+import msgspec
+
+
+class Commit(msgspec.Struct, frozen=True):
+    """The state of the user's repository. `id` is empty outside of one."""
+
+    id: str = ""
+    subject: str = ""
+    is_dirty: bool = False
+
+    @property
+    def words(self) -> str:
+        """The short id, marked if tracked files had changes."""
+        return self.id[:7] + (" (dirty)" if self.is_dirty else "")
+
+
+class Program(msgspec.Struct, frozen=True):
+    """What was tested: the hash or version of each file and image, and the entry's options."""
+
+    parts: dict[str, str] = {}
+    options: dict[str, Any] = {}
+
+    @property
+    def hash(self) -> str:
+        """One hash of all; empty if no run has told what the program is."""
+        return digest([self.parts, _without_folders(self.options)]) if self.parts else ""
+
+    def differs_from(self, other: Program) -> bool:
+        """Return whether the program is known to have changed.
+
+        A part that only one of them has is no change, because runs differ in what they open.
+        """
+        if not self.parts or not other.parts:
+            return False
+        if _without_folders(self.options) != _without_folders(other.options):
+            return True
+        return any(other.parts.get(name, part) != part for name, part in self.parts.items())
+
+
+class SeenCause(msgspec.Struct, frozen=True, kw_only=True):
+    """A cause that runs have shown. `run` is the folder of the first, relative to the store."""
+
+    signature: str
+    what: str = ""
+    """The finding, with the program's own line if it has one."""
+    run: str = ""
+    world: str = ""
+    """Empty for an exploration."""
+    is_accepted: bool = False
+    accept_lines: tuple[str, ...] = ()
+    """The lines that accept it in a file of accepted causes."""
+    hits: int = 0
+    """How many of the runs of `Observation.search` had it."""
+    is_rough: bool = False
+    """Whether an earlier release has stored it, whose signatures may lack their message."""
+
+    @property
+    def can_run(self) -> bool:
+        """Whether it has a scenario to run again."""
+        return bool(self.run and self.world)
+
+
+class Sample(msgspec.Struct, frozen=True, kw_only=True):
+    """Runs of one `source` with fresh seeds: of one reproducer, or of a search with one setting.
+
+    `hits` had the cause. `clean` runs passed after their faults had struck and their data was read
+    back. All other `runs` proved nothing, for example because another cause came first.
+    """
+
+    source: str = ""
+    runs: int = 0
+    hits: int = 0
+    clean: int = 0
+    first_seed: int = 0
+    last_seed: int = -1
+    is_exhaustive: bool = False
+    """Whether one run tries all cases, as an exploration does."""
+
+
+class Observation(msgspec.Struct, frozen=True, kw_only=True):
+    """What one part of an entry's work has shown."""
+
+    entry: str
+    commit: Commit = Commit()
+    program: Program = Program()
+    accept: tuple[str, ...] | None = None
+    """The lines of the file of accepted causes; None if they are not known."""
+    seen: tuple[SeenCause, ...] = ()
+    search: Sample | None = None
+    """The entry's own runs, unless it repeats the same seeds every night."""
+    reproduced: dict[str, Sample] = {}
+    """Signature -> the runs of its reproducer."""
+    problems: dict[str, str] = {}
+    """Signature -> why its reproducer gave no result."""
+
+
+def digest(value: object) -> str:
+    """Return a short hash of anything that JSON can hold."""
+    return sha256(msgspec.json.encode(value, order="sorted")).hexdigest()[:12]
+
+
+def _without_folders(value: object) -> object:
+    """Shorten the paths in options, because a checkout in another folder is the same program."""
+    if isinstance(value, dict):
+        return {name: _without_folders(one) for name, one in value.items()}
+    if isinstance(value, list):
+        return [_without_folders(one) for one in value]
+    is_path = isinstance(value, str) and value.startswith(("/", "./", "../"))
+    return PurePosixPath(str(value)).name if is_path else value

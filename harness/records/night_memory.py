@@ -1,0 +1,160 @@
+"""Where the causes of a plan are stored from night to night.
+
+    STORE/memory/<plan>/
+        causes.json                       the `Memory` after the last night that has ended
+        unfinished.json                   the same with the finished entries of a later night
+        runs/<test name>/<start time>/    the reproducers
+
+The nights are the truth, and ``causes.json`` is a checkpoint of them: a reader adds each night that
+it lacks. So a kill loses nothing, and either the nights or this folder may be deleted.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from harness.errors import UserMistake
+from harness.records.night_causes import KnownCause, Memory, after_night
+from harness.records.night_evidence import Observation
+from harness.records.night_folder import NightFolder, copy_run, nights_of
+from harness.records.night_sightings import observation_of_old_entry
+from harness.store import write_atomically
+from harness.toml_reader import NotToml, parse_toml
+
+RECHECK, OWN_RUNS, RATES = "1-reproducers", "2-runs", "3-rates"
+"""The parts of an entry's work. They name the files of its observations, which sort by time."""
+_ENDED, _UNFINISHED = "causes.json", "unfinished.json"
+
+
+def memory_folder(store: Path, plan: str) -> Path:
+    """Return the folder that holds the memory of a plan."""
+    return store.absolute() / "memory" / plan
+
+
+def observation_file(step: Path, part: str) -> Path:
+    """Return the file for a `part` of the work of the entry with the folder `step`."""
+    return step / f"causes-{part}.json"
+
+
+def read_observation(file: Path) -> Observation:
+    """Read one observation. Raises UserMistake, because a lost cause could turn a night green."""
+    try:
+        return msgspec.json.decode(file.read_bytes(), type=Observation)
+    except msgspec.MsgspecError as error:
+        raise UserMistake(f"{file} is damaged: {error}; remove it") from None
+
+
+def observations_of(night: NightFolder) -> list[Observation]:
+    """Return those that `night` has stored. Earlier releases stored none."""
+    return [read_observation(file) for file in sorted(night.path.glob("steps/*/causes-*.json"))]
+
+
+def read_memory(store: Path, plan: str) -> Memory:
+    """Return what all nights of `plan` have shown, also one that is under way or was killed.
+
+    Raises UserMistake if a file is damaged.
+    """
+    memory = _newest_checkpoint(store, plan)
+    known = set(memory.nights)
+    for night in reversed(nights_of(store, plan)):
+        if night.path.name not in known:
+            entries = _planned_entries(night)
+            expects = {name: entry.get("expect", "valid") for name, entry in entries.items()}
+            memory = after_night(memory, night.path.name, expects, _observations(night, entries))
+    return memory
+
+
+def _newest_checkpoint(store: Path, plan: str) -> Memory:
+    """That of an unfinished night counts only if the night's folder is gone, as after a CI job that
+    ran out of time. Otherwise the night may have come further.
+    """
+    folder = memory_folder(store, plan)
+    ended, unfinished = _checkpoint(folder / _ENDED), _checkpoint(folder / _UNFINISHED)
+    is_newer = len(unfinished.nights) > len(ended.nights)
+    if is_newer and not (store / "nights" / plan / unfinished.nights[-1]).exists():
+        return unfinished
+    return ended
+
+
+def _checkpoint(file: Path) -> Memory:
+    try:
+        return msgspec.json.decode(file.read_bytes(), type=Memory)
+    except FileNotFoundError:
+        return Memory()
+    except msgspec.MsgspecError as error:
+        raise UserMistake(
+            f"{file} is damaged: {error}; remove it, and it is rebuilt from the stored nights"
+        ) from None
+
+
+def causes_of_step(entry: str, step: Path) -> list[KnownCause]:
+    """Return the known causes of the `entry` that has the folder `step` in a night."""
+    night = NightFolder(step.parents[1])
+    return read_memory(night.store, night.path.parent.name).of_entry(entry)
+
+
+def save_memory(store: Path, plan: str, *, has_ended: bool = True) -> None:
+    """Write the checkpoint of the newest night, and keep the reproducers beside it."""
+    memory, folder = read_memory(store, plan), memory_folder(store, plan)
+    folder.mkdir(parents=True, exist_ok=True)
+    runs = reproducer_folders(memory)
+    for run in runs:
+        _copy_if_missing(store / run, folder / "runs" / run)
+    if not has_ended:
+        # The unfinished night of another machine must not be overwritten before it is taken over.
+        write_atomically(folder / _ENDED, msgspec.json.encode(_newest_checkpoint(store, plan)))
+        write_atomically(folder / _UNFINISHED, msgspec.json.encode(memory))
+        return
+    write_atomically(folder / _ENDED, msgspec.json.encode(memory))
+    (folder / _UNFINISHED).unlink(missing_ok=True)
+    for kept in sorted(folder.glob("runs/*/*")):
+        if f"{kept.parent.name}/{kept.name}" not in runs:
+            shutil.rmtree(kept, ignore_errors=True)
+
+
+def restore_reproducers(store: Path, plan: str) -> None:
+    """Put reproducers back that are missing from the store, so that their commands work."""
+    places = [memory_folder(store, plan) / "runs", *(one.runs for one in nights_of(store, plan))]
+    for run in reproducer_folders(read_memory(store, plan)):
+        if kept := next((place / run for place in places if (place / run).is_dir()), None):
+            _copy_if_missing(kept, store / run)
+
+
+def reproducer_folders(memory: Memory) -> list[str]:
+    """Return the runs and explorations that hold a reproducer, relative to the store."""
+    runs = [cause.example.run for cause in memory.causes if cause.example.run]
+    return sorted({"/".join(run.split("/")[:2]) for run in runs})
+
+
+def _copy_if_missing(run: Path, copy: Path) -> None:
+    """Copy a run whole or not at all."""
+    if run.is_dir() and not copy.exists():
+        partial = copy.with_name(f".{copy.name}.part")
+        partial.mkdir(parents=True, exist_ok=True)
+        copy_run(run, partial)
+        partial.rename(copy)
+
+
+def _planned_entries(night: NightFolder) -> dict[str, Any]:
+    with suppress(OSError, NotToml, KeyError):
+        entries = parse_toml(night.plan.read_text(encoding="utf-8"))["entries"]
+        return {entry["name"]: entry for entry in entries}
+    return {}
+
+
+def _observations(night: NightFolder, entries: Mapping[str, Any]) -> list[Observation]:
+    if stored := observations_of(night):
+        return stored
+    outcomes = night.progress().outcomes
+    return [
+        observation_of_old_entry(night, entry, run)
+        for number, entry in enumerate(entries.values())
+        for run in (outcomes[number].runs if number in outcomes else ())
+        if run.valid is False
+    ]

@@ -1,0 +1,307 @@
+"""The causes of a night as its page, summary, JUnit and JSON show them.
+
+A row holds all that is shown, so ``reprise serve`` needs only the results of the newest night.
+"""
+
+from __future__ import annotations
+
+import os
+import shlex
+import tomllib
+from collections import Counter
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import lru_cache
+from pathlib import Path
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.command_name import REPRISE, as_called
+from harness.checkers.finding_order import summary
+from harness.errors import HarnessError
+from harness.records.crash_causes import read_cause
+from harness.records.failure_cause import signatures_of
+from harness.records.night_causes import (
+    FAILING,
+    MARKS_KEPT,
+    STATES,
+    KnownCause,
+    Memory,
+    Moment,
+    State,
+    needed_of_reproducer,
+    needed_of_search,
+)
+from harness.records.night_evidence import Sample, digest
+from harness.records.night_folder import NightFolder
+from harness.records.night_memory import read_memory
+from harness.records.night_plan import NightPlan, Step
+from harness.records.night_sightings import finding_with, shrunk_for
+from harness.records.project import has_project
+from harness.records.shrunk import TEST_FILE
+from harness.store import RunFolder
+from reports.findings import Line
+from reports.key_steps import key_steps
+from reports.loading import read_run, write_report
+from reports.verdicts import planted_bug, portable_command, shrink_command
+from reports.wording import counted, start_phrase
+
+FAULTS_SHOWN: Final = 12
+
+
+class Story(msgspec.Struct, frozen=True):
+    """The `faults` of a reproducer, and its timeline as in `reports.key_steps.KeySteps`."""
+
+    faults: list[str] = []
+    steps: list[Line] = []
+    states: dict[str, list[str]] = {}
+
+
+class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
+    """One cause. `run`, `report`, `shrunk` and `test` are relative to the store, or empty."""
+
+    id: str
+    signature: str
+    entry: str
+    state: State
+    fails_night: bool
+    seen_tonight: bool
+    is_history: bool
+    """Whether it was fixed in an earlier night, or its entry is gone."""
+    what: str
+    status: str
+    """Sentences that explain its state."""
+    first_seen: Moment
+    last_seen: Moment
+    fixed: Moment | None
+    search: Sample
+    reproducer: Sample
+    nights: dict[str, str]
+    """The last nights with their marks, oldest first; ``before`` until it was first seen."""
+    planted: str = ""
+    accept_lines: tuple[str, ...] = ()
+    accept_file: str = ""
+    run: str = ""
+    report: str = ""
+    shrunk: str = ""
+    test: str = ""
+    commands: dict[str, str] = {}
+    story: Story = Story()
+
+    @staticmethod
+    def day(night: str) -> str:
+        """Return the date of a night."""
+        return start_phrase(night)[:10]
+
+    @property
+    def since(self) -> str:
+        """When it came or went, in a few words."""
+        words, moment = "first seen", self.first_seen
+        if self.fixed and self.state in ("fixed", "back"):
+            words = "fixed" if self.state == "fixed" else "had been fixed"
+            moment = self.fixed
+        commit = f" at {moment.commit.words}" if moment.commit.id else ""
+        missed = "" if self.seen_tonight or self.state == "fixed" else "; not seen tonight"
+        return f"{words} {self.day(moment.night)}{commit}{missed}"
+
+    @property
+    def rates(self) -> list[str]:
+        """How often runs with fresh seeds had it."""
+        own = "exploration" if self.search.is_exhaustive else "seed"
+        samples = [(self.search, own, ""), (self.reproducer, "run", " of its reproducer")]
+        return [
+            f"{sample.hits:,} of {counted(sample.runs, noun)}{whose}"
+            for sample, noun, whose in samples
+            if sample.runs
+        ] or ["not measured"]
+
+
+def cause_rows(plan: NightPlan, night: NightFolder, *, is_portable: bool) -> list[CauseRow]:
+    """Return all causes of `plan`, those first that need attention. Missing reports are written."""
+    steps = {step.name: step for step in plan.steps}
+    expects: dict[str, str] = {step.name: step.expect for step in plan.steps}
+    memory = replace(read_memory(night.store, plan.name), expects=expects)
+    rows = []
+    for cause in memory.causes:
+        row = _row(cause, memory, night.path.name, steps.get(cause.entry))
+        if cause.example.run and not row.is_history:
+            # Of a run that is gone or damaged, the row shows what the memory has.
+            with suppress(HarnessError, OSError):
+                row = _with_reproducer(row, cause, night.store, _build_from_here(plan))
+        worded = portable_command if is_portable else as_called
+        row = replace(row, commands={name: worded(one) for name, one in row.commands.items()})
+        if row.report and not is_portable:
+            row = replace(row, report=str(night.store / row.report))
+        rows.append(row)
+    return sorted(
+        rows, key=lambda row: (row.is_history, not row.fails_night, STATES.index(row.state))
+    )
+
+
+def causes_phrase(causes: Sequence[CauseRow], noun: str = "") -> str:
+    """Count causes by their state: ``1 new, 2 open``, or with a `noun` ``1 cause is new, ...``."""
+    counts = Counter(cause.state for cause in causes if not cause.is_history)
+    states = [state for state in STATES if counts[state]]
+    parts = [f"{counts[state]} {state}" for state in states]
+    if noun and states:
+        first = counts[states[0]]
+        parts[0] = f"{counted(first, noun)} {'is' if first == 1 else 'are'} {states[0]}"
+    if earlier := len(causes) - counts.total():
+        parts.append(f"{earlier} closed earlier")
+    return ", ".join(parts)
+
+
+def cause_lines(cause: CauseRow) -> list[str]:
+    """Return the text below the signature of a cause."""
+    lines = [cause.what, f"in {cause.entry}; {cause.since}; rate: {', '.join(cause.rates)}"]
+    lines += [cause.status] if cause.status else []
+    if cause.state != "fixed":
+        lines += [f"{name}: {command}" for name, command in cause.commands.items()]
+        lines += [f"report: {cause.report}"] if cause.report else []
+    if cause.fails_night:
+        lines += [f"to accept it, add to {cause.accept_file}: {one}" for one in cause.accept_lines]
+    return [" ".join(line.splitlines()) for line in lines]
+
+
+def _row(cause: KnownCause, memory: Memory, night: str, step: Step | None) -> CauseRow:
+    nights = memory.nights[-MARKS_KEPT:]
+    marks = ["before"] * (len(nights) - len(cause.marks)) + [*cause.marks]
+    is_long_fixed = (
+        cause.state == "fixed" and cause.fixed is not None and cause.fixed.night != night
+    )
+    is_seen = cause.last_seen.night == night
+    scenarios = step.scenarios if step else ()
+    return CauseRow(
+        id=digest([cause.entry, cause.signature]),
+        signature=cause.signature,
+        entry=cause.entry,
+        state=cause.state,
+        fails_night=memory.fails_night(cause),
+        seen_tonight=is_seen,
+        is_history=is_long_fixed or step is None,
+        what=cause.example.what or cause.signature,
+        status=" ".join(_status(cause, step, is_seen=is_seen)),
+        first_seen=cause.first_seen,
+        last_seen=cause.last_seen,
+        fixed=cause.fixed,
+        search=cause.search,
+        reproducer=cause.reproducer,
+        nights=dict(zip(nights, marks, strict=True)),
+        planted=next((planted_bug(one.bug, one.compat) for one in scenarios), ""),
+        accept_lines=cause.example.accept_lines,
+        accept_file=Path(step.accept).name if step and step.accept else "the file of --accept",
+        run=cause.example.run,
+    )
+
+
+def _status(cause: KnownCause, step: Step | None, *, is_seen: bool) -> list[str]:
+    if step is None:
+        return ["Its entry is no longer in the plan."]
+    if cause.state == "fixed":
+        return [f"The program has changed. {_clean_runs(cause)}"]
+    sentences = []
+    if step.expect == "invalid" and cause.state in FAILING:
+        sentences.append("Its entry expects a failure.")
+    if not is_seen and cause.has_changed:
+        sentences.append(f"It was not seen tonight, but is not yet fixed. {_clean_runs(cause)}")
+    elif not is_seen:
+        sentences.append("It was not seen tonight, but the program last tested is one that had it.")
+    if cause.problem and not is_seen:
+        sentences.append(f"Its reproducer gave no result: {cause.problem}")
+    return sentences
+
+
+def _clean_runs(cause: KnownCause) -> str:
+    if cause.search.is_exhaustive:
+        if cause.search.clean:
+            return "A complete exploration did not have it."
+        return "That needs a complete exploration with the same faults."
+    parts = [
+        f"{cause.reproducer.clean:,} of its reproducer ({needed_of_reproducer(cause):,} needed)"
+    ]
+    if needed := needed_of_search(cause):
+        parts.append(f"{cause.search.clean:,} of its entry ({needed:,} would do too)")
+    return f"Clean runs: {', '.join(parts)}."
+
+
+def _with_reproducer(row: CauseRow, cause: KnownCause, store: Path, build: str) -> CauseRow:
+    run = RunFolder(store / row.run)
+
+    def in_store(*files: Path) -> str:
+        return next((str(file.relative_to(store)) for file in files if file.exists()), "")
+
+    if not cause.example.world:
+        crash = [f"{line.label} {line.operation}" for line in read_cause(run.path).cause.story]
+        return replace(
+            row,
+            report=in_store(run.path.with_name("report.html")),
+            commands={"reproduce": shlex.join([REPRISE, "replay", str(run.path)])},
+            story=Story(crash),
+        )
+    if not run.report.exists():
+        write_report(run)
+    shrunk = shrunk_for(run, row.signature)
+    what, story = _story((shrunk or run).path, row.signature, is_shrunk=shrunk is not None)
+    return replace(
+        row,
+        what=what or row.what,
+        story=story,
+        report=in_store(run.report),
+        shrunk=in_store(shrunk.path / "shrink.html", shrunk.report) if shrunk else "",
+        test=in_store(shrunk.path / TEST_FILE) if shrunk else "",
+        commands=_commands(cause, shrunk or run, build, is_shrunk=shrunk is not None),
+    )
+
+
+def _build_from_here(plan: NightPlan) -> str:
+    """A night builds beside its plan, and ``bisect`` in the current folder."""
+    way = os.path.relpath(plan.steps[0].folder or ".")
+    return f"cd {shlex.quote(way)} && {plan.build}" if plan.build and way != "." else plan.build
+
+
+def _commands(cause: KnownCause, run: RunFolder, build: str, *, is_shrunk: bool) -> dict[str, str]:
+    results = run.read_results()
+    signatures = signatures_of(results)
+    if cause.signature not in signatures or not shrink_command(results):
+        # An accepted cause is no failure to replay, and some runs cannot be replayed at all.
+        return {"reproduce": shlex.join([REPRISE, "run", "--scenario", str(run.scenario)])}
+    which = [str(run.path)]
+    if cause.signature != signatures[0]:
+        which += ["--cause", cause.signature]
+    commands = {"reproduce": ["replay", *which]}
+    if not is_shrunk:
+        commands["shrink"] = ["shrink", *which]
+    if (
+        cause.state in FAILING
+        and cause.last_seen.commit.id
+        and results.system
+        and has_project(run.path)
+    ):
+        good, bad = cause.good_commit[:12] or "REV", cause.last_seen.commit.id[:12]
+        between = ["--good", good, "--bad", bad]
+        commands["bisect"] = ["bisect", *which, *between, "--build", build or "COMMAND"]
+    return {name: shlex.join([REPRISE, *words]) for name, words in commands.items()}
+
+
+@lru_cache(maxsize=1024)  # the pages are written again after every entry
+def _story(folder: Path, signature: str, *, is_shrunk: bool) -> tuple[str, Story]:
+    """Return the finding with `signature` in a sentence, and how the run came to it."""
+    run = RunFolder(folder)
+    found = finding_with(signature, run.read_results())
+    if found is None:
+        return "", Story()
+    key = key_steps(found, read_run(run))
+    return summary(found), Story(_faults(run) if is_shrunk else [], key.steps, key.states)
+
+
+def _faults(run: RunFolder) -> list[str]:
+    faults: list[str] = []
+    for fault in tomllib.loads(run.read_scenario()).get("faults", ()):
+        value = fault.get("value", {})
+        words = [fault["f"], *fault.get("targets", ()), value.get("point", "")]
+        faults += value.get("steps") or [" ".join(words).strip()]
+    if more := len(faults[FAULTS_SHOWN:]):
+        return [*faults[:FAULTS_SHOWN], f"and {more} more"]
+    return faults

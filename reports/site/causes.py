@@ -1,0 +1,39 @@
+"""The causes of a plan for ``reprise serve``. Each night lists all, so only the newest is read."""
+
+from pathlib import Path
+
+import msgspec
+
+from reports.night_cause_rows import CauseRow, causes_phrase
+from reports.site.folder_view import inside
+from reports.wording import start_phrase
+
+
+class NightCauses(msgspec.Struct, frozen=True):
+    """The causes of the night in the folder `path` of the store; `phrase` counts them."""
+
+    plan: str
+    path: str
+    phrase: str
+    causes: list[CauseRow]
+
+
+class _Results(msgspec.Struct):
+    causes: list[CauseRow] = []
+
+
+def newest_causes(root: Path, plan: str) -> NightCauses | None:
+    """Return the causes in the newest night of `plan` that can be read; None if it has none."""
+    folder = inside(root, f"nights/{plan}")
+    for night in sorted(folder.glob("*"), reverse=True) if folder else ():
+        path = f"nights/{plan}/{night.name}"
+        file = inside(root, f"{path}/results.json")
+        if file is None:
+            continue
+        try:
+            causes = msgspec.json.decode(file.read_bytes(), type=_Results).causes
+        except (OSError, msgspec.MsgspecError):
+            continue  # the list of runs shows this night as unfinished
+        phrase = f"{causes_phrase(causes)}; night of {start_phrase(night.name)}"
+        return NightCauses(plan, path, phrase, causes) if causes else None
+    return None
