@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from commands.campaign.nightly.plan import PlanContext, load_plan
+from commands.cli import main
 from commands.cli.options import known
 from commands.cli.scenarios import USUAL
 from harness.errors import UserMistake
@@ -90,3 +91,36 @@ def test_files_are_found_beside_the_plan(tmp_path: Path) -> None:
     assert own.system == from_a_file.system == str(tmp_path / "db.toml")
     assert own.options == {"conf": f"{tmp_path}/./db.conf"}
     assert (own.workload, own.nemesis, from_a_file.nodes) == ("./ids.py", ["./slow.py"], 1)
+
+
+def test_a_plan_can_ask_for_the_default_search_in_real_time() -> None:
+    """It goes on after a failure."""
+    plan = PLAN.replace("FSYNC", "no").replace('run = "set"', 'search = true\nworlds = ["local"]')
+    [step] = load_plan(plan, ABOUT).steps
+
+    assert (step.all_workloads, step.keep_going, step.scenarios[0].world) == (True, True, "local")
+
+
+def test_the_file_of_accepted_causes_is_read_before_the_night(tmp_path: Path) -> None:
+    """That of an entry replaces that of the plan, and a wrong line is refused with its number."""
+    (tmp_path / "own.txt").write_text("counter: bounds (too high)\n")
+    (tmp_path / "all.txt").write_text("# a comment\nnonsense\n")
+    about = PlanContext(known=known(), usual=USUAL, read=str, folder=tmp_path)
+    plan = 'accept = "all.txt"' + PLAN.replace("FSYNC", "no")
+
+    [step] = load_plan(f'{plan}accept = "own.txt"', about).steps
+    assert step.scenarios[0].accept == ["counter: bounds (too high)"]
+    with pytest.raises(UserMistake, match=r"all\.txt:2 is no cause"):
+        load_plan(plan, about)
+
+
+@pytest.mark.slow
+def test_a_new_plan_begins_with_the_system_in_its_folder(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """That entry searches all its workloads."""
+    monkeypatch.chdir(tmp_path)
+
+    assert (main(["new", "system", "shop"]), main(["new", "plan", "night"])) == (0, 0)
+    first = load_plan(Path("night.toml").read_text(), ABOUT).steps[0]
+    assert (first.scenarios[0].system, first.all_workloads) == (str(tmp_path / "shop.py"), True)

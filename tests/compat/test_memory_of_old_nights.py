@@ -1,0 +1,55 @@
+"""The causes of a plan are rebuilt from the nights that earlier releases stored."""
+
+import json
+import tarfile
+from pathlib import Path
+
+import pytest
+
+from cluster.worlds.host.archives import unpack
+from commands.cli import main
+from harness.records.night_memory import read_memory
+
+pytestmark = pytest.mark.slow
+
+HERE = Path(__file__).parent
+
+
+def unpacked(archive, folder):
+    with tarfile.open(archive) as files:
+        unpack(files, folder)
+    return folder / "store"
+
+
+@pytest.mark.parametrize("archive", sorted(HERE.glob("store_*.tar.gz")), ids=lambda one: one.name)
+def test_each_failed_entry_has_a_cause_with_a_reproducer(archive, tmp_path):
+    """No other entry has one."""
+    store = unpacked(archive, tmp_path)
+    [results] = store.glob("nights/small/*/results.json")
+    entries = json.loads(results.read_text())["entries"]
+
+    causes = read_memory(store, "small").causes
+
+    assert {one.entry for one in causes} == {
+        one["name"] for one in entries if one["grade"] == "failed"
+    }
+    assert all((store / cause.example.run).is_dir() and cause.program.parts for cause in causes)
+
+
+def test_a_cause_of_the_first_release_is_not_new_today(tmp_path):
+    """It keeps its first sighting."""
+    store = unpacked(HERE / "store_1.tar.gz", tmp_path)
+    [old] = store.glob("nights/small/*")
+    (tmp_path / "plan.toml").write_text(
+        'name = "small"\nshrink = "0s"\n[[entries]]\nname = "with a bug"\nsearch = "registry"\n'
+        'budget = "1m"\nkeep_going = false\nscenario = { time_limit_s = 1.0, bug = "B-S1", seed = 1 }'
+    )
+
+    assert main(["nightly", str(tmp_path / "plan.toml"), "--store", str(store), "--quiet"]) == 1
+
+    [cause] = read_memory(store, "small").causes
+    assert (cause.state, cause.first_seen.night, cause.marks) == (
+        "open",
+        old.name,
+        ("seen", "seen"),
+    )

@@ -1,0 +1,180 @@
+"""The memory of a plan in the store, and the causes in all that a night writes."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+import xml.etree.ElementTree as ET
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from commands.campaign.nightly.pruning import prune
+from commands.campaign.nightly.reproducers import for_today
+from commands.cli import main
+from harness.errors import UserMistake
+from harness.records.night_evidence import Commit, Observation, Program, SeenCause
+from harness.records.night_folder import open_night
+from harness.records.night_memory import (
+    OWN_RUNS,
+    observation_file,
+    read_memory,
+    restore_reproducers,
+    save_memory,
+)
+from harness.records.night_plan import NightPlan
+from harness.records.night_progress import Done
+from harness.scenario import Scenario
+from harness.store import Store
+from reports.night_page import write_pages
+from reports.site.server import make_app
+from tests.unit.reports.test_night_pages import done, step
+
+HOSTILE = '<script>alert("x")</script> ]]> & \x1b[2J\x00'
+PLAN = NightPlan(name="plan", text="", steps=(step("db"),))
+TORN = SeenCause(signature="errors: torn", world="sim")
+
+
+def begin_night(store, day, *seen):
+    """A night whose entry has `seen` causes, and has not ended."""
+    text = f'# {day}\n[[entries]]\nname = "db"\nrun = "set"\n'
+    night = open_night(store, "plan", text, 100, f"2026010{day}T000000Z")
+    commit = Commit("c0ffee1" * 5, HOSTILE, is_dirty=True)
+    observation = Observation(entry="db", commit=commit, program=Program({"db": "1"}), seen=seen)
+    observation_file(night.step(0), OWN_RUNS).write_bytes(msgspec.json.encode(observation))
+    return night
+
+
+def whole_night(store, day, *seen):
+    """The same with a valid run, its pages and its checkpoint."""
+    night = begin_night(store, day, *seen)
+    with night.writing() as journal:
+        journal.write(Done(0, done(store, True)))
+    save_memory(store, "plan")
+    write_pages(PLAN, night)
+    return night
+
+
+def test_a_cause_of_a_killed_night_fails_the_next_although_its_runs_pass(tmp_path):
+    """The killed night has written neither an outcome nor a checkpoint."""
+    begin_night(tmp_path, 1, TORN)
+    night = whole_night(tmp_path, 2)
+
+    assert json.loads(night.results.read_text())["counts"] == {"failed": 1}
+    for file in (night.index, night.summary, night.junit, night.results):
+        assert "errors: torn" in file.read_text()
+        assert "not seen tonight" in file.read_text()
+    assert "c0ffee1 (dirty)" in night.index.read_text()
+
+
+@pytest.mark.parametrize("folder", ["memory", "nights"])
+def test_either_the_memory_or_the_nights_may_be_deleted(tmp_path, folder):
+    """That holds also for the finished entries of a night that has not ended."""
+    whole_night(tmp_path, 1)
+    begin_night(tmp_path, 2, TORN)
+    save_memory(tmp_path, "plan", has_ended=False)
+    before = read_memory(tmp_path, "plan")
+    shutil.rmtree(tmp_path / folder)
+
+    assert read_memory(tmp_path, "plan") == before
+    begin_night(tmp_path, 3)
+    save_memory(tmp_path, "plan", has_ended=False)
+    assert [cause.state for cause in read_memory(tmp_path, "plan").causes] == ["open"]
+
+
+def test_a_damaged_memory_is_refused(tmp_path):
+    """Going on without it could turn a night green."""
+    whole_night(tmp_path, 1, TORN)
+    (tmp_path / "memory/plan/causes.json").write_text("{")
+
+    with pytest.raises(UserMistake, match=r"causes\.json is damaged.*rebuilt"):
+        read_memory(tmp_path, "plan")
+
+
+def test_pruning_spares_the_reproducer_of_an_accepted_cause(tmp_path):
+    """Its other runs go. A reproducer that somebody has deleted comes back from the memory."""
+    for day in (1, 2):
+        run = Store(tmp_path).create("set", str(day))
+        run.write_scenario('workload = "set"\n')
+        run.write_results({"valid": True})
+        whole_night(
+            tmp_path, day, msgspec.structs.replace(TORN, run=f"set/{day}", is_accepted=True)
+        )
+
+    assert prune(tmp_path, "plan", 1, 2e9).deleted == 1
+    shutil.rmtree(run.path)
+    shutil.rmtree(tmp_path / "nights")
+    restore_reproducers(tmp_path, "plan")
+    assert run.results.exists()
+
+
+@pytest.mark.slow
+def test_the_messages_of_a_program_stay_text(tmp_path):
+    """On the night's page, in ``serve``, in JUnit and in a terminal."""
+    night = whole_night(tmp_path, 1, SeenCause(signature=f"errors: ({HOSTILE})", what=HOSTILE))
+    site = make_app(tmp_path).test_client()
+
+    for page in (night.index.read_text(), site.get("/").text, site.get("/causes/plan").text):
+        assert "&lt;script&gt;alert" in page
+        assert "<script>alert" not in page
+    [case] = ET.parse(night.junit).getroot()[1]
+    assert case[0].get("message").startswith('new: <script>alert("x")</script> ]]> &')
+    assert "\x1b" not in night.summary.read_text()
+    assert site.get("/causes/other").status_code == 404
+
+
+def test_a_reproducer_gets_the_options_that_the_user_has_changed():
+    """What its seed has drawn, or shrinking has made smaller, stays."""
+    options = {"sync": "no", "cache": 1, "keys": 1, "drawn": 7}
+    stored = Scenario(workload="set", system="/old/db.py", options=options, accept=["old"])
+    today = Scenario(workload="bank", system="/new/db.py")
+
+    found = for_today(stored, today, {"sync": "no", "cache": 1, "keys": 9}, {"cache": 2, "keys": 9})
+
+    assert found.options == {"cache": 2, "keys": 1, "drawn": 7}
+    assert (found.workload, found.system, found.accept) == ("set", "/new/db.py", [])
+
+
+def nightly(folder, head, entry, *options):
+    """Run a night of one entry; return its exit code and its results."""
+    plan = folder / "plan.toml"
+    plan.write_text(f'name = "plan"\n{head}\n[[entries]]\nname = "db"\nbudget = "9m"\n{entry}')
+    code = main(["nightly", str(plan), "--store", str(folder / "store"), "--quiet", *options])
+    return code, json.loads(max(folder.glob("store/nights/*/*/results.json")).read_text())
+
+
+@pytest.mark.slow
+def test_after_a_failed_build_nothing_is_tested(tmp_path):
+    """The night is an error, with the compiler's words and the commit."""
+    git = ["git", "-C", tmp_path, "-c", "user.name=test", "-c", "user.email=test@localhost"]
+    (tmp_path / "plan.toml").touch()
+    for words in (["init"], ["add", "."], ["commit", "-m", "Break it"]):
+        subprocess.run([*git, *words], check=True, capture_output=True)
+
+    code, results = nightly(
+        tmp_path, 'build = "ls plan.* && echo no $((6*7)); exit 3"', 'run = "set"'
+    )
+
+    assert (code, results["entries"][0]["runs"]) == (255, [])
+    assert "no 42" in Path(results["index"]).read_text()
+    assert [(one["subject"], one["is_dirty"]) for one in results["commits"]] == [("Break it", True)]
+
+
+@pytest.mark.slow
+def test_a_cause_of_the_reference_cluster_is_accepted_fixed_and_back(tmp_path):
+    """Its entry repeats one seed, so only the reproducer can show the fix."""
+    scenario = Path(__file__).parents[3] / "examples" / "a1-equal-epoch-replay.toml"
+    head = 'shrink = "0s"\naccept = "known.txt"'
+    found = []
+    for bug, options in (("B-S1", ["--accept-all"]), ("", []), ("B-S1", [])):
+        entry = f'run = "{scenario}"\nscenario = {{ seed = 1, bug = "{bug}" }}'
+        code, results = nightly(tmp_path, head, entry, *options)
+        [cause] = results["causes"]
+        found.append((code == 1, cause["state"]))
+        assert (cause["signature"] in (tmp_path / "known.txt").read_text()) is bool(options)
+        assert Path(results["night"], "runs", cause["report"]).exists()
+        (tmp_path / "known.txt").write_text("")
+
+    assert found == [(False, "accepted"), (False, "fixed"), (True, "back")]
