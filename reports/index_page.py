@@ -9,6 +9,7 @@ import os
 import tomllib
 from collections import Counter
 from collections.abc import Iterable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -57,18 +58,63 @@ def index_rows(store: Store) -> list[IndexRow]:
     """Return a row for every run, check and nightly run of `store`, newest first; none for one
     whose scenario or results lie behind a link that leaves the store.
     """
-    root = store.root.resolve()
+    return StoreIndex(store).rows()
 
-    def within(*files: Path) -> bool:
-        return all(Path(os.path.realpath(file)).is_relative_to(root) for file in files)
 
-    checks = filter(_is_check, store.root.glob("*/*/results.json"))
-    rows = [_row(store, run) for run in store.runs() if within(run.scenario, run.results)]
-    rows += [_check(store, path) for path in checks if within(path)]
-    rows += [
-        _night(store, path) for path in store.root.glob("nights/*/*/results.json") if within(path)
-    ]
-    return sorted(rows, key=lambda row: (row.started, row.name), reverse=True)
+class StoreIndex:
+    """The rows of a store. A folder is read again only if it has changed, because a year of nights
+    leaves thousands of runs.
+    """
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+        self._root = store.root.resolve()
+        self._read: dict[str, tuple[tuple[int, ...], IndexRow | None]] = {}
+
+    def rows(self) -> list[IndexRow]:
+        """See `index_rows`."""
+        root = str(self._store.root)
+        read = {}
+        for top, are_nights in ((root, False), (f"{root}/nights", True)):
+            for folder in (one for parent in _folders_in(top) for one in _folders_in(parent)):
+                version, row = self._read.get(folder, ((), None))
+                if version != (now := _version_of(folder)):
+                    row = self._row_of(RunFolder(Path(folder)), is_night=are_nights)
+                read[folder] = (now, row)
+        self._read = read
+        rows = [row for _, row in read.values() if row]
+        return sorted(rows, key=lambda row: (row.started, row.name), reverse=True)
+
+    def _row_of(self, folder: RunFolder, *, is_night: bool) -> IndexRow | None:
+        for file in (folder.scenario, folder.results):
+            may_leave = is_night or file.is_symlink()  # `_folders_in` follows no link
+            if may_leave and not Path(os.path.realpath(file)).is_relative_to(self._root):
+                return None
+        if folder.scenario.exists():
+            return _row(self._store, folder)
+        if not folder.results.exists():
+            return None
+        return (_night if is_night else _check)(self._store, folder.results)
+
+
+def _folders_in(parent: str) -> list[str]:
+    """Return the folders in `parent` that can be entered, without links."""
+    try:
+        with os.scandir(parent) as entries:
+            folders = [entry.path for entry in entries if entry.is_dir(follow_symlinks=False)]
+    except OSError:
+        return []
+    return [folder for folder in folders if os.access(folder, os.X_OK)]
+
+
+def _version_of(folder: str) -> tuple[int, ...]:
+    """Return what changes when a file comes or goes, or the results are written again."""
+    version: list[int] = []
+    with suppress(OSError):
+        for path in (folder, f"{folder}/results.json"):
+            found = os.lstat(path)
+            version += (found.st_mtime_ns, found.st_size)
+    return tuple(version)
 
 
 def render_index(rows: Iterable[IndexRow], title: str) -> str:
@@ -112,12 +158,6 @@ def _row(store: Store, folder: RunFolder) -> IndexRow:
         options=options_phrase(results.system_options),
         planted=planted_bug(str(results.bug), str(results.compat)),
     )
-
-
-def _is_check(results: Path) -> bool:
-    folder = results.parent
-    links = folder.is_symlink() or folder.parent.is_symlink()
-    return not links and not (folder / "scenario.toml").exists()
 
 
 def _check(store: Store, path: Path) -> IndexRow:

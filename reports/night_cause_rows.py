@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from cluster.command_name import REPRISE, as_called
 from harness.checkers.finding_order import summary
+from harness.checkers.traits import PROMISES
 from harness.errors import HarnessError
 from harness.records.crash_causes import read_cause
 from harness.records.failure_cause import signatures_of
@@ -124,7 +125,7 @@ def cause_rows(plan: NightPlan, night: NightFolder, *, is_portable: bool) -> lis
     expects: dict[str, str] = {step.name: step.expect for step in plan.steps}
     memory = replace(read_memory(night.store, plan.name), expects=expects)
     rows = []
-    for cause in memory.causes:
+    for cause in sorted(memory.causes, key=lambda one: PROMISES.index(one.example.promise)):
         row = _row(cause, memory, night.path.name, steps.get(cause.entry))
         if cause.example.run and not row.is_history:
             # Of a run that is gone or damaged, the row shows what the memory has.

@@ -230,19 +230,20 @@ def _study_causes(plan: NightPlan, number: int, night: NightFolder, bar: Progres
     step, folder = plan.steps[number], night.step(number)
     if not step.scenarios:
         return
-    causes = causes_of_step(step.name, folder)
-    if step.accepts_all:
-        accepted = [one.example for one in causes if one.state == "accepted"]
-        add_accepted(Path(step.accept), [line for one in accepted for line in one.accept_lines])
-    causes = [one for one in causes if one.example_night == night.path.name and one.example.can_run]
-    if not causes or observation_file(folder, RATES).exists():
-        return
-    for cause in causes:
+    causes = [one for one in causes_of_step(step.name, folder) if one.example.can_run]
+    causes = [one for one in causes if one.example_night == night.path.name]
+    if causes and not observation_file(folder, RATES).exists():
         if plan.shrink_s and step.expect != "invalid":
-            _shrink(plan, cause, night, bar)
-            write_pages(plan, night)
-    bar.say(f"{step.name}: measuring how often its new reproducers fail ({len(causes)})")
-    _run_reproducers(plan, number, night, causes, RATES)
+            for cause in causes:
+                _shrink(plan, cause, night, bar)
+                write_pages(plan, night)
+        bar.say(f"{step.name}: measuring how often its new reproducers fail ({len(causes)})")
+        _run_reproducers(plan, number, night, causes, RATES)
+    if step.accepts_all:  # only now, because the reproducers may have met further causes
+        accepted = [one for one in causes_of_step(step.name, folder) if one.state == "accepted"]
+        lines = [line for one in accepted for line in one.example.accept_lines]
+        for line in add_accepted(Path(step.accept), lines):
+            bar.say(f"added to {step.accept}: {printable(line)}")
 
 
 def _shrink(plan: NightPlan, cause: KnownCause, night: NightFolder, bar: Progress) -> None:

@@ -29,7 +29,8 @@ from commands.campaign.nightly.observer import Observer
 from commands.campaign.nightly.reproducers import Reproducers
 from commands.campaign.nightly.search_progress import search_progress
 from commands.campaign.project.copies import choose_copy
-from commands.campaign.project.extensions import reload
+from commands.campaign.project.extensions import register_named, reload
+from commands.campaign.project.systems import load_system
 from commands.campaign.repeating.interface import Job
 from commands.campaign.run.places import ignore
 from commands.campaign.run.process_note import inherited_note, writing_note
@@ -146,6 +147,8 @@ def try_reproducers(
         again = partial(try_reproducers, step, causes, file, places=places, end_s=end_s)
         _again_as_root(partial(again, are_seen=are_seen, files=files))
     reload(*files)
+    if step.all_workloads:  # the system of another entry may have a workload of the same name
+        register_named(load_system(today.system), today.system)
     reproducers = Reproducers(
         today=today,
         causes=causes_of_step(step.name, file.parent),

@@ -12,6 +12,8 @@ from typing import Any
 
 import msgspec
 
+from harness.checkers.traits import Promise
+
 
 class Commit(msgspec.Struct, frozen=True):
     """The state of the user's repository. `id` is empty outside of one."""
@@ -58,6 +60,8 @@ class SeenCause(msgspec.Struct, frozen=True, kw_only=True):
     run: str = ""
     world: str = ""
     """Empty for an exploration."""
+    promise: Promise = "data"
+    """The kind of promise that it breaks."""
     is_accepted: bool = False
     accept_lines: tuple[str, ...] = ()
     """The lines that accept it in a file of accepted causes."""

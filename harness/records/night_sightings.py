@@ -14,6 +14,7 @@ from harness.checkers.finding import Finding
 from harness.checkers.finding_order import summary
 from harness.checkers.invariant_names import named_cause
 from harness.checkers.signature import cause_in
+from harness.checkers.stored_traits import stored_traits
 from harness.errors import HarnessError
 from harness.records.crash_causes import Exploration
 from harness.records.failure_cause import signatures_of
@@ -77,12 +78,11 @@ def seen_in(run: RunFolder, signature: str) -> SeenCause:
     """Return the cause with `signature` as the stored `run` shows it."""
     results = run.read_results()
     found = finding_with(signature, results)
-    return SeenCause(
-        signature=signature,
-        what=summary(found) if found else "",
-        run=name_in_store(run.path),
-        world=results.world,
-    )
+    seen = SeenCause(signature=signature, run=name_in_store(run.path), world=results.world)
+    if found is None:
+        return seen
+    traits = stored_traits(found.checker, results.checkers.get(found.checker, {}))
+    return replace(seen, what=summary(found), promise=traits.promise)
 
 
 def seen_in_exploration(found: Exploration) -> tuple[SeenCause, ...]:

@@ -24,7 +24,7 @@ from werkzeug.serving import BaseWSGIServer, ThreadedWSGIServer, WSGIRequestHand
 
 from harness.errors import HarnessError, UserMistake
 from harness.store import Store
-from reports.index_page import IndexRow, index_rows
+from reports.index_page import IndexRow, StoreIndex
 from reports.page import ASSETS, render_template
 from reports.results.run_data import Result
 from reports.site.causes import NightCauses, newest_causes
@@ -72,11 +72,13 @@ class _Site:
     def __init__(self, root: Path) -> None:
         self._root = root
         self._store = Store(root)
+        self._index = StoreIndex(self._store)
+        self._index.rows()  # read now, so that the first page is as quick as later ones
         self._drawing = threading.Lock()
 
     def show_list(self) -> str:
         """Show the list, with the filters of the query."""
-        rows, wanted = index_rows(self._store), request.args.to_dict()
+        rows, wanted = self._index.rows(), request.args.to_dict()
         plans = [] if wanted else sorted({row.name for row in rows if row.kind == "night"})
         nights = [night for plan in plans if (night := newest_causes(self._root, plan))]
         return _list_page(rows, wanted, self._store.root.name, nights)
@@ -95,7 +97,7 @@ class _Site:
     def show_folder(self, path: str) -> str:
         """Show a run, check or nightly run."""
         folder = self._existing(path)
-        row = next((row for row in index_rows(self._store) if row.path == path), None)
+        row = next((row for row in self._index.rows() if row.path == path), None)
         if row is None:
             abort(404)
         files = stored_files(self._root, folder)

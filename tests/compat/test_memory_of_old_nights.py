@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from cluster.worlds.host.archives import unpack
-from commands.cli import main
+from harness.records.night_causes import after_night
+from harness.records.night_evidence import Observation, SeenCause
 from harness.records.night_memory import read_memory
 
 pytestmark = pytest.mark.slow
@@ -40,16 +41,10 @@ def test_a_cause_of_the_first_release_is_not_new_today(tmp_path):
     """It keeps its first sighting."""
     store = unpacked(HERE / "store_1.tar.gz", tmp_path)
     [old] = store.glob("nights/small/*")
-    (tmp_path / "plan.toml").write_text(
-        'name = "small"\nshrink = "0s"\n[[entries]]\nname = "with a bug"\nsearch = "registry"\n'
-        'budget = "1m"\nkeep_going = false\nscenario = { time_limit_s = 1.0, bug = "B-S1", seed = 1 }'
-    )
+    seen = SeenCause(signature="registry: replay-changes-nothing")
+    today = Observation(entry="with a bug", seen=(seen,))
 
-    assert main(["nightly", str(tmp_path / "plan.toml"), "--store", str(store), "--quiet"]) == 1
+    [cause] = after_night(read_memory(store, "small"), "today", {}, [today]).causes
 
-    [cause] = read_memory(store, "small").causes
-    assert (cause.state, cause.first_seen.night, cause.marks) == (
-        "open",
-        old.name,
-        ("seen", "seen"),
-    )
+    assert (cause.state, cause.first_seen.night) == ("open", old.name)
+    assert cause.marks == ("seen", "seen")

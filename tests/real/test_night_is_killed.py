@@ -112,7 +112,7 @@ def test_a_night_killed_twice_and_interrupted_once_goes_on_where_it_stopped(tmp_
     page = (folder / "index.html").read_text(encoding="utf-8")
     links = [part.partition('"')[0] for part in page.split('href="')[1:]]
     reports = [folder / link for link in links if link.endswith("report.html")]
-    assert len(reports) == 4
+    assert len(reports) == 4 + len(results["causes"])
     assert all(report.resolve().exists() for report in reports)
     failure = page.partition("<article")[2].partition("</article>")[0]
     program = re.escape(str(EXAMPLES.parent / "reprise"))  # the night's folder has no ./reprise

@@ -29,8 +29,8 @@ from typing import Annotated, Any
 import msgspec
 from msgspec.structs import replace
 
-from commands.campaign.project.extensions import files_in, register
-from commands.campaign.project.systems import absolute_paths
+from commands.campaign.project.extensions import files_in, register, register_named
+from commands.campaign.project.systems import absolute_paths, load_system
 from commands.campaign.subjects.catalogue import scenario_from_file, subject_of
 from commands.campaign.systems.execution import found_system
 from harness.checkers.entries import EVERY_CAUSE
@@ -200,8 +200,10 @@ def _search_of_all(entry: Entry, about: PlanContext) -> Step:
             'search = true needs scenario = { system = "..." }; '
             "for the reference cluster, name a workload"
         )
+    system = found_system(str(entry.scenario["system"]), about.folder)
+    named = register_named(load_system(system), system)
     mistakes = []
-    for workload in (*ON_SYSTEMS, TEST_COMMANDS):
+    for workload in (*named, *ON_SYSTEMS, TEST_COMMANDS):
         try:
             return replace(_step(replace(entry, search=workload), about), all_workloads=True)
         except UserMistake as mistake:

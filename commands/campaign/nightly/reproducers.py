@@ -21,9 +21,11 @@ from commands.campaign.run.cutting_off import OutOfTime
 from commands.campaign.search.attempt import Attempt
 from commands.campaign.search.run_record import COUNTED, NOT_STARTED, RunRecord
 from commands.campaign.search.runner import Order, Runner
+from commands.campaign.search.verdict import fact_total
 from commands.campaign.subjects.catalogue import subject_of
 from commands.campaign.subjects.single_run import prepare
 from harness.checkers.invariant_names import named_cause
+from harness.checkers.run.crash_facts import struck_kinds
 from harness.errors import HarnessError, RunFailed, UserMistake
 from harness.records.failure_cause import causes_of, fails_for
 from harness.records.night_causes import KnownCause, needed_of_reproducer
@@ -56,6 +58,21 @@ def needs_more_runs(cause: KnownCause, tonight: Sample, *, is_seen: bool) -> boo
     if is_seen:
         return not has_rate(before.hits + tonight.hits, before.runs + tonight.runs)
     return before.clean + tonight.clean < needed_of_reproducer(cause)
+
+
+def has_struck_alike(facts: Mapping[str, Any], failed: Mapping[str, Any]) -> bool:
+    """Return whether a run with these `facts` had the exact faults of the run that has `failed`.
+
+    A run also passes if the program never reaches an armed crash point, for example because a file
+    has another name now. That says nothing about the bug.
+    """
+
+    def crash_points(of: Mapping[str, Any]) -> int:
+        return fact_total(of.get("disk_crashes")) + fact_total(of.get("crash_points_hit"))
+
+    return struck_kinds(facts) >= struck_kinds(failed) and crash_points(facts) >= crash_points(
+        failed
+    )
 
 
 def for_today(
@@ -105,7 +122,9 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
 
     def _runs(self, cause: KnownCause, *, is_seen: bool) -> Iterator[RunRecord]:
         """Run the reproducer of `cause` as often as it needs, and yield after each run."""
-        original, repeatable = self._attempts(cause)
+        run = self._stored_run(cause)
+        failed = run.read_results().facts
+        original, repeatable = self._attempts(cause, run)
         if not is_seen:
             record = self._run(original)
             is_seen = self._shows(record, cause)
@@ -118,19 +137,23 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             is_hit = self._shows(record, cause)
             is_seen = is_seen or is_hit
             may_hide = any(cause.has_signature(one.signature) for one in causes_in(record))
-            clean = is_clean(record) and not may_hide
+            # Random faults differ from seed to seed, and the run itself demands that they strike.
+            has_struck = not repeatable.faults or has_struck_alike(record.facts, failed)
+            clean = is_clean(record) and has_struck and not may_hide
             sample = with_run(sample, seed, is_hit=is_hit, is_clean=clean)
             self.observer.reproduced[cause.signature] = sample
             yield record
         if sample.runs and not (is_seen or sample.clean):
-            reason = named_cause(record.cause) or "no fault struck, or no data was read back"
+            reason = named_cause(record.cause) or "a fault did not strike, or no data was read back"
             self.observer.problems[cause.signature] = f"{sample.runs} runs proved nothing: {reason}"
 
-    def _attempts(self, cause: KnownCause) -> tuple[Attempt, Scenario]:
-        """Return the run that has failed, and the scenario that repeats it with other seeds."""
+    def _stored_run(self, cause: KnownCause) -> RunFolder:
         folders = [place / cause.example.run for place in self.places]
         run = open_run(next((one for one in folders if one.exists()), folders[-1]))
-        run = shrunk_for(run, cause.signature) or run
+        return shrunk_for(run, cause.signature) or run
+
+    def _attempts(self, cause: KnownCause, run: RunFolder) -> tuple[Attempt, Scenario]:
+        """Return the `run` that has failed, and the scenario that repeats it with other seeds."""
         stored = repeatable = load_scenario(run.read_scenario(), self.known)
         if stored.system != REFERENCE:
             with suppress(UserMistake):  # the faults of a user's nemesis cannot be written down

@@ -12,7 +12,7 @@ import msgspec
 import pytest
 
 from commands.campaign.nightly.pruning import prune
-from commands.campaign.nightly.reproducers import for_today
+from commands.campaign.nightly.reproducers import for_today, has_struck_alike
 from commands.cli import main
 from harness.errors import UserMistake
 from harness.records.night_evidence import Commit, Observation, Program, SeenCause
@@ -135,6 +135,15 @@ def test_a_reproducer_gets_the_options_that_the_user_has_changed():
 
     assert found.options == {"cache": 2, "keys": 1, "drawn": 7}
     assert (found.workload, found.system, found.accept) == ("set", "/new/db.py", [])
+
+
+def test_a_run_that_misses_the_crash_point_of_its_reproducer_is_not_clean():
+    """A power loss at another moment does not make up for it."""
+    failed = {"power_losses": 1, "disk_crashes": 1}
+
+    assert has_struck_alike({"power_losses": 2, "disk_crashes": 1}, failed)
+    assert not has_struck_alike({"power_losses": 2}, failed)
+    assert not has_struck_alike({"kills": 1, "disk_crashes": 1}, failed)
 
 
 def nightly(folder, head, entry, *options):
