@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from commands.campaign.run.places import prepared_image_ids
 from commands.campaign.search.run_record import COUNTED, TRIAL, RunRecord
+from commands.campaign.subjects.catalogue import subject_of
 from harness.checkers.invariant_names import named_cause
 from harness.checkers.run.crash_facts import struck_kinds
 from harness.code_version import environment
@@ -21,7 +22,7 @@ from harness.records.night_evidence import Observation, Program, Sample, SeenCau
 from harness.records.night_memory import read_observation
 from harness.records.night_plan import Step
 from harness.records.night_sightings import SCENARIO_KEYS, options_in, program_parts, seen_in
-from harness.scenario import REFERENCE, Scenario
+from harness.scenario import Scenario
 from harness.store import RunFolder, write_atomically
 
 
@@ -68,7 +69,7 @@ class Observer:
         self._parts = dict(earlier.program.parts)
         self._hits: Counter[tuple[str, bool]] = Counter()
         self._search = Sample(source=_settings(step, scenario))
-        if scenario.system == REFERENCE:  # most of its runs are not stored
+        if subject_of(scenario.system).quick_seeds:  # such runs are not stored if they pass
             self._parts["reference cluster"] = environment()["code"]
 
     def add_own_run(self, record: RunRecord) -> None:

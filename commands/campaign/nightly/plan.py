@@ -37,7 +37,7 @@ from harness.checkers.entries import EVERY_CAUSE
 from harness.errors import UserMistake, allowed_names
 from harness.records.accept_file import read_accepted
 from harness.records.night_plan import Expected, Explore, NightPlan, Step
-from harness.scenario import REFERENCE, Known, Scenario, check_names, load_scenario
+from harness.scenario import Known, Scenario, check_names, load_scenario
 from harness.toml_reader import NotToml, parse_toml
 from workloads.antithesis import TEST_COMMANDS
 from workloads.on_systems import ON_SYSTEMS
@@ -195,7 +195,7 @@ def _search_of_all(entry: Entry, about: PlanContext) -> Step:
     """Check a search of all workloads with the first that fits. Which others do, only a client of
     the running system may be able to tell.
     """
-    if entry.scenario.get("system", REFERENCE) == REFERENCE:
+    if "system" not in entry.scenario:
         raise UserMistake(
             'search = true needs scenario = { system = "..." }; '
             "for the reference cluster, name a workload"

@@ -31,7 +31,7 @@ from harness.records.failure_cause import causes_of, fails_for
 from harness.records.night_causes import KnownCause, needed_of_reproducer
 from harness.records.night_evidence import Sample, SeenCause
 from harness.records.night_sightings import SCENARIO_KEYS, shrunk_for
-from harness.scenario import REFERENCE, Known, Scenario, load_scenario
+from harness.scenario import Known, Scenario, load_scenario
 from harness.store import RunFolder, open_run
 
 RATE_HITS: Final = 5
@@ -155,9 +155,10 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
     def _attempts(self, cause: KnownCause, run: RunFolder) -> tuple[Attempt, Scenario]:
         """Return the `run` that has failed, and the scenario that repeats it with other seeds."""
         stored = repeatable = load_scenario(run.read_scenario(), self.known)
-        if stored.system != REFERENCE:
+        subject = subject_of(stored.system)
+        if not subject.quick_seeds:  # slow seeds cannot wait for the same faults to come by chance
             with suppress(UserMistake):  # the faults of a user's nemesis cannot be written down
-                repeatable = subject_of(stored.system).repeating.in_world(run, stored, stored.world)
+                repeatable = subject.repeating.in_world(run, stored, stored.world)
         stored, repeatable = (
             for_today(one, self.today, cause.example_options, self.observer.options)
             for one in (stored, repeatable)
