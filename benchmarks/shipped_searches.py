@@ -29,7 +29,7 @@ from harness.run_result import RunResult
 from harness.store import open_run
 from reports.guarantees import fault_count
 
-OPTIONS = {"maelstrom": ["-o", f"command=python3 {ROOT}/examples/maelstrom/broadcast.py"]}
+OPTIONS = {"maelstrom": ["set", "-o", f"command=python3 {ROOT}/examples/maelstrom/broadcast.py"]}
 SEED_STEP = 1009
 
 

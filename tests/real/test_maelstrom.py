@@ -101,3 +101,22 @@ def test_a_node_that_forgets_the_newline_is_told_so(tmp_path: Path, keys: str) -
 
     with pytest.raises(reprise.HarnessError, match="init got no whole line as an answer"):
         reprise.run("register", system=system, store=tmp_path, nodes=1, options=options)
+
+
+def test_a_node_that_crashes_is_known_by_its_own_error(tmp_path: Path) -> None:
+    """The relay around it adds nothing to its log."""
+    options = {"command": f"python3 {EXAMPLES}/broadcast.py", "recovery_timeout_s": 1}
+
+    result = reprise.run(
+        "append",
+        system="maelstrom",
+        world="sim",
+        nodes=1,
+        nemesis=["none"],
+        time_limit_s=0.3,
+        seed=1,
+        options=options,
+        store=tmp_path,
+    )
+
+    assert result.causes == ["errors: no-unexpected-failure (KeyError: 'txn')"]

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import socket
 import struct
 import sys
@@ -182,7 +183,14 @@ def main() -> None:
     """Exit as the program does."""
     name, port, addresses, opening, *command = sys.argv[1:]
     known = dict(pair.split("=") for pair in addresses.split(","))
-    sys.exit(asyncio.run(Relay(name, int(port), known, opening.split(",")).run(command)))
+    relay = Relay(name, int(port), known, opening.split(","))
+    # The loop is not shut down. It would log a traceback for each open connection, and the last of
+    # these would be taken for the node's error.
+    try:
+        os._exit(asyncio.new_event_loop().run_until_complete(relay.run(command)))
+    except SystemExit as refusal:
+        sys.stderr.write(f"{refusal}\n")
+        os._exit(1)
 
 
 if __name__ == "__main__":
