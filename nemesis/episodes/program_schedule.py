@@ -19,8 +19,8 @@ from nemesis.targets import shuffled
 
 MESSAGES: Final = "messages"
 """The kind of run whose episodes crash nodes at their messages."""
-MESSAGE_CRASHES: Final = 6
-"""How many such crashes an episode has."""
+MESSAGE_CRASHES: Final = 12
+"""How many such crashes an episode has; half as many where each may cost a failover."""
 LINK_DELAY_MS: Final = 40
 SYNC_DELAY_MS: Final = 50
 """Long enough for the harness to strike meanwhile, and short against election timeouts."""
@@ -140,7 +140,8 @@ class _ProgramAuthor(Author):
         Most nodes start again at once. One stays away until its peers may have given up on it.
         """
         steps = ["watch-messages all"]
-        outages_ms = [*ROUND_OUTAGES_MS, *[0] * (MESSAGE_CRASHES - len(ROUND_OUTAGES_MS))]
+        crashes = MESSAGE_CRASHES // 2 if self.scope.fails_over else MESSAGE_CRASHES
+        outages_ms = [*ROUND_OUTAGES_MS, *[0] * (crashes - len(ROUND_OUTAGES_MS))]
         for outage_ms in self.in_any_order(*outages_ms):
             steps += [f"crash-at-message all {self.stop()} {self.seed()}"]
             steps += [f"sleep {outage_ms}"] if outage_ms else []

@@ -40,6 +40,7 @@ class Kind(NamedTuple):
 
 _QUIET: Final = Load((5.0, 20.0), writes_max=(10,))
 _LIGHT: Final = Load((20.0, 40.0, 40.0, 100.0), writes_max=(10, 30, 100))
+_THIN: Final = Load((10.0, 20.0), writes_max=(5,))
 _STEADY: Final = Load((20.0, 40.0), writes_max=(10,))
 _BRISK: Final = Load((100.0,))
 _MIXED: Final = Load((60.0, 100.0, 100.0, 300.0))
@@ -75,7 +76,7 @@ KINDS: Final = (
     Kind(MORE_NODES, Size( 1, 0, 12.0, _MIXED),  Size( 1, 0, 4.0, _LIGHT)),
     Kind(MUCH_DATA,  Size( 1, 1,  8.0, _HEAVY),  Size( 1, 1, 4.0, _MEDIUM)),
     Kind(QUIET,      Size( 1, 1, 15.0, _QUIET),  Size( 1, 1, 8.0, _QUIET)),
-    Kind(MESSAGES,   Size( 1, 1, 12.0, _STEADY), Size( 1, 1, 6.0, _STEADY)),
+    Kind(MESSAGES,   Size( 1, 1, 12.0, _STEADY), Size( 1, 1, 6.0, _THIN)),
     Kind(CRASH,      Size( 0, 0,  0.5, _MEDIUM), Size( 0, 0, 0.5, _BRISK)),
 )
 """Of two kinds with equal shares, the upper one comes first in a search."""

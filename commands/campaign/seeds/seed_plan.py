@@ -201,12 +201,12 @@ def _shares(given: Scenario, system: System, chosen: AbstractSet[str]) -> dict[s
     }
     if _is_single(given, system) and given.workload == "append":
         shares[kinds.FULL_SPEED] *= kinds.TRANSACTIONS_AT_FULL_SPEED
-    if not _is_single(given, system) and not tells_leader(type(system)):
-        is_application = bool(services_of(system))
-        shares[MESSAGES] *= (
-            kinds.MESSAGES_AMONG_SERVICES if is_application else kinds.MESSAGES_WITHOUT_LEADER
-        )
-    return shares
+    if _is_single(given, system) or tells_leader(type(system)):
+        return shares
+    if services_of(system):  # the first in the table also begins the search
+        share = shares.pop(MESSAGES) * kinds.MESSAGES_AMONG_SERVICES
+        return {MESSAGES: share, **shares}
+    return {**shares, MESSAGES: shares[MESSAGES] * kinds.MESSAGES_WITHOUT_LEADER}
 
 
 def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn: int) -> Scenario:

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import tomllib
 from math import inf
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -302,3 +303,15 @@ def test_a_rate_that_the_user_chose_also_holds_in_waits() -> None:
     [drawn], [given] = seeds("etcd", 1), seeds("etcd", 1, rate=900.0)
 
     assert (drawn.drawn.waiting_rate, given.drawn.waiting_rate, given.rate) == (50, 0, 900)
+
+
+@pytest.mark.parametrize(("world", "first"), [("local", "messages"), ("docker", "episodes")])
+def test_an_application_mostly_crashes_at_messages(world: str, first: str) -> None:
+    """That needs a world which can see them. Other kinds of run still come early."""
+    system = Path(__file__).parents[2] / "support" / "messaging" / "with_worker.py"
+
+    kinds = [one.kind for one in seeds(str(system), 20, world=world)]
+
+    assert kinds[0] == first
+    assert kinds.count(first) > 10
+    assert "episodes" in kinds[:2]
