@@ -8,9 +8,9 @@ it lasts until ``heal``.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, ClassVar, cast
+from typing import Any, ClassVar
 
-from cluster.worlds.world import ClientFaults, World
+from cluster.worlds.world import World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
 from nemesis.fault_arguments import DrawnDuration, Duration, FaultKind
@@ -29,11 +29,10 @@ class ClientsNemesis(ListedNemesis):
         """Cut clients off from the targets; with a `duration_ns`, wait that long and undo it."""
         value = operation.value
         targets = await targets_of(world, value)
-        network = cast("ClientFaults", world)
-        await network.cut_clients(targets)
+        await world.cut_clients(targets)
         if "duration_ns" in value:
             await world.sleep(value["duration_ns"])
-            await network.cut_clients([])
+            await world.cut_clients([])
         return operation.completed("info", {**value, "nodes": targets})
 
     async def undo(self, world: World) -> None:

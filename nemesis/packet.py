@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from itertools import permutations
-from typing import Any, ClassVar, cast
+from typing import Any, ClassVar
 
-from cluster.worlds.world import LinkFault, LinkFaults, World
+from cluster.worlds.world import LinkFault, World
 from harness.generator import SECOND_NS, Context, Generatorish
 from harness.history.operation import Operation
 from nemesis.fault_arguments import Count, Drawn, Duration, FaultKind, Nanoseconds, Percent
@@ -50,7 +50,7 @@ class PacketNemesis(ListedNemesis):
         value = operation.value
         targets = await targets_of(world, value)
         links = [link for link in permutations(world.nodes, 2) if {*link} & {*targets}]
-        await cast("LinkFaults", world).degrade(links, _fault(value))
+        await world.degrade(links, _fault(value))
         if "duration_ns" in value:
             await world.sleep(value["duration_ns"])
             await world.heal()

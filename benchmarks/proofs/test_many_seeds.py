@@ -48,6 +48,10 @@ from tests.unit.storage.test_sqlite_crashes import (
 from tests.unit.systems.test_one_lie import (
     test_a_lie_is_caught_unless_a_correct_store_could_have_told_it,
 )
+from tests.unit.systems.test_promise_model import (
+    test_a_long_history_of_one_register_is_checked_quickly,
+    test_a_users_register_agrees_with_the_shipped_checker,
+)
 
 
 @pytest.fixture(scope="module")

@@ -20,6 +20,8 @@ class RunSignals(msgspec.Struct):
     """Whether the history so far is invalid, so that further faults would only cost time."""
     recovery_ns: int = 0
     """How long clients may be refused after an episode has undone its faults; 0: for any time."""
+    has_jobs: bool = False
+    """Whether the workload ``jobs`` runs, whose effects must go on within that time too."""
     lasting_exits: tuple[str, ...] = ()
     """See `harness.scenario.Drawn`."""
 

@@ -227,7 +227,24 @@ def groups_of(world: object) -> int:
     return getattr(world, "groups", 1)
 
 
-class World(Timeline, Protocol):
+class LinkFaults(Protocol):
+    """The method of a world that needs the capability ``link-faults``. `World.heal` undoes it."""
+
+    async def degrade(self, links: Sequence[tuple[str, str]], fault: LinkFault) -> None:
+        """Apply `fault` to all messages on these directed links from now on."""
+
+
+class ClientFaults(Protocol):
+    """The method of a world that needs the capability ``cut-clients``."""
+
+    async def cut_clients(self, nodes: Sequence[str]) -> None:
+        """Drop everything between clients and these nodes; replaces earlier client cuts.
+
+        `World.heal` undoes it.
+        """
+
+
+class World(Timeline, LinkFaults, ClientFaults, Protocol):
     """A place where a cluster runs. All methods return when their action is complete.
 
     Acting on a node in the wrong state (such as killing a dead one) does nothing. `heal`, `resume`
@@ -421,28 +438,11 @@ class MessageCrashes(Protocol):
         """See `Moments`; the moment must have a `message`."""
 
 
-class LinkFaults(Protocol):
-    """Additional method of a world with the capability ``link-faults``. `World.heal` undoes it."""
-
-    async def degrade(self, links: Sequence[tuple[str, str]], fault: LinkFault) -> None:
-        """Apply `fault` to all messages on these directed links from now on."""
-
-
 class ClockFaults(Protocol):
     """Additional method of a world with the capability ``clock-rate``."""
 
     async def clock_rate(self, node: str, drift_ppm: int) -> None:
         """Run the node's monotonic clock `drift_ppm` parts per million fast, without a jump."""
-
-
-class ClientFaults(Protocol):
-    """Additional method of a world with the capability ``cut-clients``."""
-
-    async def cut_clients(self, nodes: Sequence[str]) -> None:
-        """Drop everything between clients and these nodes; replaces earlier client cuts.
-
-        `World.heal` undoes it.
-        """
 
 
 class RealtimeFaults(Protocol):

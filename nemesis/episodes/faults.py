@@ -13,7 +13,6 @@ from cluster.worlds.world import (
     DiskFault,
     DiskFaults,
     LinkFault,
-    LinkFaults,
     Moments,
     Programs,
     RealtimeFaults,
@@ -204,7 +203,7 @@ class Faults:
         self._slow_links = True
         rest = [one for one in (*self.members, *self.elsewhere) if one not in nodes]
         slow = LinkFault(delay_ns=int(delay_ms) * MS_NS)
-        await cast("LinkFaults", self.world).degrade(between(nodes, rest), slow)
+        await self.world.degrade(between(nodes, rest), slow)
 
     async def slow_motion(self, delay_ms: str) -> None:
         """Delay all messages between nodes, if this machine can."""
@@ -213,7 +212,7 @@ class Faults:
             links = [*permutations([*self.members, *self.elsewhere], 2)]
             slow = LinkFault(delay_ns=int(delay_ms) * MS_NS)
             try:
-                await cast("LinkFaults", self.world).degrade(links, slow)
+                await self.world.degrade(links, slow)
             except WorldFailed:
                 self._in_slow_motion = self._can_delay = False
                 await self.world.heal()

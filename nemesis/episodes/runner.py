@@ -84,7 +84,7 @@ class EpisodeNemesis(ListedNemesis):
         """See `Nemesis`."""
         await super().setup(world)
         if signals_of(world).recovery_ns:
-            self._refusals = Refusals()
+            self._refusals = Refusals(has_jobs=signals_of(world).has_jobs)
 
     def _see(self, event: Operation) -> None:
         self._clients.see(event)

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import inspect
 import re
+from collections.abc import MutableMapping, MutableSequence, MutableSet
 from dataclasses import dataclass
 from typing import Any, Final
 
 from harness.history.operation import BESIDE_THE_LOAD
 from workloads.promise.calls import Moment
-from workloads.promise.parts import RULES, Action, Earlier, Rule, takes
+from workloads.promise.parts import RULES, Action, Earlier, Rule, operation, read, takes
 
 _RESERVED: Final = ("acknowledged", "close", "key", "model", "name", "possible", "workload")
 
@@ -49,8 +49,13 @@ def define(kind: Any) -> Definition:
     """Return the definition of a subclass of `Promise`. Raises TypeError for a mistake in it."""
     members = {name: one for base in reversed(kind.__mro__) for name, one in vars(base).items()}
     actions = {name: one for name, one in members.items() if isinstance(one, Action)}
-    methods = filter(inspect.isfunction, members.values())
+    methods = filter(callable, members.values())
     rules = tuple(rule for method in methods for rule in getattr(method, RULES, ()))
+    for name, member in members.items():
+        if member is operation or member is read:
+            raise TypeError(f"the declaration of {name} lacks its brackets")
+        if isinstance(member, staticmethod | classmethod) and hasattr(member.__func__, RULES):
+            raise TypeError(f"the rule {name} must be a plain method")
     for name, action in actions.items():
         if name in (*_RESERVED, *BESIDE_THE_LOAD):
             raise TypeError(f"Reprise uses the name {name} itself; give the operation another")
@@ -70,6 +75,14 @@ def _check_model(model: object, actions: dict[str, Action[Any]]) -> None:
     if not isinstance(model, type) or not takes(model, 0):
         raise TypeError("model must be a class that needs no arguments")
     instance = model()
+    for name in dir(model):
+        shared = getattr(model, name, None)
+        is_mutable = isinstance(shared, MutableSequence | MutableSet | MutableMapping)
+        if is_mutable and not (name.isupper() or name.startswith("__")):
+            raise TypeError(
+                f"all copies of the model would share {model.__name__}.{name}; "
+                "set it in __init__, or name a constant in capitals"
+            )
     for name, action in actions.items():
         method = getattr(instance, name, None)
         if not callable(method) or not takes(method, len(action.sources)):

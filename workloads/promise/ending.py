@@ -2,7 +2,7 @@
 
 1. One thread at each node makes every read, and polls it until its eventual rules hold.
 2. A write must succeed at some node.
-3. If there are eventual rules, step 1 is repeated: a dead worker shows only with new work.
+3. With eventual rules or a ``settle_s``, step 1 is repeated: only new work shows a dead worker.
 
 A job whose worker crashed may run a second time when its lease ends, long after all jobs are done.
 So where a rule could see that, step 3 waits until ``settle_s`` is over.

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.trace import Fault, Stopped
+from cluster.trace import Event, Fault, Stopped
 from harness.errors import UserMistake
 from harness.generator import Generator, RandomSource
 from harness.history.operation import Operation
@@ -109,7 +109,7 @@ class Load:
             raise TypeError("list an operation of the promise, with a value like {args = [7]}")
         if caller.is_final and not self._has_ended:
             self._has_ended = True
-            self.had_faults = any(isinstance(one, Fault | Stopped) for one in caller.world.trace())
+            self.had_faults = _has_faults(caller.world.trace())
         args = operation.value[ARGS]
         for source, value in zip(action.sources, args, strict=True):
             if isinstance(source, Unique):
@@ -188,6 +188,10 @@ class Load:
             if origin is source or (is_listed and _is_among(value, source))
         }
         return [*used.values()] or [source[0] if is_listed else _made_by(source, 0)]
+
+
+def _has_faults(trace: Sequence[Event]) -> bool:
+    return any(isinstance(one, Fault | Stopped) for one in trace)
 
 
 def _is_among(value: Any, values: Sequence[Any]) -> bool:

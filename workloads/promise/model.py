@@ -34,6 +34,8 @@ _STEP_WORK: Final = 8
 """What a call of the model and a step of the search cost beside that."""
 _UNDECIDED_KEYS_MAX: Final = 2
 """After so many keys have used up the budget, each further one gets a hundredth of it."""
+_LATE_READS: Final = 20
+"""The second search lets an operation of unknown outcome take effect so many reads later."""
 _REFUSED: Final = object()
 
 
@@ -90,11 +92,14 @@ class _Key:
         """Return the verdict. Raises PromiseMistake.
 
         Each operation of unknown outcome may double the orders, for all the rest of the history.
-        Most take effect at once or never, so the first search tries only that.
+        Most take effect at once or never, so the first searches try only that.
         """
-        found = first = self._search(work, self._expiries())
-        if first.valid is not True and not all(one.ok for one in self._calls):
-            found = self._search(work, [NEVER] * len(self._calls))
+        found = first = self._search(work, self._expiries(0))
+        if not all(one.ok for one in self._calls):
+            if found.valid is False:
+                found = self._search(work // 4, self._expiries(_LATE_READS))
+            if found.valid is not True:
+                found = self._search(work, [NEVER] * len(self._calls))
         if found.valid is True:
             return Outcome(True)
         if found.valid is False:
@@ -105,13 +110,15 @@ class _Key:
             words += f"; unless an operation of unknown outcome took effect late, {suspect}"
         return Outcome("unknown", f"{words}; split the model by key(), or lower the --rate")
 
-    def _expiries(self) -> list[int]:
-        """Return for each operation the end of the first read that began after it was over."""
+    def _expiries(self, further: int) -> list[int]:
+        """Return for each operation the end of the first read that began after it was over, or
+        that of so many `further` reads.
+        """
         answers = [one for one in self._operations if one.ok]
         reads = [one for one, reads in zip(self._operations, self._reads, strict=True) if reads]
         witnesses = reads or answers
         began_ns = [one.called_ns for one in witnesses]
-        ends = [*(one.returned for one in witnesses), NEVER]
+        ends = [one.returned for one in witnesses[further:]] + [NEVER] * (further + 1)
         return [
             ends[bisect_left(began_ns, one.returned_ns + 1)] if one.returned_ns >= 0 else NEVER
             for one in self._operations
@@ -174,8 +181,12 @@ class _Key:
         while order and not self._calls[order[-1]].ok:
             order.pop()
         state = 0
+        before = []  # the operations that have changed or shown the state
         for row in order:
-            state, _ = self._apply(state, row)
+            after, _ = self._apply(state, row)
+            if after != state or self._reads[row]:
+                before.append(self._operations[row])
+            state = after
         row = min(found.stuck, key=lambda row: self._operations[row].returned)
         _, expected = self._apply(state, row)
         stuck = self._operations[row]
@@ -184,7 +195,6 @@ class _Key:
             f"{call_words(stuck.f, stuck.argument)} returned {brief(stuck.result[RESULT])}, which "
             f"fits no order of the operations; after the longest order, the model {instead}"
         )
-        before = [self._operations[one] for one in order if not self._reads[one]]
         witness = [one for one in before if one.returned < stuck.called][-1:]
         return Outcome(False, words, [*witness, stuck])
 

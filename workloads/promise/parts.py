@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from math import inf
 from random import Random
-from typing import Any, Final, Generic, TypeAlias, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Final, Generic, TypeAlias, TypeVar, overload
 
 import msgspec
 
@@ -58,6 +58,14 @@ class Action(Generic[Args_co]):
 
     def __set_name__(self, owner: type, name: str) -> None:
         self.name = self.name or name
+
+    if not TYPE_CHECKING:  # a type checker should refuse the call by itself
+
+        def __call__(self, *_given: object) -> None:
+            raise TypeError(
+                "an operation is no decorator, and a rule cannot call it; "
+                "declare it as `name = operation(...)`, and Reprise calls the client"
+            )
 
 
 class _Declare:
@@ -197,6 +205,8 @@ def require_plain(value: Any) -> None:
 
 
 def _check_source(source: object, *, reads: bool) -> None:
+    if isinstance(source, Action):
+        raise TypeError("to take a value from an operation, use argument_of or result_of")
     if isinstance(source, Unique) and reads:
         raise TypeError("a read of a unique() value finds nothing; use argument_of(operation)")
     if isinstance(source, Sequence) and source and not isinstance(source, str | bytes):

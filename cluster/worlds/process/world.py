@@ -36,7 +36,7 @@ from cluster.worlds.process.host import Host, ProcessHandle, Site
 from cluster.worlds.process.node import NodeRecord, exit_cause
 from cluster.worlds.process.timeline import WallTimeline
 from cluster.worlds.process.trace_reader import TraceReader
-from cluster.worlds.world import Connection
+from cluster.worlds.world import Connection, LinkFault
 
 _SECOND_NS = 1_000_000_000
 _ADMIN_TIMEOUT_NS = 1 * _SECOND_NS
@@ -293,6 +293,12 @@ class ProcessWorld(WallTimeline):
         self._fault("cut", " ".join(f"{source}>{target}" for source, target in links))
         self._cut = tuple(links)
         await self._carry_out_cuts()
+
+    async def cut_clients(self, nodes: Sequence[str]) -> None:
+        raise WorldFailed("this world cannot cut clients off; add cut-clients to the fault's needs")
+
+    async def degrade(self, links: Sequence[tuple[str, str]], fault: LinkFault) -> None:
+        raise WorldFailed("this world has no bad links; add link-faults to the fault's needs")
 
     async def heal(self) -> None:
         self._fault("heal", "")

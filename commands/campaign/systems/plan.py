@@ -208,6 +208,7 @@ def plan_system(
         signals.lasting_exits = scenario.drawn.lasting_exits
     if signals and clients.read_back and _is_calm_between_episodes(scenario, load):
         signals.recovery_ns = max(limits.rejoin_ns, clients.settle_ns if load.stated else 0)
+        signals.has_jobs = "jobs" in load.stated
     package = faults.package
     if scenario.kind == TRIAL:
         package = msgspec.structs.replace(package, outlasts=True)

@@ -29,6 +29,7 @@ _REFUSED = {
     "node": ("{} served no client", "a node serves no client"),
     "key": ("the key {} took no write", "a key takes no write"),
     "writes": ("no node took a write", "no node takes a write"),
+    "jobs": ("no job took effect", "no job takes effect"),
 }
 """What an episode saw refused -> the words of the finding, and the message of its signature."""
 

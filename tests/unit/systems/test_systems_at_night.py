@@ -74,7 +74,7 @@ def test_files_are_found_beside_the_plan(tmp_path: Path) -> None:
     (tmp_path / "db.toml").write_text(
         '[system]\ncommand = ["db"]\nprotocol = "redis"\noptions = { conf = "" }\n'
     )
-    (tmp_path / "ids.py").write_text("from commands.templates.workload import workload\n")
+    (tmp_path / "ids.py").write_text("from workloads.jobs import workload\n")
     (tmp_path / "slow.py").write_text(
         "from nemesis.catalogue import NEMESES\nnemesis = NEMESES['kill']\n"
     )

@@ -1,0 +1,78 @@
+"""How `HttpClient` classifies what a scripted server on the loopback does."""
+
+import socket
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from types import SimpleNamespace
+
+import httpx
+import pytest
+
+from cluster.systems.http_client import UnknownOutcome
+from reprise import BadReply, Fail, HttpClient
+
+pytestmark = pytest.mark.slow
+
+JSON = "Content-Type: application/json\r\n"
+
+
+def reply(status, body="", headers=""):
+    return f"HTTP/1.1 {status} X\r\n{headers}Content-Length: {len(body)}\r\n\r\n{body}"
+
+
+def client_of(server):
+    return HttpClient(
+        SimpleNamespace(address="127.0.0.1", port=server.getsockname()[1]), timeout_s=5
+    )
+
+
+def answer_once(server, text):
+    with server.accept()[0] as connection:
+        connection.recv(10_000)
+        connection.sendall(text.encode())
+
+
+@pytest.mark.parametrize(
+    ("text", "outcome"),
+    [
+        (reply(200, "[1]", JSON), [1]),
+        (reply(200, "fine"), "fine"),
+        (reply(204), None),
+        (reply(404), "absent"),
+        ("HTTP/1.0 200 OK\r\n\r\n[1]", [1]),
+        (reply(409), Fail),
+        (reply(408), UnknownOutcome),
+        (reply(503), UnknownOutcome),
+        (reply(307, headers="Location: /again\r\n"), UnknownOutcome),
+        ("", httpx.TransportError),
+        (reply(200, "[1]", JSON)[:-1], httpx.TransportError),
+        (f"HTTP/1.0 200 OK\r\n{JSON}\r\n[1", UnknownOutcome),
+        ("HTTP/1.0 200 OK\r\n\r\n", UnknownOutcome),
+        (reply(200, "[1", JSON), BadReply),
+    ],
+)
+def test_each_reply_has_its_outcome_and_nothing_is_sent_again(text, outcome):
+    """Only a refusal is a failure, and only a whole reply can be a wrong one."""
+    with (
+        socket.create_server(("127.0.0.1", 0)) as server,
+        closing(client_of(server)) as client,
+        ThreadPoolExecutor() as pool,
+    ):
+        server.settimeout(5)
+        pool.submit(answer_once, server, text)
+        if isinstance(outcome, type):
+            with pytest.raises(outcome):
+                client.get("/")
+        else:
+            assert client.get("/", answers={404: "absent"}) == outcome
+        server.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            server.accept()
+
+
+def test_a_request_without_a_connection_has_failed():
+    """The port is ours, and does not listen."""
+    with socket.socket() as deaf:
+        deaf.bind(("127.0.0.1", 0))
+        with closing(client_of(deaf)) as client, pytest.raises(Fail, match="was not sent"):
+            client.post("/", {})

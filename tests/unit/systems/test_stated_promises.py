@@ -1,0 +1,297 @@
+"""Promises in a user's file, run in virtual time against stores that are right or wrong."""
+
+import pytest
+from cheating_store import LOAD_S, MS, Data, Store, run_store
+
+from commands.campaign.project.extensions import register
+from commands.campaign.systems.joint_scenarios import with_renamed
+from commands.campaign.systems.supported_workloads import supported_workloads
+from harness.checkers.signature import cause_in
+from harness.errors import UserMistake
+from harness.scenario import Scenario
+from harness.verdict import results
+from nemesis.episodes.refusals import Refusals, Refused
+from reports.guarantees import guarantees
+from reprise import Fail, Operation
+from workloads.catalogue import WORKLOADS
+from workloads.on_systems import ON_SYSTEMS
+
+pytestmark = pytest.mark.slow
+
+HEAD = "from reprise import *\nclass Notes(Promise):"
+NOTES = """
+    write = operation(unique(), lambda random: random.randrange(99), weight=3)
+    read = read(argument_of(write))
+    @always(read)
+    def is_found(self, found, key):
+        saved = dict(call.args for call in self.acknowledged(self.write))[key]
+        assert found == saved
+"""
+COUNTER = """
+    increment = operation(range(1, 4))
+    count = read()
+"""
+
+
+@pytest.fixture(autouse=True)
+def own_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    yield
+    for table in (WORKLOADS, ON_SYSTEMS):
+        table.pop("./notes.py", None)
+
+
+@pytest.fixture
+def run(tmp_path):
+    def run_file(body, store=None, workload="./notes.py", head=HEAD, **options):
+        (tmp_path / "notes.py").write_text(head + body)
+        register([workload], [], tmp_path)
+        return run_store(store or Store("honest"), workload, **options)[0]
+
+    return run_file
+
+
+def findings(judgement):
+    return [one for each in judgement.verdicts.values() for one in each.evidence]
+
+
+def causes(judgement):
+    failed = [one for one in judgement.verdicts.values() if one.valid is False]
+    return {cause_in(found).words for one in failed for found in one.evidence}
+
+
+@pytest.mark.parametrize("layout", ["single", "peers", "replicas", "followers"])
+def test_a_correct_store_gets_a_tick_for_each_rule(run, layout):
+    """Its methods are called like ours, and neither padding nor types of ours apply to them."""
+    judgement = run(NOTES, Store("honest", layout=layout))
+
+    assert judgement.valid is True, findings(judgement)
+    assert dict(guarantees([results(judgement)]))["notes: is found"].endswith(" answers")
+
+
+class LosesOneKey(Store):
+    """At one node, and only when the load is over."""
+
+    def answer_at(self, node, now_ns, method, arguments):
+        if (node, method, *arguments) == ("n3", "read", 5) and now_ns > LOAD_S * 1e9:
+            return self.instead()
+        return super().answer_at(node, now_ns, method, arguments)
+
+    def instead(self):
+        return None
+
+
+class RefusesOneKey(LosesOneKey):
+    """The same with an error."""
+
+    def instead(self):
+        raise Fail("broken")
+
+
+@pytest.mark.parametrize(
+    ("kind", "cause", "words"),
+    [
+        (LosesOneKey, "notes: is-found", "notes.py:8: assert found == saved, where found = None"),
+        (RefusesOneKey, "read-back: data-is-readable", "read(5) failed at n3"),
+    ],
+)
+@pytest.mark.parametrize("workload", ["./notes.py", "./notes.py+counter+jobs"])
+def test_every_key_is_read_back_through_every_node(run, kind, cause, words, workload):
+    """The cause is the same in a joint run."""
+    judgement = run(NOTES, kind("honest", layout="peers"), workload)
+
+    assert causes(judgement) == {cause}
+    assert words in findings(judgement)[0]["what"]
+
+
+@pytest.mark.parametrize(
+    ("habit", "broken"),
+    [("honest", set()), ("lags", {"notes: fresh"}), ("twice", {"notes: bounded"})],
+)
+def test_a_rule_sees_the_calls_of_its_moment(run, habit, broken):
+    """Concurrent calls and those of unknown outcome are possible, but not acknowledged."""
+    rules = """
+    @always(count)
+    def fresh(self, count):
+        assert count >= sum(call.args[0] for call in self.acknowledged(self.increment))
+    @always(count)
+    def bounded(self, count):
+        assert count <= sum(call.args[0] for call in self.possible(self.increment))
+"""
+    judgement = run(COUNTER + rules, Store(habit))
+
+    assert causes(judgement) == broken
+    assert judgement.valid is (not broken)
+
+
+def test_a_call_is_not_among_its_own_possible_ones(run):
+    """Results can also be the arguments of later calls, and a promise needs no read."""
+    body = """
+    acquire = operation()
+    release = operation(result_of(acquire))
+    @always(acquire)
+    def is_new(self, token):
+        assert token is None or token not in [call.result for call in self.possible(self.acquire)]
+    @always(release)
+    def was_granted(self, _, token):
+        assert token and token in [call.result for call in self.acknowledged(self.acquire)]
+"""
+    assert run(body).valid is True
+
+
+def test_a_read_whose_write_was_shrunk_away_is_not_sent(run):
+    """It would fail on a correct store. So the rule is never evaluated, which is no pass."""
+    judgement = run(NOTES, exact_operations=[{"f": "read", "value": {"args": [5], "read": True}}])
+
+    assert judgement.verdicts["notes"].valid == "unknown"
+    assert not causes(judgement)
+
+
+@pytest.mark.parametrize("decorator", ["always", "eventually"])
+@pytest.mark.parametrize(
+    ("line", "words"),
+    [("count.size", "notes.py:7: AttributeError"), ("return count < 0", "must use assert")],
+)
+def test_a_defective_rule_is_no_pass(run, decorator, line, words):
+    """Nor is it a finding about the system."""
+    judgement = run(f"{COUNTER}    @{decorator}(count)\n    def rule(self, count):\n        {line}")
+
+    assert judgement.valid == "unknown"
+    assert words in findings(judgement)[0]["what"]
+    assert findings(judgement)[0]["blocks_pass"]
+
+
+def test_a_rule_that_was_never_evaluated_is_no_pass(run):
+    """Its operation is too rare to be drawn."""
+    rare = "    compact = operation(weight=1e-9)\n    @always(compact)\n    def rare(self, _): pass"
+    judgement = run(NOTES + rare)
+
+    assert judgement.valid == "unknown"
+    assert "the rule rare was never evaluated" in findings(judgement)[0]["what"]
+
+
+@pytest.mark.parametrize(
+    ("lines", "words"),
+    [
+        ("put = operation(7)", "py:5: .*cannot be drawn from 7"),
+        ("put = operation(unique)", "py:5: .*cannot be drawn from"),
+        ("put = operation([b'x'])", "py:5: .*cannot be an argument"),
+        ("put = operation(key=[1])", "py:5: .*by position"),
+        ("put = operation(weight=0)", "py:5: .*weight must be"),
+        ("get = read(unique())", "py:5: .*use argument_of"),
+        ("get = read(argument_of(increment, 1))", "py:5: .*no argument at position 1"),
+        ("@always\n    def rule(self): pass", r"py:5: .*write @always\(name\)"),
+        ("@always(count)\n    def rule(self): pass", "py:5: .*must take self, the answer"),
+        ("@always(count)\n    async def rule(self, _): pass", "py:5: .*plain method"),
+        ("@eventually(increment)\n    def rule(self, _): pass", "py:5: .*declared by read"),
+        ("@operation()\n    def put(self): pass", "py:5: .*is no decorator"),
+        ("model = dict", "py:2: .*needs a method increment"),
+        ("class model:\n        items = []", "py:2: .*would share model.items"),
+        ("key = operation()", "py:2: .*uses the name key"),
+        ("put = operation", "py:2: .*brackets"),
+        ("", "checks nothing"),
+        ("\nclass Other(Promise): pass", "several promises"),
+    ],
+)
+def test_a_mistake_is_told_before_the_run(run, lines, words):
+    """One in a declaration has its line."""
+    with pytest.raises(UserMistake, match=words):
+        run(f"{COUNTER}    {lines}")
+
+
+def test_workloads_with_a_method_in_common_are_not_joined(run):
+    """Each would take the other's data for invented."""
+    with pytest.raises(UserMistake, match="both call read"):
+        run(NOTES, workload="register+./notes.py")
+
+
+def test_a_system_in_toml_names_its_promise(tmp_path):
+    """The file is found beside the system, and replaces the workloads that share its methods."""
+    folder = tmp_path / "project"
+    folder.mkdir()
+    (folder / "notes.py").write_text(HEAD + NOTES)
+    keys = 'command = ["true"]\nport = 1\nprotocol = "redis"\nworkloads = ["./notes.py"]'
+    (folder / "db.toml").write_text(f"[system]\n{keys}")
+
+    found = supported_workloads(Scenario(workload="", system=str(folder / "db.toml")), None)
+
+    assert found == ["./notes.py"]
+
+
+def test_a_file_of_a_joint_run_can_be_renamed():
+    """A regression test names it relative to its project."""
+    options = {"/p/a.py.size": 1, "exact_operations": [{"f": "/p/a.py/put"}, {"f": "set/add"}]}
+
+    moved = with_renamed(Scenario(workload="set+/p/a.py", options=options), "/p/a.py", "./a.py")
+
+    assert moved.workload == "set+./a.py"
+    assert moved.options["./a.py.size"] == 1
+    assert moved.options["exact_operations"] == [{"f": "./a.py/put"}, {"f": "set/add"}]
+
+
+def test_a_generator_of_python_loses_no_element(run):
+    """The run asks for more operations than it sends."""
+    store = Store("honest")
+    text = """from itertools import count
+from reprise import Workload
+def workload(options):
+    return Workload(name="n", generator=({"f": "add", "value": n} for n in count()))
+"""
+    judgement = run("", store, head=text)
+
+    assert len(store.calls) > 50
+    assert sorted(one.arguments[0] for one in store.calls) == [*range(len(store.calls))]
+    assert "final_generator" in findings(judgement)[0]["what"]
+
+
+@pytest.mark.parametrize(("job_ms", "valid"), [(50, True), (500, "unknown")])
+def test_a_backlog_of_jobs_is_no_finding(job_ms, valid):
+    """The worker needs several recovery timeouts, or more than the run waits."""
+
+    class Slow(Data):
+        def effects(self):
+            return super().effects()[: self.now_ns // (job_ms * MS)]
+
+    assert run_store(Store("honest", Slow), "jobs")[0].valid == valid
+
+
+def test_a_worker_that_dies_with_nothing_to_do_is_found():
+    """Only the job of the ending shows that."""
+
+    class Dies(Store):
+        def end_load(self, _now_ns):
+            self.data.submit = lambda _job: None
+
+    judgement, _ = run_store(Dies("honest"), "jobs")
+
+    assert causes(judgement) == {"jobs: every-acknowledged-job-takes-effect"}
+
+
+def test_a_second_effect_within_settle_s_is_found(monkeypatch):
+    """All jobs are done long before a lease ends."""
+
+    class Redelivers(Data):
+        def effects(self):
+            return super().effects() + [1] * (self.now_ns > 20e9)
+
+    monkeypatch.setattr("cheating_store.Described.settle_s", 20)
+    monkeypatch.setattr("workloads.promise.load._has_faults", lambda _trace: True)
+
+    judgement, _ = run_store(Store("honest", Redelivers), "jobs")
+
+    assert causes(judgement) == {"jobs: no-job-takes-effect-twice"}
+
+
+@pytest.mark.parametrize(("effects", "lasting"), [([1], [Refused("jobs")]), ([1, 2], [])])
+def test_an_episode_waits_for_a_stuck_worker(effects, lasting):
+    """The next crash might cure it. Any further effect shows that it works."""
+    refusals = Refusals(has_jobs=True)
+    for f, value in [
+        ("effects", {"args": [], "read": True, "result": [1]}),
+        ("submit", {"args": [3], "result": None}),
+        ("effects", {"args": [], "read": True, "result": effects}),
+    ]:
+        for kind in ("invoke", "ok"):
+            refusals.see(Operation(time_ns=1, type=kind, f=f, value=value))
+
+    assert [*refusals.lasting([], 0)] == lasting
