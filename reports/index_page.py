@@ -86,6 +86,8 @@ class StoreIndex:
         return sorted(rows, key=lambda row: (row.started, row.name), reverse=True)
 
     def _row_of(self, folder: RunFolder, *, is_night: bool) -> IndexRow | None:
+        if not os.access(folder.path, os.X_OK):  # it is another user's
+            return None
         for file in (folder.scenario, folder.results):
             may_leave = is_night or file.is_symlink()  # `_folders_in` follows no link
             if may_leave and not Path(os.path.realpath(file)).is_relative_to(self._root):
@@ -98,13 +100,12 @@ class StoreIndex:
 
 
 def _folders_in(parent: str) -> list[str]:
-    """Return the folders in `parent` that can be entered, without links."""
+    """Return the folders in `parent`, without links."""
     try:
         with os.scandir(parent) as entries:
-            folders = [entry.path for entry in entries if entry.is_dir(follow_symlinks=False)]
+            return [entry.path for entry in entries if entry.is_dir(follow_symlinks=False)]
     except OSError:
         return []
-    return [folder for folder in folders if os.access(folder, os.X_OK)]
 
 
 def _version_of(folder: str) -> tuple[int, ...]:

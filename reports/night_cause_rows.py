@@ -19,6 +19,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.command_name import REPRISE, as_called
+from harness.checkers.entries import without_covered
 from harness.checkers.finding_order import summary
 from harness.checkers.traits import PROMISES
 from harness.errors import HarnessError
@@ -61,7 +62,7 @@ class Story(msgspec.Struct, frozen=True):
 
 
 class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
-    """One cause. `run`, `report`, `shrunk` and `test` are relative to the store, or empty."""
+    """One cause. Its runs, reports and `test` are relative to the store, or empty."""
 
     id: str
     signature: str
@@ -86,6 +87,8 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
     accept_file: str = ""
     run: str = ""
     report: str = ""
+    last_report: str = ""
+    """That of the newest run with this cause, unless that is the reproducer."""
     shrunk: str = ""
     test: str = ""
     commands: dict[str, str] = {}
@@ -173,7 +176,11 @@ def _row(cause: KnownCause, memory: Memory, night: str, step: Step | None) -> Ca
         cause.state == "fixed" and cause.fixed is not None and cause.fixed.night != night
     )
     is_seen = cause.last_seen.night == night
+    lines = cause.example.accept_lines
     scenarios = step.scenarios if step else ()
+    file = (
+        "the file of --accept" if cause.example.world else "a file that its entry names as accept"
+    )
     return CauseRow(
         id=digest([cause.entry, cause.signature]),
         signature=cause.signature,
@@ -191,8 +198,8 @@ def _row(cause: KnownCause, memory: Memory, night: str, step: Step | None) -> Ca
         reproducer=cause.reproducer,
         nights=dict(zip(nights, marks, strict=True)),
         planted=next((planted_bug(one.bug, one.compat) for one in scenarios), ""),
-        accept_lines=cause.example.accept_lines,
-        accept_file=Path(step.accept).name if step and step.accept else "the file of --accept",
+        accept_lines=tuple(without_covered(lines)) if cause.example.world else lines,
+        accept_file=Path(step.accept).name if step and step.accept else file,
         run=cause.example.run,
     )
 
@@ -219,12 +226,16 @@ def _clean_runs(cause: KnownCause) -> str:
         if cause.search.clean:
             return "A complete exploration did not have it."
         return "That needs a complete exploration with the same faults."
+    counts = [(cause.reproducer.clean, needed_of_reproducer(cause), "reproducer")]
+    if of_search := needed_of_search(cause):
+        counts.append((cause.search.clean, of_search, "entry"))
     parts = [
-        f"{cause.reproducer.clean:,} of its reproducer ({needed_of_reproducer(cause):,} needed)"
+        f"{counted(clean, 'clean run')} of its {whose} ({needed:,} needed)"
+        for clean, needed, whose in counts
+        if clean >= needed or cause.state != "fixed"
     ]
-    if needed := needed_of_search(cause):
-        parts.append(f"{cause.search.clean:,} of its entry ({needed:,} would do too)")
-    return f"Clean runs: {', '.join(parts)}."
+    either = "; either is enough" if len(parts) > 1 else ""
+    return f"It has had {' and '.join(parts)}{either}."
 
 
 def _with_reproducer(row: CauseRow, cause: KnownCause, store: Path, build: str) -> CauseRow:
@@ -241,8 +252,10 @@ def _with_reproducer(row: CauseRow, cause: KnownCause, store: Path, build: str) 
             commands={"reproduce": shlex.join([REPRISE, "replay", str(run.path)])},
             story=Story(crash),
         )
-    if not run.report.exists():
-        write_report(run)
+    last = RunFolder(store / (cause.last_run or row.run))
+    for one in (run, last):
+        if one.results.exists() and not one.report.exists():
+            write_report(one)
     shrunk = shrunk_for(run, row.signature)
     what, story = _story((shrunk or run).path, row.signature, is_shrunk=shrunk is not None)
     return replace(
@@ -250,6 +263,7 @@ def _with_reproducer(row: CauseRow, cause: KnownCause, store: Path, build: str) 
         what=what or row.what,
         story=story,
         report=in_store(run.report),
+        last_report=in_store(last.report) if last.path != run.path else "",
         shrunk=in_store(shrunk.path / "shrink.html", shrunk.report) if shrunk else "",
         test=in_store(shrunk.path / TEST_FILE) if shrunk else "",
         commands=_commands(cause, shrunk or run, build, is_shrunk=shrunk is not None),

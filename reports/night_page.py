@@ -58,6 +58,9 @@ __all__ = [
     "write_pages",
 ]
 
+_DETAILED_MAX = 8
+"""The summary must fit into a chat, so further causes have one line each."""
+
 _TONES = {
     "error": "invalid",
     "failed": "invalid",
@@ -71,11 +74,10 @@ _TONES = {
 def write_pages(plan: NightPlan, night: NightFolder) -> None:
     """Write all pages with the entries finished so far. Each file is replaced atomically."""
     view = view_of(plan, night)
-    for cause in view.causes:
-        if cause.report:
-            night.include((night.store / cause.report).parent)
-    for run in (run for row in view.rows for run in row.runs):
-        night.include(Path(run.report).parent)
+    reports = [run.report for row in view.rows for run in row.runs]
+    reports += [one for cause in view.causes for one in (cause.report, cause.last_report) if one]
+    for report in dict.fromkeys(night.store / one for one in reports):
+        night.include(report.parent)
     index = night.index.relative_to(night.path.parents[2])
     pages = {
         night.results: msgspec.json.format(msgspec.json.encode(_results(view, night)), indent=2),
@@ -233,10 +235,13 @@ def render_summary(view: NightView, index: Path, *, is_portable: bool = True) ->
         lines += [f"{'':<14}{line}" for line in below]
     if view.causes:
         lines.append(f"causes: {causes_phrase(view.causes)}")
-    for cause in (one for one in view.causes if not one.is_history):
+    for number, cause in enumerate(one for one in view.causes if not one.is_history):
+        if number == _DETAILED_MAX:
+            lines.append("  the page has the details of these:")
         state = cause.state.upper() if cause.fails_night else cause.state
         lines.append(f"  {state:<10}  {cause.signature}")
-        lines += [f"{'':<14}{line}" for line in cause_lines(cause)]
+        if number < _DETAILED_MAX:
+            lines += [f"{'':<14}{line}" for line in cause_lines(cause)]
     lines += [f"  commit: {commit.words} {commit.subject}" for commit in view.commits]
     code = f"  code:  {code_version.environment()['code']}"
     return printable("\n".join([*lines, code, f"  index: {index}", ""]))

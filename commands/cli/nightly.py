@@ -19,6 +19,7 @@ from contextlib import closing
 from datetime import UTC, datetime
 from functools import partial
 from importlib.util import find_spec
+from itertools import zip_longest
 from pathlib import Path
 from typing import Any, Final
 
@@ -37,6 +38,7 @@ from commands.cli.options import (
 )
 from commands.cli.output import print_notice, print_result
 from commands.cli.progress import Progress, progress
+from harness.checkers.traits import PROMISES
 from harness.errors import UserMistake
 from harness.history.shown import printable
 from harness.records.accept_file import add_accepted
@@ -74,6 +76,8 @@ REPRODUCERS_SHARE: Final = 1 / 3
 """The share of an entry's budget that its reproducers may take."""
 REPRODUCERS_MIN_S: Final = 10.0
 """They get this time even if the budget is shorter, because a run that is cut off is useless."""
+SHRUNK_MAX: Final = 5
+"""So many causes of an entry are shrunk in a night. One lost write can break a dozen rules."""
 
 _EXITS: Final[dict[str, Exit]] = {
     "error": Exit.INTERNAL,
@@ -234,7 +238,7 @@ def _study_causes(plan: NightPlan, number: int, night: NightFolder, bar: Progres
     causes = [one for one in causes if one.example_night == night.path.name]
     if causes and not observation_file(folder, RATES).exists():
         if plan.shrink_s and step.expect != "invalid":
-            for cause in causes:
+            for cause in _to_shrink(causes):
                 _shrink(plan, cause, night, bar)
                 write_pages(plan, night)
         bar.say(f"{step.name}: measuring how often its new reproducers fail ({len(causes)})")
@@ -246,12 +250,19 @@ def _study_causes(plan: NightPlan, number: int, night: NightFolder, bar: Progres
             bar.say(f"added to {step.accept}: {printable(line)}")
 
 
+def _to_shrink(causes: Sequence[KnownCause]) -> list[KnownCause]:
+    """Choose up to `SHRUNK_MAX` causes, the gravest first, but each kind of promise in turn."""
+    failing = [cause for cause in causes if cause.state != "accepted"]
+    kinds = [[one for one in failing if one.example.promise == promise] for promise in PROMISES]
+    return [cause for turn in zip_longest(*kinds) for cause in turn if cause][:SHRUNK_MAX]
+
+
 def _shrink(plan: NightPlan, cause: KnownCause, night: NightFolder, bar: Progress) -> None:
     from commands.cli.nightly_entry import shrink_run
     from reports.verdicts import shrink_command
 
     run = RunFolder(night.store / cause.example.run)
-    if cause.state == "accepted" or not run.results.exists() or shrunk_for(run, cause.signature):
+    if not run.results.exists() or shrunk_for(run, cause.signature):
         return
     if not shrink_command(run.read_results()) and cause.example.world != "sim":
         return  # real nodes of the reference cluster cannot be replayed

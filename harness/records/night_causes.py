@@ -52,6 +52,8 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
     example_options: dict[str, object]
     first_seen: Moment
     last_seen: Moment
+    last_run: str = ""
+    """The newest stored run that has shown it."""
     fixed: Moment | None = None
     """When it was last declared fixed."""
     good_commit: str = ""
@@ -240,6 +242,7 @@ class _EntryNight:
                 accept_lines=_distinct(lines),
             ),
             last_seen=self._moment(last),
+            last_run=stored[0][0].run if stored else cause.last_run,
             program=last.program,
             bad_programs=_distinct([*cause.bad_programs, *hashes]),
             has_changed=False,
@@ -307,10 +310,11 @@ def _counted(cause: KnownCause, observation: Observation, hits: int) -> KnownCau
     if tried := _runs_of_reproducer(cause, observation):
         reproducer = _added(reproducer, tried, has_changed=cause.has_changed)
     if own := observation.search:
-        if hits and own.source != search.source:
+        if hits and (own.source != search.source or own.budget_s < search.budget_s):
             search = Sample()
         # Earlier releases did not store the settings of a search, so their source is empty.
-        if hits or (search.hits and search.source in ("", own.source)):
+        is_comparable = search.source in ("", own.source) and own.budget_s >= search.budget_s
+        if hits or (search.hits and is_comparable):
             # An accepted cause with the same signature can hide this one in a run that passes.
             hidden = sum(one.hits for one in observation.seen if cause.has_signature(one.signature))
             own = replace(own, hits=hits, clean=max(0, own.clean - hidden))
@@ -331,7 +335,10 @@ def _added(total: Sample, more: Sample, *, has_changed: bool) -> Sample:
     )
     if has_changed:
         return replace(total, clean=total.clean + more.clean)
-    return replace(total, runs=total.runs + more.runs, hits=total.hits + more.hits)
+    budget_s = max(total.budget_s, more.budget_s)
+    return replace(
+        total, runs=total.runs + more.runs, hits=total.hits + more.hits, budget_s=budget_s
+    )
 
 
 def _with_clean_runs_as_misses(sample: Sample) -> Sample:

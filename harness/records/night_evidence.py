@@ -89,6 +89,8 @@ class Sample(msgspec.Struct, frozen=True, kw_only=True):
     clean: int = 0
     first_seed: int = 0
     last_seed: int = -1
+    budget_s: float = 0.0
+    """Of a search. Its seeds grow longer, so those of a shorter one find less."""
     is_exhaustive: bool = False
     """Whether one run tries all cases, as an exploration does."""
 

@@ -16,7 +16,7 @@ AFTER_POWER = f"{LOST}; after: a power loss"
 SEEN = SeenCause(signature=LOST, run="set/1", world="sim", accept_lines=(LOST,))
 
 
-def searched(day, version, *, hits=0, clean=0, masked=0, accept=(), source="usual"):
+def searched(day, version, *, hits=0, clean=0, masked=0, accept=(), source="usual", budget_s=60):
     """The search of one night, whose seeds depend on its `day`."""
     runs, first = hits + clean + masked, 1000 * day
     return Observation(
@@ -26,7 +26,12 @@ def searched(day, version, *, hits=0, clean=0, masked=0, accept=(), source="usua
         accept=accept,
         seen=(replace(SEEN, hits=hits, is_accepted=bool(accept)),) if hits else (),
         search=Sample(
-            source=source, runs=runs, clean=clean, first_seed=first, last_seed=first + runs - 1
+            source=source,
+            runs=runs,
+            clean=clean,
+            first_seed=first,
+            last_seed=first + runs - 1,
+            budget_s=budget_s,
         ),
     )
 
@@ -57,7 +62,7 @@ NEEDED = clean_runs_needed(2, 10)
 
 def test_clean_runs_add_up_over_nights_and_commits():
     """One run fewer than the rate demands is not enough. A cause that returns is back, once."""
-    almost, enough = searched(1, "b", clean=NEEDED - 1), searched(2, "c", clean=1)
+    almost, enough = searched(1, "b", clean=NEEDED - 1), searched(2, "c", clean=1, budget_s=600)
     again = [searched(3, "d", hits=1), searched(4, "d", hits=1)]
 
     assert states(FOUND, almost, enough, *again) == "new open fixed back open"
@@ -71,6 +76,7 @@ def test_clean_runs_add_up_over_nights_and_commits():
         pytest.param(searched(1, "b", masked=900), id="masked runs"),
         pytest.param(searched(0, "b", clean=900), id="the same seeds"),
         pytest.param(searched(1, "b", clean=900, source="no faults"), id="another search"),
+        pytest.param(searched(1, "b", clean=900, budget_s=1), id="a shorter search"),
         pytest.param(reproduced(1, "b", clean=900, source="set/2"), id="another reproducer"),
         pytest.param(replace(searched(1, "b", clean=900), program=Program()), id="no program"),
         pytest.param([reproduced(1, "b", clean=900), searched(1, "b", hits=1)], id="seen later"),

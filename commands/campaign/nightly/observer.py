@@ -68,9 +68,15 @@ class Observer:
         self._seen = {(one.signature, one.is_accepted): one for one in earlier.seen}
         self._parts = dict(earlier.program.parts)
         self._hits: Counter[tuple[str, bool]] = Counter()
-        self._search = Sample(source=_settings(step, scenario))
+        budget_s = step.budget_s if step.kind == "search" else 0.0
+        self._search = Sample(source=_settings(step, scenario), budget_s=budget_s)
         if subject_of(scenario.system).quick_seeds:  # such runs are not stored if they pass
             self._parts["reference cluster"] = environment()["code"]
+
+    @property
+    def program(self) -> Program:
+        """What the runs so far have tested."""
+        return Program(self._parts, self.options)
 
     def add_own_run(self, record: RunRecord) -> None:
         """Count a run of the entry itself."""
@@ -111,7 +117,7 @@ class Observer:
         observation = Observation(
             entry=self._step.name,
             commit=self._step.commit,
-            program=Program(self._parts, self.options),
+            program=self.program,
             accept=tuple(self._scenario.accept),
             seen=tuple(replace(one, hits=self._hits[key]) for key, one in self._seen.items()),
             search=self._search if self._step.fresh and self._search.runs else None,
@@ -122,9 +128,7 @@ class Observer:
 
 
 def _settings(step: Step, scenario: Scenario) -> str:
-    """Return a hash of what decides an entry's rates, apart from the program. The budget is part of
-    it, because the seeds of a search grow longer.
-    """
+    """Return a hash of what decides an entry's rates, apart from the program and the budget."""
     ignored = {"seed", "system", "options", "accept", *SCENARIO_KEYS}
     keys = {name: one for name, one in msgspec.to_builtins(scenario).items() if name not in ignored}
-    return digest([keys, step.kind, step.budget_s, step.all_workloads])
+    return digest([keys, step.kind, step.all_workloads])

@@ -103,6 +103,8 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
     runner: Runner
     observer: Observer
     end_s: float
+    _records: dict[tuple[Path, int], RunRecord] = {}
+    """By reproducer and seed: the causes that one run has shown share its repeats."""
 
     def try_all(self, causes: Sequence[KnownCause], *, are_seen: bool) -> None:
         """Try `causes`. If they `are_seen` already, only their rates are measured."""
@@ -126,14 +128,14 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
         failed = run.read_results().facts
         original, repeatable = self._attempts(cause, run)
         if not is_seen:
-            record = self._run(original)
+            record = self._run_once(run, original)
             is_seen = self._shows(record, cause)
             yield record
         sample = self.observer.reproduced[cause.signature]
         seed = max(repeatable.seed, cause.reproducer.last_seed)
         while needs_more_runs(cause, sample, is_seen=is_seen):
             seed += 1
-            record = self._run(Attempt(1, replace(repeatable, seed=seed)))
+            record = self._run_once(run, Attempt(1, replace(repeatable, seed=seed)))
             is_hit = self._shows(record, cause)
             is_seen = is_seen or is_hit
             may_hide = any(cause.has_signature(one.signature) for one in causes_in(record))
@@ -168,8 +170,14 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             return Attempt(1, repeatable), repeatable
         return Attempt(1, stored, recorded=run.read_tape()), repeatable
 
+    def _run_once(self, reproducer: RunFolder, attempt: Attempt) -> RunRecord:
+        key = (reproducer.path, attempt.scenario.seed)
+        if key not in self._records:
+            self._records[key] = self._run(attempt)
+        return self._records[key]
+
     def _run(self, attempt: Attempt) -> RunRecord:
-        """Run once and note all causes. Raises OutOfTime and RunFailed."""
+        """Run `attempt` and note all causes. Raises OutOfTime and RunFailed."""
         result = self.runner.run(Order(attempt, cut_s=self.end_s, give_up_s=self.end_s))
         if result is None:
             raise OutOfTime
@@ -191,10 +199,11 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
         return any(cause.is_shown_by(seen, self.today.accept) for seen in causes_in(record))
 
     def _is_news(self, seen: SeenCause) -> bool:
-        """Return whether no reproducer stands for `seen`, so that its run must stay."""
+        """Return whether no stored run shows `seen` on today's program, so that its run stays."""
         return not any(
             cause.signature == seen.signature
             and cause.state != "fixed"
+            and not self.observer.program.differs_from(cause.program)
             and (seen.is_accepted or not cause.example.is_accepted)
             for cause in self.causes
         )

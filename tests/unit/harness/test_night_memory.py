@@ -187,3 +187,22 @@ def test_a_cause_of_the_reference_cluster_is_accepted_fixed_and_back(tmp_path):
         (tmp_path / "known.txt").write_text("")
 
     assert found == [(False, "accepted"), (False, "fixed"), (True, "back")]
+
+
+@pytest.mark.slow
+@pytest.mark.real
+def test_the_cause_of_an_exploration_is_fixed_by_an_edit_of_its_script(tmp_path):
+    """One exploration that comes to its end is enough."""
+    entry = """
+        explore.prepare = "echo a >{data}/file"
+        explore.run = "sh write.sh {data}"
+        explore.check = "test -s {data}/file"
+        explore.only = "kills"
+    """
+    found = []
+    for write in ("echo $x >$1/file", "echo $x >$1/new; mv $1/new $1/file"):
+        (tmp_path / "write.sh").write_text(f"for x in b c; do {write}; echo $x; done")
+        code, results = nightly(tmp_path, "", entry)
+        found.append((code, [cause["state"] for cause in results["causes"]]))
+
+    assert found == [(1, ["new"]), (0, ["fixed"])]
