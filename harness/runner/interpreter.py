@@ -17,7 +17,7 @@ RunStuck.
 from __future__ import annotations
 
 from cluster.worlds.world import World
-from harness.errors import RunStuck
+from harness.errors import GeneratorFailed, RunStuck, UserMistake
 from harness.generator import (
     PENDING,
     SECOND_NS,
@@ -36,6 +36,7 @@ from harness.runner.client import watchers_of
 from harness.runner.test import Test
 from harness.runner.trigger_polling import TriggerPoller
 from harness.runner.workers import Workers
+from harness.user_files import mistake_in_file
 
 PENDING_WAIT_NS = 10_000_000
 """First wait before a pending generator is asked again, if nothing happens in the meantime."""
@@ -58,10 +59,10 @@ async def run(test: Test, world: World, journal: Journal, random: RandomSource) 
     """Run `test` in `world`, which is up, and record everything in `journal`.
 
     Generators draw from `random`, a stream of the tape. Returns when the generator is exhausted and
-    every operation has completed. Raises GeneratorFailed (a defect in the generator), RunStuck (no
-    progress), HistoryInvalid (an operation is not plain data), and what the nemesis raises in
-    `setup` or `undo`. In every case all faults are undone, all clients closed and the journal
-    written.
+    every operation has completed. Raises GeneratorFailed (a defect in the generator), UserMistake
+    (one in a user's file), RunStuck (no progress), HistoryInvalid (an operation is not plain data),
+    and what the nemesis raises in `setup` or `undo`. In every case all faults are undone, all
+    clients closed and the journal written.
     """
     loop = _Loop(test, world, journal, random)
     try:
@@ -71,6 +72,12 @@ async def run(test: Test, world: World, journal: Journal, random: RandomSource) 
     except GeneratorExit:
         # The simulation was abandoned: nothing in it can be awaited, and nothing needs undoing.
         journal.close()
+        raise
+    except GeneratorFailed as failure:
+        await _end(loop)
+        cause = failure.__cause__ or failure
+        if line := str(cause) if isinstance(cause, UserMistake) else mistake_in_file(cause):
+            raise UserMistake(line) from cause
         raise
     except BaseException:
         await _end(loop)

@@ -13,6 +13,7 @@ from typing import Any, Final, Generic, NamedTuple
 from harness.history.paired import NEVER, Paired
 from harness.history.promised import ARGS, RESULT
 from workloads.promise.parts import Args_co
+from workloads.promise.results import restored
 
 IMMUTABLE: Final = frozenset({int, str, bytes, float, bool, type(None)})
 
@@ -31,7 +32,8 @@ class Call(Generic[Args_co]):
 
 def call_of(one: Paired) -> Call[Any]:
     """Return an operation of the history as a call."""
-    return Call(one.f, tuple(one.argument[ARGS]), one.result[RESULT] if one.ok else None, one.ok)
+    result = restored(one.result[RESULT]) if one.ok else None
+    return Call(one.f, tuple(one.argument[ARGS]), result, one.ok)
 
 
 def copied(value: Any) -> Any:
@@ -53,12 +55,13 @@ class CallLog:
         self.returned: defaultdict[str, list[int]] = defaultdict(list)
         """Where each of `acknowledged` ended."""
         possible = [one for one in operations if one.possible]
+        calls = {one.called: call_of(one) for one in possible}
         for one in possible:
-            self.possible[one.f].append(call_of(one))
+            self.possible[one.f].append(calls[one.called])
             self.called[one.f].append(one.called)
         for one in sorted(possible, key=attrgetter("returned")):
             if one.ok:
-                self.acknowledged[one.f].append(call_of(one))
+                self.acknowledged[one.f].append(calls[one.called])
                 self.returned[one.f].append(one.returned)
 
     def add(self, call: Call[Any]) -> None:

@@ -31,6 +31,7 @@ from harness.history.promised import ARGS, RESULT
 from workloads.ending import LAST_READS_NS, RETRY_NS, ReadLimits, at_each_node, when_due
 from workloads.promise.calls import Call, Moment
 from workloads.promise.load import Load
+from workloads.promise.results import restored
 from workloads.promise.rules import Polling, PromiseMistake, Wait
 
 _PAUSE_MAX_NS: Final = 2 * SECOND_NS
@@ -67,7 +68,7 @@ class Ending:
         if self._writes_seen != self._writes():
             self._writes_seen = self._writes()
             self._polling.restart()
-        call = Call(read.f, tuple(read.value[ARGS]), read.value[RESULT], ok=True)
+        call = Call(read.f, tuple(read.value[ARGS]), restored(read.value[RESULT]), ok=True)
         moment = Moment(self._load.log)
         try:
             unmet = self._polling.unmet(read.process, call, moment, read.time_ns)

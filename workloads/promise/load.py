@@ -13,8 +13,6 @@ from math import prod
 from random import Random
 from typing import Any, Final
 
-import msgspec
-
 from cluster.trace import Event, Fault, Stopped
 from harness.errors import UserMistake
 from harness.generator import Generator, RandomSource
@@ -26,6 +24,7 @@ from workloads.operation_mix import Mix, NextOperation, NumbersUsed
 from workloads.promise.calls import Call, CallLog, copied
 from workloads.promise.definition import Definition
 from workloads.promise.parts import Action, Earlier, Supplied, Unique, require_plain
+from workloads.promise.results import restored, stored
 from workloads.system_client import NodeCaller, Unsuccessful
 
 _SMALL_ANSWER: Final = 200
@@ -123,8 +122,8 @@ class Load:
             if outcome.kind == "info":
                 self.note(Call(action.name, tuple(args)))
             raise
-        result = _recordable(action.name, result)
-        self.note(Call(action.name, tuple(args), result, ok=True))
+        result = stored(result)
+        self.note(Call(action.name, tuple(args), restored(result), ok=True))
         return {**operation.value, RESULT: result}
 
     def note(self, call: Call[Any]) -> None:
@@ -211,12 +210,3 @@ def _made_by(function: Any, seed: int) -> Any:
     except Exception as error:
         raise UserMistake(mistake_in_file(error) or words_of(error)) from error
     return value
-
-
-def _recordable(method: str, result: Any) -> Any:
-    """Return a copy of `result`. Raises TypeError if the history's file cannot hold it."""
-    try:
-        msgspec.json.encode(result)
-    except TypeError as error:
-        raise TypeError(f"the client's method {method} must return plain data: {error}") from None
-    return copied(result)

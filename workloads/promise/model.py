@@ -21,7 +21,7 @@ from harness.checkers.linearizable.calls import Calls, Kind
 from harness.checkers.linearizable.search import Budget, Found, search
 from harness.checkers.linearizable.sequential import IMPOSSIBLE, Action, Model
 from harness.history.paired import NEVER, Paired
-from harness.history.promised import ARGS, RESULT, call_words
+from harness.history.promised import ARGS, call_words
 from harness.history.shown import brief
 from workloads.promise.calls import IMMUTABLE, Call, CallLog, Moment, call_of, copied
 from workloads.promise.definition import Definition
@@ -181,22 +181,20 @@ class _Key:
         while order and not self._calls[order[-1]].ok:
             order.pop()
         state = 0
-        before = []  # the operations that have changed or shown the state
         for row in order:
-            after, _ = self._apply(state, row)
-            if after != state or self._reads[row]:
-                before.append(self._operations[row])
-            state = after
+            state, _ = self._apply(state, row)
         row = min(found.stuck, key=lambda row: self._operations[row].returned)
         _, expected = self._apply(state, row)
         stuck = self._operations[row]
         instead = "refuses that call" if expected is _REFUSED else f"returns {brief(expected)}"
         words = (
-            f"{call_words(stuck.f, stuck.argument)} returned {brief(stuck.result[RESULT])}, which "
-            f"fits no order of the operations; after the longest order, the model {instead}"
+            f"{call_words(stuck.f, stuck.argument)} returned {brief(self._calls[row].result)}, "
+            f"which fits no order of the operations; after the longest order, the model {instead}"
         )
-        witness = [one for one in before if one.returned < stuck.called][-1:]
-        return Outcome(False, words, [*witness, stuck])
+        # The fault that matters mostly lies after the last read that still fitted.
+        before = [one for one in order if self._operations[one].returned < stuck.called]
+        witnesses = [one for one in before if self._reads[one]] or before
+        return Outcome(False, words, [self._operations[one] for one in [*witnesses[-1:], row]])
 
 
 def _first_rows(values: Sequence[Any]) -> list[int]:

@@ -1,5 +1,7 @@
 """Promises in a user's file, run in virtual time against stores that are right or wrong."""
 
+import json
+
 import pytest
 from cheating_store import LOAD_S, MS, Data, Store, run_store
 
@@ -15,6 +17,7 @@ from reports.guarantees import guarantees
 from reprise import Fail, Operation
 from workloads.catalogue import WORKLOADS
 from workloads.on_systems import ON_SYSTEMS
+from workloads.promise.results import restored, stored
 
 pytestmark = pytest.mark.slow
 
@@ -197,6 +200,21 @@ def test_a_mistake_is_told_before_the_run(run, lines, words):
     """One in a declaration has its line."""
     with pytest.raises(UserMistake, match=words):
         run(f"{COUNTER}    {lines}")
+
+
+def test_a_function_that_fails_in_a_later_draw_is_told_with_its_line(run):
+    """It is no internal error."""
+    with pytest.raises(UserMistake, match=r"^\S*notes.py:3: ZeroDivisionError"):
+        run(NOTES.replace("random.randrange(99)", "1 // random.randrange(4)"))
+
+
+def test_a_result_has_its_types_after_the_file_of_a_history():
+    """A run that was cut off is judged from there."""
+    result = [{1: (2, b"\xff")}, {"a", frozenset({1})}, {"$set": [1]}, {"a": {}}, None]
+
+    assert restored(json.loads(json.dumps(stored(result)))) == result
+    with pytest.raises(TypeError, match="returned a range"):
+        stored([range(2)])
 
 
 def test_workloads_with_a_method_in_common_are_not_joined(run):
