@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from cluster.systems.compose.antithesis import DRIVERS, EVENTUALLY, FIRST, FOLDER, LAST
+from cluster.systems.compose.antithesis import EVENTUALLY, FIRST, FOLDER, LAST, UNDER_FAULTS
 from cluster.systems.compose.deployment import Templates
 from cluster.worlds.tape import Stream
 from cluster.worlds.world import World
@@ -95,6 +95,10 @@ class _Commands:
         name = last_command([*self._nodes], self._last, self._begun)
         return {"f": name} if name else None
 
+    def _next_last(self) -> str:
+        """Return the last command as far as it is known while others still run."""
+        return last_command([*self._nodes], self._last, self._begun) or self._last
+
     async def invoke(self, operation: Operation) -> Operation:
         name, world = operation.f, self._world
         able = world.commands.able(self._nodes[name])
@@ -107,8 +111,10 @@ class _Commands:
             nonlocal calm_since_ns
             if not self._timeouts.is_final and not name.startswith(FIRST):
                 calm_since_ns = world.now_ns()
-            elif name.startswith(DRIVERS) and self._last.startswith(EVENTUALLY):
-                return f"it was killed for {self._last}"
+            elif name.startswith(UNDER_FAULTS) and (last := self._next_last()).startswith(
+                EVENTUALLY
+            ):
+                return f"it was killed for {last}"
             return TOO_SLOW if world.now_ns() > calm_since_ns + self._timeouts.final_ns else ""
 
         code, words = await world.commands.run(node, f"{FOLDER}/{self._template}/{name}", why_stop)

@@ -207,6 +207,14 @@ def test_a_driver_is_killed_only_for_an_eventually_command(last, end):
     assert [one.type for one in healed if one.f == "singleton_driver_a"] == [end]
 
 
+@pytest.mark.parametrize(("last", "valid"), [("eventually_a", True), ("finally_a", "unknown")])
+def test_only_an_eventually_command_cancels_an_anytime_command(last, valid):
+    """A check may watch without end."""
+    verdict, _, _ = run({"parallel_driver_a": QUICK, "anytime_a": ENDLESS, last: QUICK})
+
+    assert verdict.valid == valid
+
+
 def test_listed_commands_keep_the_rules():
     """Shrinking lists commands, and moves them in time."""
     script = dict.fromkeys(("first_a", "parallel_driver_a", "serial_driver_a"), QUICK)
