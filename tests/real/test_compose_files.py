@@ -116,6 +116,7 @@ def test_an_image_sees_what_it_sees_under_compose(tmp_path, under_compose, world
         seen = seen_in((result.folder / "nodes" / node / "node.log").read_text())
         assert sum("sees user" in line for line in expected) == STARTS[node]
         assert seen[: len(expected)] == expected
+    assert "sees the resolver's answer: 1" in under_compose["db"]
     assert "sees /host/file: host start start" in under_compose["db"]
     assert (tmp_path / "host/file").read_text() == "host\n"
     assert result.valid is not False, result.data["evidence"]

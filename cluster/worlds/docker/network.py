@@ -89,10 +89,14 @@ def mac_address(network: str, address: str) -> str:
     return (locally_administered + unique).hex(":")
 
 
-def joining(client: DockerClient, network: str, address: str) -> dict[str, Any]:
+def joining(
+    client: DockerClient, network: str, address: str, aliases: Sequence[str] = ()
+) -> dict[str, Any]:
     """Return the options with which a new container joins `network` at `address`."""
     mac = mac_address(network, address)
-    endpoint = client.api.create_endpoint_config(ipv4_address=address, mac_address=mac)
+    endpoint = client.api.create_endpoint_config(
+        ipv4_address=address, mac_address=mac, aliases=[*aliases]
+    )
     # Before version 25, Docker reads the MAC address of the container, not that of the endpoint.
     return {"network": network, "networking_config": {network: endpoint}, "mac_address": mac}
 

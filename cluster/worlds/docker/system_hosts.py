@@ -210,6 +210,7 @@ class ContainerHosts:
         )
         return {
             "hostname": self._containers[node].names[0],
+            "aliases": self._containers[node].names,  # for programs that ask Docker's resolver
             "extra_hosts": [f"{name}:{address}" for address, *names in lines for name in names],
         }
 
@@ -232,6 +233,7 @@ def _hold_address(
     run: str,
     network: str,
     address: str,
+    aliases: Sequence[str] = (),
     **names: Any,
 ) -> Container:
     """Start the container that holds the address of a node."""
@@ -243,7 +245,7 @@ def _hold_address(
         user="65534:65534",
         cap_drop=["ALL"],
         dns=["127.0.0.1"],
-        **joining(client, network, address),
+        **joining(client, network, address, aliases),
         **names,
     )
     container.start()

@@ -26,6 +26,7 @@ from cluster.worlds.assertion_writes import MOUNTED_FILE
 from cluster.worlds.errors import WorldFailed
 from cluster.worlds.images.cache import Image
 from cluster.worlds.images.entering import below, without_links
+from cluster.worlds.images.resolver import RESOLV_CONF
 
 if TYPE_CHECKING:
     from cluster.worlds.images.entering import Entry
@@ -144,7 +145,7 @@ class NodeFiles:
         for name, text in (
             ("hosts", hosts_file(self._node, site.containers, site.addresses)),
             ("hostname", f"{self.container.names[0]}\n"),
-            ("resolv.conf", ""),
+            ("resolv.conf", RESOLV_CONF),
         ):
             Path(_new_place(self._disk, f"/etc/{name}")).write_text(text, encoding="utf-8")
 

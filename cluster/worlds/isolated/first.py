@@ -246,6 +246,9 @@ def _become(order: Order, members: list[int]) -> NoReturn:
         os.setsid()
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
         os.dup2(2, 1)
+        if "entry" in order and "beside" not in order:
+            # In Docker the program is process 1, and images log by writing to /proc/1/fd/1.
+            entering.mount("/proc/self/fd", "/proc/1/fd", "", _MS_BIND)
         for file in members:
             os.write(file, b"0")
         if order["open_files"]:

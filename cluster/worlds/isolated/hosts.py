@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import socket
 import threading
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -27,6 +28,7 @@ from cluster.worlds.host.repair_journal import ChangeLog, changes_directory, rep
 from cluster.worlds.host.short_path import short_path
 from cluster.worlds.images.cache import images_for
 from cluster.worlds.images.node_files import Site
+from cluster.worlds.images.resolver import Resolver, zone_of
 from cluster.worlds.isolated.host import IsolatedHost
 from cluster.worlds.isolated.image_host import CACHE_S, ImageHost
 from cluster.worlds.isolated.message_gate import MessageGate
@@ -162,6 +164,15 @@ class IsolatedHosts:
         for host in self.hosts.values():
             if isinstance(host, ImageHost):
                 host.fill(site)
+        if self._containers:
+            self._start_resolver(site, [namespace for namespace, _ in places.values()])
+
+    def _start_resolver(self, site: Site, namespaces: Sequence[NetworkNamespace]) -> None:
+        resolver = Resolver(zone_of(site.containers, site.addresses))
+        for namespace in namespaces:
+            with namespace.entered():
+                resolver.listen(socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
+        self._undo.enter_context(resolver.serving())
 
     def _data_of(self, node: str) -> str:
         return str(self._directory / "nodes" / node / "data")

@@ -113,6 +113,10 @@ class Network:
         """Return the node that `asking` reaches at this address."""
         return asking if is_local(host) else self._nodes.get(host)
 
+    def udp_socket(self, node: Node) -> socket.socket:
+        """Return a new socket of the supervisor that the guests of `node` reach on loopback."""
+        return self._socket(node, socket.AF_INET, socket.SOCK_DGRAM)
+
     def note_bypass(self) -> None:
         """Note that nodes may talk through the kernel, on a Unix socket. We do not see such bytes
         arrive, so from now on every turn of a thread may wake any node.

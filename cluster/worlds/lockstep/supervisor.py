@@ -20,6 +20,7 @@ import msgspec
 from cluster.systems.compose.deployment import Container
 from cluster.worlds.host.power_disk.backing import Losable
 from cluster.worlds.images.cache import Image
+from cluster.worlds.images.resolver import Resolver, zone_of
 from cluster.worlds.isolated.first import HOOK_LEFT_RUNNING, LEFT_RUNNING
 from cluster.worlds.isolated.namespaces import BRIDGE_ADDRESS, addresses
 from cluster.worlds.isolated.program_host import Struck
@@ -226,7 +227,15 @@ class Supervisor:
         with trapping_like_guests(), self._spins.watching(lambda: self._running):
             self._run_threads(runner)
 
+    def _start_resolver(self) -> Resolver:
+        places = {name: node.address for name, node in self._nodes.items()}
+        resolver = Resolver(zone_of(self._simulation.containers, places))
+        for node in self._nodes.values():
+            resolver.listen(self.network.udp_socket(node))
+        return resolver
+
     def _run_threads(self, runner: int) -> None:
+        resolver = self._start_resolver() if self._simulation.containers else None
         sent = self.network.sent.poll
         while True:
             if self._must_tell_runner:
@@ -241,6 +250,8 @@ class Supervisor:
                 for process in [*self._running.node.processes.values()]:
                     self.tracer.kill(process)
                 self._struck = None
+            if resolver is not None:
+                resolver.answer_waiting()
             if events := sent(0, 1024):
                 self.network.collect(events)
 
