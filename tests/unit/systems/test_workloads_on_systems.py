@@ -271,6 +271,7 @@ def test_an_option_belongs_to_the_system_or_the_workload() -> None:
     assert system_with_options(kind, Scenario(workload="set", options=options)).options == {
         "appendfsync": "no",
         "rewrite_at": "64mb",
+        "aof_load_truncated": "yes",
     }
     with pytest.raises(UserMistake, match="option durability is for the reference cluster"):
         system_with_options(kind, Scenario(workload="set", options={"durability": "data"}))
