@@ -203,6 +203,8 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
     unsynced = unsynced_sentence(files, mounted=not context.simulated)
     if found.get(ZEROS):
         sentences.append(f"Before this, {zeros_phrase(found[ZEROS])}.")
+    if found.is_accepted:
+        sentences.append("This cause is accepted, so it does not fail the run.")
     rows = [_differing(row) for row in found.get("rows", ())]
     return Card(
         number=number,

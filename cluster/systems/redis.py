@@ -18,6 +18,13 @@ if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
 redis.call('SET', KEYS[1], ARGV[2])
 return 1
 """
+_REPAIR = """
+set -e
+cd "$1/appendonlydir"
+while read -r _ name _; do newest=$name; done < appendonly.aof.manifest
+echo y | "$0" --fix "$newest"
+"""
+"""Names the newest file: with the manifest, the tool of Valkey 9.1 refuses a sound snapshot."""
 
 
 class Redis(Shipped):
@@ -56,8 +63,7 @@ class Redis(Shipped):
 
     def repair(self, node: Node) -> None:
         """Cut the log at its first bad byte, as the server's message advises."""
-        manifest = node.data / "appendonlydir" / "appendonly.aof.manifest"
-        node.run(["sh", "-c", 'echo y | "$0" --fix "$1"', self._check_aof, str(manifest)])
+        node.run(["sh", "-c", _REPAIR, self._check_aof, str(node.data)])
 
     async def ready(self, node: Node) -> None:
         async with aclosing(Client(node)) as client:

@@ -19,7 +19,7 @@ command = ["redis-server", "--protected-mode", "no"]
 protocol = "redis"
 
 [services]
-db = "redis"
+db = "{database}"
 worker.command = ["sh", "-c", '''{script}''']
 """
 WORKS = "while redis-cli -h {db-1} set key $(printf %0600d 1); do sleep 0.1; done"
@@ -94,17 +94,19 @@ def test_a_search_whose_nodes_all_stay_down_is_unknown(tally):
     assert "repair did not help" in found["evidence"][0]["what"]
 
 
-def application(folder, script, steps):
+def application(folder, script, steps, database="redis"):
     system = folder / "app.toml"
-    system.write_text(APPLICATION.format(script=script))
+    system.write_text(APPLICATION.format(script=script, database=database))
     return reprise.run("set", **episode(system, steps))
 
 
-def test_a_dependency_is_repaired_unasked_while_its_worker_exits(tmp_path):
-    """The worker has no port, and panics whenever Redis is away."""
+@pytest.mark.parametrize("database", ["redis", "valkey"])
+def test_a_dependency_is_repaired_unasked_while_its_worker_exits(database, require, tmp_path):
+    """The worker has no port, and panics whenever its database is away."""
+    require(database, "is the dependency")
     steps = ["arm-disk db-1 power during write *.incr.aof 1", "await-crash", "restore db-1"]
 
-    result = application(tmp_path, f"{WORKS}; echo panic: no database; exit 1", steps)
+    result = application(tmp_path, f"{WORKS}; echo panic: no database; exit 1", steps, database)
 
     assert result.valid is True
     assert result.facts["nodes_repaired"] == 1

@@ -22,7 +22,7 @@ from harness.history.operation import NEMESIS, Operation
 CANNOT_START = "it fails at every start"
 """The reason for a node that the run stopped waiting for before the limit."""
 REPAIRS = "nodes_repaired"
-"""The fact that counts the calls of the hook ``repair``."""
+"""The fact that counts the calls of the hook ``repair`` that succeeded."""
 
 _SECOND_NS = 1_000_000_000
 _REFUSED = {
@@ -83,16 +83,19 @@ class Rejoin:
         crashes = sum(len(_table(one, "struck")) for one in done)
         facts = {"disk_crashes": crashes}
         if repairs := [*self._repairs(run)]:
-            facts[REPAIRS] = len(repairs)
+            facts[REPAIRS] = sum(isinstance(one, Repaired) and not one.error for one in run.trace)
             evidence += capped(repairs)
         return Verdict(valid=not evidence, facts=facts, evidence=evidence)
 
     def _repairs(self, run: Run) -> Iterator[dict[str, Any]]:
         """Yield a finding for each repair. Where programs may exit, no other tells of its cause."""
-        repaired = {(one.node, one.incarnation) for one in run.trace if isinstance(one, Repaired)}
+        repairs = [one for one in run.trace if isinstance(one, Repaired)]
+        errors = {(one.node, one.incarnation): one.error for one in repairs}
         for one in run.trace:
-            if isinstance(one, Stopped) and (one.node, one.incarnation) in repaired:
+            if isinstance(one, Stopped) and (one.node, one.incarnation) in errors:
                 what = f"{one.node} needed a repair: {one.message}"
+                if error := errors[one.node, one.incarnation]:
+                    what = f"the repair of {one.node} failed: {error}"
                 message = message_of(one, run.nodes)
                 yield finding(self.name, "cluster-recovers", what, one, message=message)
 
