@@ -284,7 +284,7 @@ def test_every_method_that_changes_something_is_checked() -> None:
     for ways in ON_SYSTEMS.values():
         for way in ways:
             called |= {*way.methods}
-    reads = {"read", "elements", "count", "balances", "watch"}
+    reads = {"read", "elements", "effects", "count", "balances", "watch"}
     assert called - reads - {"acquire", "release", "fenced_write", "delete", "compact"} <= {
         *METHODS
     }

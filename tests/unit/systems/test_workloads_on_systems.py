@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -26,6 +27,7 @@ from harness.checkers.run.logged_errors import LoggedErrors
 from harness.errors import UserMistake
 from harness.history.operation import Operation
 from harness.scenario import Scenario
+from harness.user_files import load_module
 from workloads.on_systems import ON_SYSTEMS, SystemClient, variant_for
 from workloads.system_client import READERS, REFUSED_READ
 
@@ -88,8 +90,10 @@ def planned(workload: str, system: System, methods: Any, **fields: Any) -> Any:
 
 
 def test_every_workload_here_runs_on_a_shipped_system() -> None:
-    """The client of Redis has the methods of most."""
+    """The client of Redis has the methods of most; jobs are for the example applications."""
     others = {"bank": PostgreSQLClient, "lock": EtcdClient, "watch": EtcdClient}
+    example = Path(__file__).parents[3] / "examples/applications/outbox/system.py"
+    others["jobs"] = load_module(example).Client
     assert [variant_for(name, dir(others.get(name, RedisClient))) for name in ON_SYSTEMS]
 
 
