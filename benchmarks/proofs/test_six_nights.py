@@ -121,7 +121,10 @@ def test_the_same_states_with_the_rules_of_the_original(tmp_path):
     assert halt in known.read_text()
 
     known.write_text("")
-    code, states = night(tmp_path, REFERENCE.format(budget="90s", compat=""))
+    for _ in range(4):  # a rare cause needs the clean runs of several nights
+        code, states = night(tmp_path, REFERENCE.format(budget="90s", compat=""))
+        if "open" not in states.values():
+            break
     assert (code, {*states.values()}) == (0, {"fixed"})
 
     code, states = night(tmp_path, original)
